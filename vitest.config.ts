@@ -44,6 +44,18 @@ export default defineConfig({
       },
       {
         test: {
+          name: 'load',
+          include: ['test/load/*.test.ts'],
+          // Their clients send at a fixed rate and allow no failure, so each file runs alone: a
+          // service without processor time accepts connections more slowly than they arrive.
+          fileParallelism: false,
+          sequence: { groupOrder: 1 },
+          testTimeout: 180_000,
+          hookTimeout: 90_000,
+        },
+      },
+      {
+        test: {
           name: 'consumers',
           include: ['test/consumers/*.test.ts'],
           testTimeout: 120_000,

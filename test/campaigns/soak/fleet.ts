@@ -234,7 +234,7 @@ function nodeArgs(
   id: string,
   ports: NodePorts,
   join: string,
-  { shutdownDelayMs, gracePeriodMs, workers = 1 }: FleetOptions,
+  { shutdownDelayMs, gracePeriodMs, workers = 1, program }: FleetOptions,
 ): string[] {
   return [
     'server',
@@ -248,7 +248,8 @@ function nodeArgs(
     `--cluster.gossip.bind-addr=127.0.0.1:${ports.gossip}`,
     `--shutdown.delay=${formatDuration(shutdownDelayMs)}`,
     `--grace-period=${formatDuration(gracePeriodMs)}`,
-    // Nodes of earlier builds do not know the flag.
+    // Nodes of earlier builds do not know these flags.
+    ...(program === undefined ? ['--proxy.error-detail'] : []),
     ...(workers > 1 ? [`--workers=${workers}`] : []),
     '--proxy.access-log.disable',
   ]

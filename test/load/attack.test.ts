@@ -11,7 +11,7 @@ beforeAll(async () => {
     rate: 50,
     attackMs: 1_000,
     quietMs: 200,
-    patienceMs: 1_500,
+    patienceMs: 0,
     pinned: false,
   })
 })
@@ -22,13 +22,9 @@ afterAll(async () => siege.end())
 const attacks = ATTACKS.filter(({ name }) => !name.startsWith('HTTP/2'))
 
 // How quick they are is for a quiet machine to say.
-test.each(attacks)(
-  'while it withstands $name, healthy requests are answered',
-  async (attack) => {
-    const report = await siege.withstand(attack)
-    expect(report.requests).toBeGreaterThan(0)
-    expect(report.failures).toEqual({})
-    expect(report.rssGrowthBytes).toBeLessThan(256 * 1024 * 1024)
-  },
-  90_000,
-)
+test.each(attacks)('while it withstands $name, healthy requests are answered', async (attack) => {
+  const report = await siege.withstand(attack)
+  expect(report.requests).toBeGreaterThan(0)
+  expect(report.failures).toEqual({})
+  expect(report.rssGrowthBytes).toBeLessThan(256 * 1024 * 1024)
+})

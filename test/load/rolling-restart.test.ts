@@ -26,4 +26,4 @@ test('a rolling restart under load fails no request and repeats no order', async
   for (const kind of ['get', 'post', 'slow', 'upload', 'download', 'events'] as const) {
     expect([kind, report.done[kind] ?? 0]).toEqual([kind, expect.toSatisfy((n: number) => n > 10)])
   }
-}, 180_000)
+})
