@@ -8,6 +8,8 @@ export interface RequestCell {
   readonly connections: number
   /** Fields of each request, beside those that every request has. */
   readonly fields: readonly string[]
+  /** Requests per second. Without it, each response is followed by the next request. */
+  readonly rate?: number
 }
 
 /** One body of a GiB on one connection. `down` is a download. */
@@ -29,6 +31,7 @@ const SIZES: Readonly<Record<string, number>> = {
   '1MiB': 1_048_576,
 }
 const CONNECTIONS: readonly number[] = [1, 32, 256]
+const RATES: readonly number[] = [1_000, 4_000]
 
 /** With Host the 14 fields that a browser sends when a link is followed. */
 const BROWSER_FIELDS: readonly string[] = [
@@ -50,23 +53,25 @@ const BROWSER_FIELDS: readonly string[] = [
 /** The response sizes that the origin serves. */
 export const ANSWER_SIZES: readonly number[] = Object.values(SIZES)
 
-/** The cells with design goals. A run takes less than five minutes. */
-const DEFAULT_CELLS = '100B@1,100B@32,100B@256,64KiB@32,1MiB@32,down,up'
+/** The cells with design goals. */
+const DEFAULT_CELLS = '100B@1,100B@32,100B@256,browser,64KiB@32,1MiB@32,1000/s,4000/s,down,up'
 
 const SIZE_NAMES = Object.keys(SIZES).join(', ')
-export const CELLS_HELP = `${SIZE_NAMES} @ ${CONNECTIONS.join(', ')}; browser, down, up`
+const OTHER_NAMES = ['browser', ...RATES.map((rate) => `${rate}/s`), 'down', 'up'].join(', ')
+export const CELLS_HELP = `${SIZE_NAMES} @ ${CONNECTIONS.join(', ')}; ${OTHER_NAMES}`
 
 /** Reads `100B@32,1MiB@256,down`, or `all`. Throws a BenchError. */
 export function parseCells(text = DEFAULT_CELLS): readonly Cell[] {
-  if (text === 'all')
-    return [...allRequestCells(), BROWSER_CELL, streamCell('down'), streamCell('up')]
-  return text.split(',').map(parseCell)
+  return text === 'all' ? allCells() : text.split(',').map(parseCell)
+}
+
+function allCells(): Cell[] {
+  const streams = [streamCell('down'), streamCell('up')]
+  return [...allRequestCells(), BROWSER_CELL, ...RATES.map(pacedCell), ...streams]
 }
 
 function parseCell(name: string): Cell {
-  if (name === 'down' || name === 'up') return streamCell(name)
-  if (name === 'browser') return BROWSER_CELL
-  const cell = allRequestCells().find((known) => known.name === name)
+  const cell = allCells().find((known) => known.name === name)
   if (cell === undefined) throw new BenchError(`no cell is called ${name}; there are ${CELLS_HELP}`)
   return cell
 }
@@ -92,6 +97,11 @@ const BROWSER_CELL: RequestCell = {
   fields: BROWSER_FIELDS,
 }
 
+/** Below saturation, latency is that of the path and not of a queue. */
+function pacedCell(rate: number): RequestCell {
+  return { kind: 'requests', name: `${rate}/s`, sizeBytes: 100, connections: 64, fields: [], rate }
+}
+
 function streamCell(direction: 'down' | 'up'): StreamCell {
   return { kind: 'stream', name: direction, direction }
 }
@@ -99,6 +109,7 @@ function streamCell(direction: 'down' | 'up'): StreamCell {
 export function cellTitle(cell: Cell): string {
   if (cell.kind === 'stream') return `1 GiB in one stream, ${cell.direction}`
   if (cell === BROWSER_CELL) return 'GET 100B with the head of a browser, 32 connections'
+  if (cell.rate !== undefined) return `GET 100B, ${cell.rate} per second`
   const [size] = cell.name.split('@')
   return `GET ${size}, ${cell.connections} connection${cell.connections === 1 ? '' : 's'}`
 }

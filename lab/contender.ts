@@ -1,17 +1,18 @@
+import { resolve } from 'node:path'
 import { unreachable } from '../src/std/assert.ts'
 import { BenchError } from './bench-error.ts'
 import type { Cell } from './cells.ts'
 import { CORE } from './cores.ts'
 import { freePorts } from './free-ports.ts'
+import { hasGoal } from './goals.ts'
 import { startHop } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
-import { ourCommands, peerCommands, serverPorts } from './piko-pair.ts'
+import { commandsOf, ourCommands, peerCommands, serverPorts } from './piko-pair.ts'
 import type { PairCommands } from './piko-pair.ts'
 import type { ProcessGroup, Running } from './process-group.ts'
 import { withDescendants } from './process-usage.ts'
 import { answering } from './readiness.ts'
-
-const RELAYED_CELL = '100B@32'
+import { isInstalled } from './requirements.ts'
 
 /** One path from the load to the origin, ready for requests. */
 export interface Contender {
@@ -26,17 +27,26 @@ export interface Contender {
 
 /** The contenders of a run; by default all that are available. */
 export function chooseContenders(options: BenchOptions): readonly ContenderName[] {
+  const hasH2load = isInstalled('h2load')
+  if (!hasH2load && options.contenders?.includes('http2') === true) {
+    throw new BenchError('missing h2load: apt-get install nghttp2-client')
+  }
   if (options.contenders !== undefined) return options.contenders
-  const peer = options.peer === undefined ? [] : (['peer'] as const)
-  return ['direct', 'nginx1', 'nginx2', 'piko', 'relayed', ...peer]
+  const http2 = hasH2load ? (['http2'] as const) : []
+  const given = (['previous', 'deployed', 'peer'] as const).filter(
+    (name) => options[name] !== undefined,
+  )
+  return ['direct', 'nginx1', 'nginx2', 'piko', 'relayed', ...http2, ...given]
 }
 
 /**
- * Whether a contender runs in a cell. By default, `relayed` runs only in the cell with a goal for
- * it, to keep the run short.
+ * Whether a contender runs in a cell. By default, `relayed` and `http2` run only in the cells with
+ * a goal for them, to keep the run short.
  */
 export function takesPart(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
-  return name !== 'relayed' || options.contenders !== undefined || cell.name === RELAYED_CELL
+  if (name === 'http2' && (cell.kind === 'stream' || cell.rate !== undefined)) return false
+  if (name !== 'relayed' && name !== 'http2') return true
+  return options.contenders !== undefined || hasGoal(cell, name)
 }
 
 /** Starts contenders that lead to one origin. */
@@ -67,9 +77,14 @@ export class ContenderStarter {
       case 'nginx2':
         return this.nginx(name, 2)
       case 'piko':
+      case 'http2':
         return this.pair(name, ourCommands(this.options))
       case 'relayed':
         return this.relayed(name, ourCommands(this.options))
+      case 'previous':
+        return this.pair(name, commandsOf([process.execPath, this.pathOf(name)]))
+      case 'deployed':
+        return this.pair(name, commandsOf([this.pathOf(name)]))
       case 'peer':
         return this.pair(name, this.peer())
       default:
@@ -115,6 +130,12 @@ export class ContenderStarter {
   private async ready(contender: Omit<Contender, 'pids'>): Promise<Contender> {
     await answering(contender)
     return { ...contender, pids: withDescendants(contender.processes.map(({ pid }) => pid)) }
+  }
+
+  private pathOf(name: 'previous' | 'deployed'): string {
+    const path = this.options[name]
+    if (path === undefined) throw new BenchError(`the contender ${name} needs --${name} <path>`)
+    return resolve(path)
   }
 
   private peer(): PairCommands {

@@ -1,106 +1,104 @@
-import type { CellSummary, Row } from './summary.ts'
+import type { Cell } from './cells.ts'
 import type { ContenderName } from './options.ts'
+import type { CellResult } from './rounds.ts'
+import { ratio, summarize, type Measure, type Row } from './summary.ts'
 
-/** A limit for a cell that Piko must reach, and one that it aims at. */
-interface Goal {
-  readonly cell: string
+/** A figure of one contender in a cell. */
+interface Figure {
   readonly contender: ContenderName
   readonly what: string
+  readonly better: 'lower' | 'higher'
+  /** Undefined if the run did not measure it. */
+  measured(result: CellResult): number | undefined
+}
+
+/** A limit that Piko must reach in some cells, and one that it aims at. */
+interface Goal {
+  readonly cells: readonly string[]
+  readonly figure: Figure
   readonly must: number
   readonly aim: number
-  readonly better: 'lower' | 'higher'
-  measured(row: Row): number | undefined
 }
 
 export interface GoalOutcome {
   readonly cell: string
   readonly contender: ContenderName
-  /** `CPU 1.12× nginx ×2` */
+  /** `CPU against nginx2 1.12` */
   readonly text: string
   readonly limits: string
   readonly verdict: 'aim' | 'must' | 'missed'
 }
 
+const MEASURES = { cpuUs: 'CPU', rate: 'throughput', p99Us: 'p99' } as const
+
+const SYSCALLS = ofPiko('syscalls per request and process', 'lower', ({ syscalls }) => {
+  return syscalls && Math.max(...syscalls)
+})
+const THROUGHPUT = ofPiko('MB/s', 'higher', ({ rate }) => rate.median)
+const MEMORY = ofPiko('peak RSS in MB', 'lower', ({ peakRssBytes }) => peakRssBytes / 1e6)
+
+const SMALL = ['100B@32', 'browser']
+
 const GOALS: readonly Goal[] = [
-  cpuGoal('100B@1', 2.2, 1.6),
-  cpuGoal('100B@32', 1.25, 0.95),
-  cpuGoal('100B@256', 1.15, 0.85),
-  cpuGoal('64KiB@32', 1.3, 1),
-  cpuGoal('1MiB@32', 1.3, 1),
-  {
-    cell: '100B@32',
-    contender: 'piko',
-    what: 'syscalls per request and process',
-    must: 2.6,
-    aim: 2.2,
-    better: 'lower',
-    measured: ({ syscalls }) => (syscalls === undefined ? undefined : Math.max(...syscalls)),
-  },
-  {
-    cell: '100B@32',
-    contender: 'relayed',
-    what: 'CPU against not relayed',
-    must: 1.7,
-    aim: 1.4,
-    better: 'lower',
-    measured: ({ vsPiko }) => vsPiko?.median,
-  },
-  ...['down', 'up'].flatMap((cell) => [rateGoal(cell), memoryGoal(cell)]),
+  { cells: SMALL, figure: against('previous', 'cpuUs'), must: 0.78, aim: 0.62 },
+  { cells: ['100B@1', '100B@256'], figure: against('previous', 'cpuUs'), must: 0.8, aim: 0.65 },
+  { cells: SMALL, figure: against('deployed', 'cpuUs'), must: 0.143, aim: 0.1 },
+  { cells: SMALL, figure: against('piko', 'cpuUs', 'http2'), must: 1.6, aim: 1.2 },
+  { cells: ['100B@32'], figure: against('piko', 'cpuUs', 'relayed'), must: 1.7, aim: 1.4 },
+  { cells: ['100B@32'], figure: SYSCALLS, must: 2.6, aim: 2.2 },
+  { cells: ['64KiB@32', '1MiB@32'], figure: against('nginx2', 'cpuUs'), must: 1.3, aim: 1 },
+  { cells: ['1000/s', '4000/s'], figure: against('nginx2', 'p99Us'), must: 1.4, aim: 1.1 },
+  { cells: ['down'], figure: against('nginx2', 'rate'), must: 0.75, aim: 0.9 },
+  { cells: ['up'], figure: against('deployed', 'cpuUs'), must: 1, aim: 0.8 },
+  { cells: ['down', 'up'], figure: THROUGHPUT, must: 300, aim: 500 },
+  { cells: ['down', 'up'], figure: MEMORY, must: 130, aim: 130 },
 ]
 
-function cpuGoal(cell: string, must: number, aim: number): Goal {
+function against(base: ContenderName, measure: Measure, contender: ContenderName = 'piko'): Figure {
   return {
-    cell,
-    contender: 'piko',
-    what: 'CPU against nginx ×2',
-    must,
-    aim,
-    better: 'lower',
-    measured: ({ vsNginx2 }) => vsNginx2?.median,
+    contender,
+    what: `${MEASURES[measure]} against ${base}`,
+    better: measure === 'rate' ? 'higher' : 'lower',
+    measured: ({ series }) => {
+      const of = (name: ContenderName) => series.find((one) => one.contender === name)
+      return ratio(of(contender), of(base), measure)?.median
+    },
   }
 }
 
-function rateGoal(cell: string): Goal {
-  return {
-    cell,
-    contender: 'piko',
-    what: 'MB/s',
-    must: 300,
-    aim: 500,
-    better: 'higher',
-    measured: ({ rate }) => rate.median,
+function ofPiko(
+  what: string,
+  better: Figure['better'],
+  read: (row: Row) => number | undefined,
+): Figure {
+  const measured = (result: CellResult): number | undefined => {
+    const row = summarize(result).rows.find(({ contender }) => contender === 'piko')
+    return row && read(row)
   }
+  return { contender: 'piko', what, better, measured }
 }
 
-function memoryGoal(cell: string): Goal {
-  return {
-    cell,
-    contender: 'piko',
-    what: 'peak RSS in MB',
-    must: 130,
-    aim: 130,
-    better: 'lower',
-    measured: ({ peakRssBytes }) => peakRssBytes / 1e6,
-  }
+export function hasGoal({ name }: Cell, contender: ContenderName): boolean {
+  return GOALS.some(({ cells, figure }) => cells.includes(name) && figure.contender === contender)
 }
 
 /** Compares a cell with its goals. Goals without a measurement are left out. */
-export function judge({ cell, rows }: CellSummary): GoalOutcome[] {
+export function judge(result: CellResult): GoalOutcome[] {
+  const { name } = result.cell
   return GOALS.flatMap((goal) => {
-    const row = rows.find(({ contender }) => contender === goal.contender)
-    const value = goal.cell === cell.name && row !== undefined ? goal.measured(row) : undefined
-    return value === undefined || Number.isNaN(value) ? [] : [outcome(goal, value)]
+    const value = goal.cells.includes(name) ? goal.figure.measured(result) : undefined
+    return value === undefined || Number.isNaN(value) ? [] : [outcome(name, goal, value)]
   })
 }
 
-function outcome(goal: Goal, value: number): GoalOutcome {
-  const { cell, contender, what, must, aim, better } = goal
+function outcome(cell: string, { figure, must, aim }: Goal, value: number): GoalOutcome {
+  const { contender, what, better } = figure
   const reaches = (limit: number): boolean => (better === 'lower' ? value <= limit : value >= limit)
   const sign = better === 'lower' ? '≤' : '≥'
   return {
     cell,
     contender,
-    text: `${what} ${value.toFixed(value < 10 ? 2 : 0)}`,
+    text: `${what} ${Number(value.toPrecision(3))}`,
     limits: `must ${sign} ${must}, aim ${sign} ${aim}`,
     verdict: reaches(aim) ? 'aim' : reaches(must) ? 'must' : 'missed',
   }

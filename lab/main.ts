@@ -52,9 +52,8 @@ function print(results: readonly CellResult[]): GoalOutcome[] {
   console.log(`\n${commit} on ${machine.cores} × ${machine.processor}, ${tools}`)
   console.log('Medians (min–max). CPU is the sum of all proxies on the path.\n')
   return results.flatMap((result) => {
-    const summary = summarize(result)
-    const outcomes = judge(summary)
-    console.log(renderCell(summary, outcomes))
+    const outcomes = judge(result)
+    console.log(renderCell(summarize(result), outcomes))
     return outcomes
   })
 }

@@ -3,7 +3,17 @@ import { BenchError } from './bench-error.ts'
 import { CELLS_HELP, parseCells } from './cells.ts'
 import type { Cell } from './cells.ts'
 
-export const CONTENDER_NAMES = ['direct', 'nginx1', 'nginx2', 'piko', 'relayed', 'peer'] as const
+export const CONTENDER_NAMES = [
+  'direct',
+  'nginx1',
+  'nginx2',
+  'piko',
+  'relayed',
+  'http2',
+  'previous',
+  'deployed',
+  'peer',
+] as const
 
 /** The paths from the load to the origin that are compared. */
 export type ContenderName = (typeof CONTENDER_NAMES)[number]
@@ -26,6 +36,10 @@ export interface BenchOptions {
   readonly peer: PeerCommands | undefined
   /** The built program. */
   readonly piko: string
+  /** The built program of the previous release. */
+  readonly previous: string | undefined
+  /** The executable of the deployed Piko. */
+  readonly deployed: string | undefined
   readonly serverFlags: readonly string[]
   readonly agentFlags: readonly string[]
   readonly resultsDir: string | undefined
@@ -41,6 +55,8 @@ export const USAGE = `Measures what a request costs, beside nginx, in interleave
   --rounds <n>           samples of each contender in each cell (3)
   --seconds <n>          length of one sample (2)
   --check                exit with 1 when a "must" is missed
+  --previous <path>      the built program of the previous release, to measure in the same run
+  --deployed <path>      the executable of the deployed Piko (Go), likewise
   --peer-server <cmd>    command of another server to measure in the same run
   --peer-agent <cmd>     command of its agent
   --peer-header <line>   names the peer's endpoint (x-piko-endpoint: my-endpoint)
@@ -64,6 +80,8 @@ export function parseOptions(argv: readonly string[]): BenchOptions | undefined 
     seconds: parseCount('seconds', values.seconds),
     peer: parsePeer(values['peer-server'], values['peer-agent'], values['peer-header']),
     piko: values.piko,
+    previous: values.previous,
+    deployed: values.deployed,
     serverFlags: words(values['server-flags']),
     agentFlags: words(values['agent-flags']),
     resultsDir: values['no-save'] === true ? undefined : 'lab/results',
@@ -81,6 +99,8 @@ function readFlags(argv: readonly string[]) {
         rounds: { type: 'string', default: '3' },
         seconds: { type: 'string', default: '2' },
         check: { type: 'boolean' },
+        previous: { type: 'string' },
+        deployed: { type: 'string' },
         'peer-server': { type: 'string' },
         'peer-agent': { type: 'string' },
         'peer-header': { type: 'string', default: 'x-piko-endpoint: my-endpoint' },

@@ -23,19 +23,29 @@ export async function serverPorts(): Promise<ServerPorts> {
 export function ourCommands(
   options: Pick<BenchOptions, 'piko' | 'serverFlags' | 'agentFlags'>,
 ): PairCommands {
-  const piko = [process.execPath, resolve(options.piko)]
+  return commandsOf([process.execPath, resolve(options.piko)], options)
+}
+
+/** The commands of any program that takes the flags of Piko. */
+export function commandsOf(
+  piko: readonly string[],
+  {
+    serverFlags = [],
+    agentFlags = [],
+  }: Partial<Pick<BenchOptions, 'serverFlags' | 'agentFlags'>> = {},
+): PairCommands {
   return {
     server: (ports, join) => [
       ...piko,
       'server',
       ...bindFlags(ports),
       ...(join === undefined ? [] : ['--cluster.join', `127.0.0.1:${join}`]),
-      ...options.serverFlags,
+      ...serverFlags,
     ],
     agent: (ports, backendPort) => [
       ...piko,
       ...agentWords(ENDPOINT_ID, ports, backendPort),
-      ...options.agentFlags,
+      ...agentFlags,
     ],
     header: `x-piko-endpoint: ${ENDPOINT_ID}`,
   }

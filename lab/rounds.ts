@@ -8,11 +8,10 @@ import { startOrigin } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
 import type { ProcessGroup } from './process-group.ts'
 import type { Progress } from './progress.ts'
-import { takeSample } from './sample.ts'
+import { requestLoad, takeSample } from './sample.ts'
 import type { Sample } from './sample.ts'
 import { startSink } from './stream-load.ts'
 import { syscallsPerRequest } from './syscalls.ts'
-import { wrkLoad } from './wrk-load.ts'
 
 /** All measurements of one contender in one cell. */
 export interface Series {
@@ -122,7 +121,7 @@ export class Rounds {
       return { contender: contender.name, samples: [], syscalls: undefined }
     })
     if (cell.kind === 'requests') {
-      for (const contender of contenders) await wrkLoad(contender, cell, WARM_UP_SECONDS)
+      for (const contender of contenders) await requestLoad(contender, cell, WARM_UP_SECONDS)
     }
     for (let round = 1; round <= this.options.rounds; round += 1) {
       for (const [index, contender] of contenders.entries()) {
@@ -146,7 +145,7 @@ async function compile(contender: Contender): Promise<void> {
   const cell = { kind: 'requests', name: '', sizeBytes: 100, connections: 32, fields: [] } as const
   let served = 0
   for (let second = 0; second < COMPILE_SECONDS_MAX && served < COMPILED_REQUESTS; second += 1) {
-    const { requests } = await wrkLoad(contender, cell, 1)
+    const { requests } = await requestLoad(contender, cell, 1)
     served += requests
   }
 }

@@ -1,9 +1,11 @@
 import { STREAM_BYTES } from './cells.ts'
-import type { Cell } from './cells.ts'
+import type { Cell, RequestCell } from './cells.ts'
 import type { Contender } from './contender.ts'
+import { h2load } from './h2load.ts'
+import { pacedLoad } from './paced-load.ts'
 import { cpuUs, peakRssBytes, resetPeak } from './process-usage.ts'
 import { streamLoad } from './stream-load.ts'
-import { wrkLoad } from './wrk-load.ts'
+import { wrkLoad, type LoadResult } from './wrk-load.ts'
 
 /** The measurements of one contender in one round of a cell. */
 export interface Sample {
@@ -45,10 +47,21 @@ interface Load extends Pick<Sample, 'p50Us' | 'p99Us' | 'failed'> {
 
 async function runLoad(contender: Contender, cell: Cell, seconds: number): Promise<Load> {
   if (cell.kind === 'requests') {
-    const { requests, ...rest } = await wrkLoad(contender, cell, seconds)
+    const { requests, ...rest } = await requestLoad(contender, cell, seconds)
     return { units: requests, ...rest }
   }
   const durationUs = await streamLoad(contender, cell)
   const hasFailed = Number.isNaN(durationUs)
   return { units: hasFailed ? Number.NaN : 1, durationUs, failed: hasFailed ? 1 : 0 }
+}
+
+/** Sends the requests of a cell for some seconds, in the protocol of the contender. */
+export async function requestLoad(
+  contender: Contender,
+  cell: RequestCell,
+  seconds: number,
+): Promise<LoadResult> {
+  const { rate } = cell
+  if (rate !== undefined) return pacedLoad(contender, cell, { rate, seconds })
+  return (contender.name === 'http2' ? h2load : wrkLoad)(contender, cell, seconds)
 }

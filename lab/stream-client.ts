@@ -1,5 +1,6 @@
 import { connect } from 'node:net'
 import { STREAM_BYTES } from './cells.ts'
+import { CountedResponse, requestHead } from './counted-response.ts'
 
 /**
  * The load of the stream cells, as a separate program: `stream-client.ts <down|up> <port> [header]`
@@ -41,43 +42,6 @@ async function upload(port: number, header?: string): Promise<number> {
     send()
   })
   return Number(answer.text)
-}
-
-function requestHead(line: string, header: string | undefined, more: readonly string[]): string {
-  const fields = ['Host: 127.0.0.1', ...(header === undefined ? [] : [header]), ...more]
-  return [`${line} HTTP/1.1`, ...fields, '', ''].join('\r\n')
-}
-
-/** Counts the bytes of a response, and keeps its beginning. */
-class CountedResponse {
-  contentLength = Number.NaN
-  bodyBytes = 0
-  /** The body, if it is short. */
-  text = ''
-  private headText: string | undefined = ''
-
-  get isComplete(): boolean {
-    return this.bodyBytes >= this.contentLength
-  }
-
-  push(bytes: Buffer): void {
-    if (this.headText === undefined) {
-      this.body(bytes)
-      return
-    }
-    const before = this.headText.length
-    this.headText += bytes.toString('latin1')
-    const end = this.headText.indexOf('\r\n\r\n')
-    if (end === -1) return
-    this.contentLength = Number(/^content-length: *(\d+)/im.exec(this.headText)?.[1])
-    this.headText = undefined
-    this.body(bytes.subarray(end + 4 - before))
-  }
-
-  private body(bytes: Buffer): void {
-    this.bodyBytes += bytes.length
-    if (this.bodyBytes < 100) this.text += bytes.toString('latin1')
-  }
 }
 
 async function exchange(

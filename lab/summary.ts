@@ -13,9 +13,10 @@ export interface Spread {
 export interface Row {
   readonly contender: ContenderName
   readonly cpuUs: Spread
-  /** Processor time as a multiple of that of another contender in the same round. */
+  /** Its processor time as a multiple of that of two nginx. */
   readonly vsNginx2: Spread | undefined
-  readonly vsPiko: Spread | undefined
+  /** Piko's processor time as a multiple of this contender's. */
+  readonly pikoVs: Spread | undefined
   readonly rate: Spread
   readonly p50Us: number | undefined
   readonly p99Us: number | undefined
@@ -38,8 +39,8 @@ export function summarize({ cell, series }: CellResult): CellSummary {
     return {
       contender,
       cpuUs: spread(samples.map(({ cpuUs }) => cpuUs)),
-      vsNginx2: ratio(one, nginx2),
-      vsPiko: ratio(one, piko),
+      vsNginx2: ratio(one, nginx2, 'cpuUs'),
+      pikoVs: ratio(piko, one, 'cpuUs'),
       rate: spread(samples.map(({ rate }) => rate)),
       p50Us: medianOf(samples.map(({ p50Us }) => p50Us)),
       p99Us: medianOf(samples.map(({ p99Us }) => p99Us)),
@@ -51,12 +52,19 @@ export function summarize({ cell, series }: CellResult): CellSummary {
   return { cell, rows }
 }
 
-/** The ratio between adjacent samples of the same round. */
-function ratio(one: Series, base: Series | undefined): Spread | undefined {
-  if (base === undefined || one.contender === 'direct') return undefined
-  return spread(
-    one.samples.map(({ cpuUs }, round) => cpuUs / (base.samples[round]?.cpuUs ?? Number.NaN)),
-  )
+/** What two contenders are compared by. */
+export type Measure = 'cpuUs' | 'rate' | 'p99Us'
+
+/** The ratio between samples of the same round; undefined unless both went through proxies. */
+export function ratio(
+  one: Series | undefined,
+  base: Series | undefined,
+  measure: Measure,
+): Spread | undefined {
+  if (one === undefined || base === undefined) return undefined
+  if (one.contender === 'direct' || base.contender === 'direct') return undefined
+  const at = ({ samples }: Series, round: number): number => samples[round]?.[measure] ?? Number.NaN
+  return spread(one.samples.map((_, round) => at(one, round) / at(base, round)))
 }
 
 /** Ignores failed samples, which are NaN. */

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import type { RequestCell } from './cells.ts'
 import type { Contender } from './contender.ts'
 import { SEARCH_PATH, isInstalled } from './requirements.ts'
-import { wrkLoad } from './wrk-load.ts'
+import { requestLoad } from './sample.ts'
 
 const EVENT = ['-e', 'raw_syscalls:sys_enter', '-x', ',']
 const ENV = { ...process.env, PATH: SEARCH_PATH }
@@ -30,7 +30,7 @@ export async function syscallsPerRequest(
   cell: RequestCell,
 ): Promise<readonly number[]> {
   const counters = contender.pids.map((pid) => new SyscallCounter(pid))
-  const { requests } = await wrkLoad(contender, cell, 1)
+  const { requests } = await requestLoad(contender, cell, 1)
   const counts = await Promise.all(counters.map(async (counter) => counter.stop()))
   // Excludes the masters of nginx, which only wait.
   return counts.map((count) => count / requests).filter((perRequest) => perRequest > 0.01)

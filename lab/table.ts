@@ -9,6 +9,9 @@ const LABELS: Readonly<Record<ContenderName, string>> = {
   nginx2: 'nginx ×2',
   piko: 'piko',
   relayed: 'piko, relayed',
+  http2: 'piko, HTTP/2',
+  previous: 'previous release',
+  deployed: 'deployed Piko',
   peer: 'peer',
 }
 
@@ -19,10 +22,10 @@ interface Column {
 
 const NONE = '–'
 
-const RATIO: Column = {
-  title: '× nginx ×2',
-  cell: ({ vsNginx2 }) => (vsNginx2 === undefined ? NONE : vsNginx2.median.toFixed(2)),
-}
+const RATIOS: readonly Column[] = [
+  { title: '× nginx ×2', cell: ({ vsNginx2 }) => vsNginx2?.median.toFixed(2) ?? NONE },
+  { title: 'piko ÷ this', cell: ({ pikoVs }) => pikoVs?.median.toFixed(3) ?? NONE },
+]
 const PEAK: Column = {
   title: 'peak MB',
   cell: ({ peakRssBytes }) => (peakRssBytes === 0 ? NONE : (peakRssBytes / 1e6).toFixed(0)),
@@ -31,7 +34,7 @@ const FAILED: Column = { title: 'failed', cell: ({ failed }) => (failed === 0 ? 
 
 const REQUEST_COLUMNS: readonly Column[] = [
   { title: 'CPU µs/request', cell: (row) => cpu(row, 1) },
-  RATIO,
+  ...RATIOS,
   { title: 'requests/s', cell: ({ rate }) => rate.median.toFixed(0) },
   { title: 'p50 ms', cell: ({ p50Us }) => milliseconds(p50Us) },
   { title: 'p99 ms', cell: ({ p99Us }) => milliseconds(p99Us) },
@@ -46,7 +49,7 @@ const REQUEST_COLUMNS: readonly Column[] = [
 
 const STREAM_COLUMNS: readonly Column[] = [
   { title: 'CPU ms/GiB', cell: (row) => cpu(row, 1_000) },
-  RATIO,
+  ...RATIOS,
   { title: 'MB/s', cell: ({ rate }) => `${rate.median.toFixed(0)} (${range(rate, 1)})` },
   PEAK,
   FAILED,

@@ -6,12 +6,12 @@ import type { RequestCell } from './cells.ts'
 import type { Contender } from './contender.ts'
 import { SEARCH_PATH } from './requirements.ts'
 
-/** The result of one sample with wrk. */
+/** The result of one sample of requests. */
 export interface LoadResult {
   readonly requests: number
   readonly durationUs: number
-  readonly p50Us: number
-  readonly p99Us: number
+  readonly p50Us?: number
+  readonly p99Us?: number
   /** Requests with an error, a status above 399, or a timeout. */
   readonly failed: number
 }
@@ -21,25 +21,25 @@ const REPORT = fileURLToPath(new URL('wrk-report.lua', import.meta.url))
 
 /** Runs wrk against a contender for some seconds, on the cores of this process. */
 export async function wrkLoad(
-  { port, header }: Pick<Contender, 'port' | 'header'>,
-  { sizeBytes, connections, fields }: RequestCell,
+  contender: Pick<Contender, 'port' | 'header'>,
+  cell: RequestCell,
   seconds: number,
   threads = 1,
 ): Promise<LoadResult> {
-  const { stdout } = await run(
-    'wrk',
-    [
-      ...[...fields, ...(header === undefined ? [] : [header])].flatMap((line) => ['-H', line]),
-      `-t${threads}`,
-      `-c${connections}`,
-      `-d${seconds}s`,
-      '-s',
-      REPORT,
-      `http://127.0.0.1:${port}/${sizeBytes}`,
-    ],
-    { env: { ...process.env, PATH: SEARCH_PATH } },
-  )
+  const args = [`-t${threads}`, `-c${cell.connections}`, `-d${seconds}s`, '-s', REPORT]
+  const { stdout } = await run('wrk', [...args, ...requestArgs(contender, cell)], {
+    env: { ...process.env, PATH: SEARCH_PATH },
+  })
   const line = stdout.split('\n').find((text) => text.startsWith('{'))
   if (line === undefined) throw new BenchError(`wrk reported nothing:\n${stdout}`)
   return JSON.parse(line) as LoadResult
+}
+
+/** The fields and the URL of the requests, as wrk and h2load take them. */
+export function requestArgs(
+  { port, header }: Pick<Contender, 'port' | 'header'>,
+  { sizeBytes, fields }: RequestCell,
+): string[] {
+  const lines = header === undefined ? fields : [...fields, header]
+  return [...lines.flatMap((line) => ['-H', line]), `http://127.0.0.1:${port}/${sizeBytes}`]
 }
