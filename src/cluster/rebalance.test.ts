@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { upstreamsToLend, upstreamsToShed } from './rebalance.ts'
+import { upstreamsToHandOver, upstreamsToLend, upstreamsToShed } from './rebalance.ts'
 
 const CONFIG = { threshold: 0.2, shedRate: 0.05, minConns: 50 }
 
@@ -40,4 +40,14 @@ test('upstreamsToLend: the node that seeks has no fewer than the least of the ot
   )
   expect(upstreamsToLend(43, 41, 3)).toBe(1)
   expect(upstreamsToLend(41, 41, 3)).toBe(0)
+})
+
+test.each([
+  ['a worker above the average of its node hands over', [200, 0], [], [10, 0]],
+  ['only the part above the threshold moves', [123, 77], [], [3, 0]],
+  ['nodes with fewer upstreams change nothing', [200, 0], [0], [10, 0]],
+  ['a worker keeps its part of the average of the cluster', [100, 0], [200, 200, 200], [0, 0]],
+])('upstreamsToHandOver: %s', (_name, workers, others, counts) => {
+  const config = { threshold: 0.2, shedRate: 0.1, minConns: 10 }
+  expect(upstreamsToHandOver(workers, others, config)).toEqual(counts)
 })

@@ -21,11 +21,36 @@ export interface RebalanceConfig {
 export function upstreamsToShed(
   local: number,
   others: readonly number[],
+  config: RebalanceConfig,
+): number {
+  return excessOf(local, averageOf([local, ...others]), config)
+}
+
+/**
+ * The number of upstreams that each of a node's `workers` hands over to the others now. `others`
+ * are the numbers of the other live nodes: behind a load balancer most upstreams go there instead,
+ * so a worker keeps its part of the cluster's average even if the other workers have none.
+ */
+export function upstreamsToHandOver(
+  workers: readonly number[],
+  others: readonly number[],
+  config: RebalanceConfig,
+): number[] {
+  const local = averageOf(workers) * workers.length
+  const average = Math.max(local, averageOf([local, ...others])) / workers.length
+  return workers.map((count) => excessOf(count, average, config))
+}
+
+function averageOf(counts: readonly number[]): number {
+  return counts.reduce((sum, count) => sum + count, 0) / counts.length
+}
+
+function excessOf(
+  local: number,
+  average: number,
   { threshold, shedRate, minConns }: RebalanceConfig,
 ): number {
-  if (threshold === 0 || others.length === 0 || local < minConns) return 0
-  const total = others.reduce((sum, count) => sum + count, local)
-  const average = total / (others.length + 1)
+  if (threshold === 0 || local < minConns) return 0
   const excess = Math.floor(local - average * (1 + threshold))
   return Math.max(0, Math.min(excess, Math.ceil(average * shedRate)))
 }

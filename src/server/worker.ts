@@ -101,6 +101,7 @@ export class Worker {
         this.stopVacating = this.parts.upstream.tunnels.vacate()
       },
       shed: (count) => this.parts.upstream.tunnels.shed(count),
+      handOver: (count) => this.parts.upstream.tunnels.handOver(count),
       lend: ({ count, there }) => {
         const known = new Set(there)
         this.parts.upstream.tunnels.lend(count, (routeKey) => known.has(routeKey))

@@ -28,12 +28,13 @@ async function start(command: readonly string[], pattern: RegExp): Promise<RegEx
 }
 
 test.each([
-  ['linux_x64', []],
-  ['linux_arm64', ['qemu-aarch64', '-L', '/usr/aarch64-linux-gnu']],
+  ['linux_x64', 1, []],
+  ['linux_x64', 2, []],
+  ['linux_arm64', 1, ['qemu-aarch64', '-L', '/usr/aarch64-linux-gnu']],
 ] as const)(
-  'the executable for %s carries a request',
+  'the executable for %s carries a request (workers: %i)',
   { timeout: 120_000 },
-  async (platform, under) => {
+  async (platform, workers, under) => {
     const folder = mkdtempSync(join(tmpdir(), 'piko-executable-'))
     onTestFinished(() => rmSync(folder, { recursive: true }))
     const archive = join(artefacts as string, `piko_${version}_${platform}.tar.gz`)
@@ -49,7 +50,10 @@ test.each([
     const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
     const bound = ports.map((port) => `--${port}.bind-addr=127.0.0.1:0`)
     const line = /"msg":"node started".*"proxy-port":(\d+),"upstream-port":(\d+)/
-    const [, proxy, upstream] = await start([...piko, 'server', ...bound], line)
+    const [, proxy, upstream] = await start(
+      [...piko, 'server', `--workers=${workers}`, ...bound],
+      line,
+    )
     const { port } = service.address() as { port: number }
     const url = ['--connect.url', `http://127.0.0.1:${upstream}`]
     const agent = [...piko, 'agent', 'http', 'my-endpoint', String(port), ...url]

@@ -6,7 +6,7 @@ import { startMember, startNodeProcess, workersOf, type NodeProcess } from '../s
 import { openRequest, responseTo, send, bodyOf } from '../support/http-client.ts'
 import { startHeldService } from '../support/held-service.ts'
 import { HttpService } from '../support/http-service.ts'
-import { ENDPOINT, startAgent } from '../support/piko.ts'
+import { dialPort, ENDPOINT, startAgent } from '../support/piko.ts'
 import { isAlive } from '../support/running-program.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 
@@ -36,6 +36,10 @@ async function connectAgent(node: NodeProcess, service: HttpService, count = 1):
     const page = await fetch(`http://127.0.0.1:${node.admin.port}/status/upstream/endpoints`)
     expect(await page.json()).toEqual({ [ENDPOINT]: count })
   })
+}
+
+async function successorStarted(node: NodeProcess, known: readonly number[]): Promise<void> {
+  await node.program.line(new RegExp(`"worker started".*"pid":(?!(?:${known.join('|')})\\b)\\d`))
 }
 
 test('workers: each serves every endpoint, and the node counts for all of them', async () => {
@@ -77,8 +81,32 @@ test('workers: one that is killed costs what is in flight on it, and is replaced
   expect(new Set(await Promise.all(outcomes))).toEqual(new Set([200, 'lost']))
   const responses = await Promise.all(Array.from({ length: 10 }, async () => send(node.proxy)))
   expect(responses.every(({ status }) => status === 200)).toBe(true)
-  await node.program.line(new RegExp(`"worker started".*"pid":(?!${first}\\b|${second}\\b)(\\d+)`))
+  await successorStarted(node, [first, second])
   expect(isAlive(second)).toBe(true)
+})
+
+test('workers: rebalancing gives a new worker its part of the tunnels', async () => {
+  const { service } = await startHeldService()
+  const settings = ['threshold=0.1', 'shed-rate=0.1', 'min-conns=1']
+  const node = await startTwo(settings.map((setting) => `--upstream.rebalance.${setting}`))
+  const [first, second] = await workersOf(node)
+  // A worker that stands still gets one connection, and all others go to the second one.
+  process.kill(first, 'SIGSTOP')
+  await dialPort(node.upstream)
+  await dialPort(node.upstream)
+  for (let count = 1; count <= 6; count++) await connectAgent(node, service, count)
+  process.kill(first, 'SIGKILL')
+  await successorStarted(node, [first, second])
+  // With a tunnel at each worker, none of them hands a request to the other.
+  const relayed = async () => metricOf(node, 'piko_workers_relayed_requests_total')
+  const statuses = new Set<number>()
+  await vi.waitFor(async () => {
+    const before = await relayed()
+    const responses = await Promise.all(Array.from({ length: 10 }, async () => send(node.proxy)))
+    for (const { status } of responses) statuses.add(status)
+    expect(await relayed()).toBe(before)
+  }, 30_000)
+  expect(statuses).toEqual(new Set([200]))
 })
 
 test('workers: they end with the process that started them', async () => {

@@ -1,4 +1,4 @@
-# -- Nodes of the cluster. Ignored when `autoscaling.enabled`.
+# -- Nodes of the cluster. Prefer more of them to `config.workers`: pods spread over machines and fail one by one. Ignored when `autoscaling.enabled`.
 replicaCount: 3
 
 image:

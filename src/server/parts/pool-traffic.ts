@@ -6,6 +6,7 @@ import type { Membership } from '../peers/membership.ts'
 import type { RecordStore } from '../records/record-store.ts'
 import type { CallHandlers } from '../relay/call-handlers.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
+import type { WorkerUpstreams } from '../tunnels/rebalancer.ts'
 import type { DialledListeners } from '../tunnels/upstream-search.ts'
 import type { ProcessSheet, UsageLedger } from '../usage/usage-ledger.ts'
 import { sendableSettings } from '../../workers/sent-settings.ts'
@@ -139,6 +140,14 @@ export class PoolTunnels implements NodeTunnels {
 
   get stayingCount(): number {
     return this.pool.workers.load.stayingTunnels
+  }
+
+  get workers(): WorkerUpstreams[] {
+    const serving = [...this.pool.workers.all()].filter(({ isRetiring }) => !isRetiring)
+    return serving.map(({ load, process }) => ({
+      stayingCount: load.stayingTunnels,
+      handOver: (count) => process.channel.tell('handOver', count),
+    }))
   }
 
   shed(count: number): void {

@@ -1,6 +1,11 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import { SEEKS_UPSTREAMS_KEY, type ClusterNode } from '../../cluster/node.ts'
-import { upstreamsToLend, upstreamsToShed, type RebalanceConfig } from '../../cluster/rebalance.ts'
+import {
+  upstreamsToHandOver,
+  upstreamsToLend,
+  upstreamsToShed,
+  type RebalanceConfig,
+} from '../../cluster/rebalance.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import { UpstreamSearch, type DialledListeners } from './upstream-search.ts'
@@ -29,11 +34,20 @@ export interface SheddingUpstreams {
   shed(count: number): void
   /** Asks so many to go to a node that seeks some; `isThere`: whether it has the endpoint. */
   lend(count: number, isThere: (routeKey: RouteKey) => boolean): void
+  /** The part of each worker, in a node with workers. */
+  readonly workers?: readonly WorkerUpstreams[]
+}
+
+/** The upstreams of one worker. */
+export interface WorkerUpstreams {
+  readonly stayingCount: number
+  /** Asks so many upstreams to dial again; the other workers take them. */
+  handOver(count: number): void
 }
 
 /**
  * Sends upstreams to other nodes while this one has far more than its share, or while another node
- * seeks some (UpstreamSearch) and has no more than this one.
+ * seeks some (UpstreamSearch) and has no more than this one. Otherwise it evens out the workers.
  */
 export class Rebalancer {
   private readonly options: RebalancerOptions
@@ -67,10 +81,24 @@ export class Rebalancer {
         ? 0
         : Math.min(upstreamsToLend(local, upstreamCount(seeker), others.length + 1), LENT_MAX)
     const count = Math.max(excess, lent)
-    if (count === 0) return
+    if (count === 0) return this.evenOutWorkers(others)
     logger.info('rebalancing', { upstreams: local, 'sent-away': count })
     if (lent > excess) upstreams.lend(count, (routeKey) => seeker?.endpoints.has(routeKey) === true)
     else upstreams.shed(count)
+  }
+
+  /** The tunnels of a worker that died are with the others before its successor has started. */
+  private evenOutWorkers(others: readonly ClusterNode[]): void {
+    const { config, upstreams, logger } = this.options
+    const { workers } = upstreams
+    if (workers === undefined) return
+    const staying = workers.map(({ stayingCount }) => stayingCount)
+    const counts = upstreamsToHandOver(staying, others.map(upstreamCount), config)
+    for (const [i, count] of counts.entries()) {
+      if (count === 0) continue
+      logger.info('rebalancing workers', { upstreams: staying[i], 'sent-away': count })
+      workers[i]?.handOver(count)
+    }
   }
 
   /** Tells the other nodes whether this one seeks upstreams. */

@@ -97,7 +97,7 @@ const rebalanceSection = section(
       help: 'A node with fewer upstreams than this keeps them.',
     }),
   },
-  { help: 'How upstreams are spread over the nodes again after one has joined.' },
+  { help: 'How upstreams are spread over the nodes, and over workers, after one has joined.' },
 )
 
 export const upstreamSection = section(

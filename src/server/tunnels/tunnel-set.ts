@@ -206,10 +206,14 @@ export class TunnelSet {
 
   /** Asks so many listeners, drawn at random, to go to another node. */
   shed(count: number): void {
-    this.askToLeave(
-      [...this.tunnels].filter(({ isLeaving }) => !isLeaving),
-      count,
-    )
+    this.askToLeave(draw(this.staying, count))
+  }
+
+  /** The same, but the other workers of this node take them, too. */
+  handOver(count: number): void {
+    const tunnels = draw(this.staying, count)
+    this.asked(tunnels.map(nameOf))
+    this.askToLeave(tunnels)
   }
 
   /**
@@ -217,29 +221,21 @@ export class TunnelSet {
    * of endpoints that are there come last: they may have a tunnel to that node already.
    */
   lend(count: number, isThere: (routeKey: RouteKey) => boolean): void {
-    const movable = [...this.tunnels].filter((tunnel) => !tunnel.isLeaving && tunnel.movesFirst)
-    const left =
-      count -
-      this.askToLeave(
-        movable.filter(({ routeKey }) => !isThere(routeKey)),
-        count,
-      )
-    this.askToLeave(
-      movable.filter(({ routeKey }) => isThere(routeKey)),
-      left,
-    )
+    const movable = this.staying.filter(({ movesFirst }) => movesFirst)
+    const absent = movable.filter(({ routeKey }) => !isThere(routeKey))
+    const present = movable.filter(({ routeKey }) => isThere(routeKey))
+    const first = draw(absent, count)
+    this.askToLeave([...first, ...draw(present, count - first.length)])
   }
 
-  /** Returns how many of `tunnels` were asked. */
-  private askToLeave(tunnels: Tunnel[], count: number): number {
-    const sent = Math.min(count, tunnels.length)
-    for (let left = sent; left > 0; left--) {
-      const [tunnel] = tunnels.splice(Math.floor(Math.random() * tunnels.length), 1)
-      // The node stays, so that requests in flight may take as long as they need.
-      tunnel?.drain(SHED)
-    }
-    this.sentAway.inc(sent)
-    return sent
+  private get staying(): Tunnel[] {
+    return [...this.tunnels].filter(({ isLeaving }) => !isLeaving)
+  }
+
+  private askToLeave(tunnels: readonly Tunnel[]): void {
+    // The node stays, so that requests in flight may take as long as they need.
+    for (const tunnel of tunnels) tunnel.drain(SHED)
+    this.sentAway.inc(tunnels.length)
   }
 
   /**
@@ -247,7 +243,7 @@ export class TunnelSet {
    * long as they need. Returns a call that stops asking.
    */
   vacate(): () => void {
-    const staying = [...this.tunnels].filter(({ isLeaving }) => !isLeaving)
+    const { staying } = this
     return stagger(staying, {
       withinMs: staying.length * DRAIN_NOTICE_MS,
       visit: (tunnel) => {
@@ -278,6 +274,12 @@ export class TunnelSet {
     this.stopRedials()
     for (const tunnel of this.tunnels) tunnel.end()
   }
+}
+
+/** Removes so many of `tunnels` at random, or all, and returns them. */
+function draw(tunnels: Tunnel[], count: number): Tunnel[] {
+  const drawOne = (): Tunnel[] => tunnels.splice(Math.floor(Math.random() * tunnels.length), 1)
+  return Array.from({ length: Math.min(count, tunnels.length) }, drawOne).flat()
 }
 
 function nameOf({ routeKey, agent }: Tunnel): ListenerName {

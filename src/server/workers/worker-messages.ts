@@ -87,6 +87,7 @@ export interface WorkerMethods {
   stay(body: null): void
   vacate(body: null): void
   shed(count: number): void
+  handOver(count: number): void
   /** `there`: endpoints that the node has which seeks upstreams. */
   lend(order: { readonly count: number; readonly there: readonly RouteKey[] }): void
   moveListeners(departure: WorkerDeparture): void
