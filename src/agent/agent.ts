@@ -263,7 +263,7 @@ export class Agent implements Reloadable<AgentConfig> {
     listenerId: string,
     features: readonly AgentFeature[],
   ) {
-    const { url, tenantId, timeoutMs, proxyUrl, tunnels } = this.config.connect
+    const { url, tenantId, name, timeoutMs, proxyUrl, tunnels } = this.config.connect
     return {
       url,
       endpointId,
@@ -281,6 +281,7 @@ export class Agent implements Reloadable<AgentConfig> {
       windowBytes: this.config.stream.maxWindowSize,
       announcement: listenerAnnouncement({
         listenerId,
+        name: name === '' ? undefined : name,
         features,
         affinity: parseAffinityMode(affinity),
         share: { weight, priority },

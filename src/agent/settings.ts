@@ -21,6 +21,11 @@ const connectSection = section(
     }),
     ...connectFields('The agent retries without end.'),
     tenantId: text({ basic: true, help: 'Tenant to register the endpoints for.' }),
+    name: text({
+      help:
+        'Name of this agent in the API, the dashboard, events and the logs of nodes; at most 128 ' +
+        'characters are sent. By default the name of the host.',
+    }),
     tunnels: integer({
       default: DEFAULT_TUNNELS,
       aliases: ['connections'],

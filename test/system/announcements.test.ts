@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { IncomingHttpHeaders, Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { hostname } from 'node:os'
 import { expect, onTestFinished, test } from 'vitest'
 import { AGENT_FIELD, parseAgent } from '../../src/announcement/agent-announcement.ts'
 import type { AgentAnnouncement } from '../../src/announcement/agent-announcement.ts'
@@ -88,6 +89,14 @@ test('an agent keeps the id of a listener over reconnects; each listener has its
   const other = (await node.announced(3))[2]
   expect(other?.listenerId).not.toBe(first?.listenerId)
   expect(other?.name).toBe(first?.name)
+})
+
+test('an agent has the name of its host, or that of connect.name', async () => {
+  const node = await HandshakeRecorder.start()
+  await startAgent(node.at, { port: 1 })
+  await startAgent(node.at, { port: 1 }, { flags: ['--connect.name=Presse 7, Köln'] })
+  const agents = await node.announced(2)
+  expect(agents.map(({ name }) => name)).toEqual([hostname(), 'Presse 7, Köln'])
 })
 
 test('agents say how they keep logins apart', async () => {
