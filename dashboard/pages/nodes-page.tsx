@@ -96,8 +96,12 @@ function NodeCard({ node, isOnly, changed }: CardProps): JSX.Element {
 
 function reportFacts(report: NodeReport): readonly (readonly [string, JSX.Element | string])[] {
   const { version, commit, node_version: nodeVersion } = report
+  const known = (count: number | undefined): string =>
+    count === undefined ? '–' : countText(count)
   return [
     ['Requests in flight', countText(report.requests_in_flight)],
+    ['Relayed to others', known(report.relayed_out)],
+    ['Relayed by others', known(report.relayed_in)],
     ['Event loop busy', shareText(report.event_loop_busy)],
     [
       'Memory',

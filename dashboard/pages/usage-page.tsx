@@ -136,7 +136,7 @@ function countColumns(total: UsageCountsDocument): readonly Column<UsageCountsDo
     { title: 'From clients', isNumber: true, cell: (row) => bytesText(row.received_bytes) },
     { title: 'To clients', isNumber: true, cell: (row) => bytesText(row.sent_bytes) },
     {
-      title: 'Tunnels connected',
+      title: 'Tunnel time, summed',
       isNumber: true,
       cell: ({ tunnel_seconds: seconds }) => spanText(seconds * 1_000),
     },

@@ -168,8 +168,8 @@ test.each([[[]], [['--cluster.secret', 'a secret of the cluster, long enough']]]
     const nodes = await fetch(`http://127.0.0.1:${other.addresses.admin.port}/api/v1/nodes`)
     expect(await nodes.json()).toMatchObject({
       nodes: [
-        { id: 'n2', status: 'active' },
-        { id: 'n1', status: 'active', tunnels: 1, report: { tunnels: 1 } },
+        { id: 'n2', status: 'active', report: { relayed_out: 10, relayed_in: 0 } },
+        { id: 'n1', status: 'active', tunnels: 1, report: { tunnels: 1, relayed_in: 10 } },
       ],
     })
     // The other way round: a client of any worker reaches an upstream of the other node.

@@ -38,7 +38,9 @@ import { UsageView } from '../presence/usage-view.ts'
 import type { ProxyPort } from '../proxy/proxy-port.ts'
 import type { RequestJournal } from '../proxy/request-journal.ts'
 import type { NodeCalls } from '../relay/node-calls.ts'
+import type { RelaySessions } from '../relay/relay-sessions.ts'
 import type { RetryAllowance } from '../routing/retry-budget.ts'
+import type { Router } from '../routing/router.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { UpstreamPort } from '../tunnels/upstream-port.ts'
@@ -56,6 +58,8 @@ export interface TrafficViewParts {
   readonly registry: EndpointRegistry
   readonly table: ClusterTable
   readonly calls: NodeCalls
+  readonly router: Router
+  readonly relays: RelaySessions
   readonly rules: BalancingRules
   readonly upstream: UpstreamPort
   readonly proxy: ProxyPort
@@ -121,6 +125,8 @@ export function buildTrafficViews(parts: TrafficViewParts) {
         tunnels: upstream.tunnels.stayingCount,
         requests_in_flight: proxy.requestCount,
         streams_in_flight: upstream.tunnels.streamCount,
+        relayed_out: parts.router.relayedCount,
+        relayed_in: parts.relays.receivedCount,
       }),
     }),
     tunnels: new TunnelView({ table, calls, tunnels: upstream.tunnels }),

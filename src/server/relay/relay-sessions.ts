@@ -106,6 +106,11 @@ export class RelaySessions {
     this.forWorkers = { ...shared, received: fromWorkers, workers: undefined }
   }
 
+  /** Requests and connections that other nodes relayed to this one. */
+  get receivedCount(): number {
+    return this.forNodes.received?.value ?? 0
+  }
+
   /** Calls `lost` whenever a session to a node breaks off or cannot be opened. */
   watchLost(lost: (nodeId: string) => void): void {
     this.lostWatchers.push(lost)

@@ -75,6 +75,11 @@ export class Router {
     })
   }
 
+  /** Requests and connections that were relayed to other nodes. */
+  get relayedCount(): number {
+    return [...this.remoteRequests.entries()].reduce((sum, { member }) => sum + member.value, 0)
+  }
+
   /** See UpstreamSource. */
   mayAppear({ routeKey, choice }: BalancedSearch): boolean {
     return choice?.isBound === true || this.table.vanishedRecently(routeKey, performance.now())

@@ -64,6 +64,8 @@ function mergeReports(reports: readonly NodeReport[]): NodeReport {
     tunnels: total((report) => report.tunnels),
     requests_in_flight: total((report) => report.requests_in_flight),
     streams_in_flight: total((report) => report.streams_in_flight),
+    relayed_out: total((report) => report.relayed_out ?? 0),
+    relayed_in: total((report) => report.relayed_in ?? 0),
     // The busiest process is the first that is saturated.
     event_loop_busy: Math.max(...reports.map((report) => report.event_loop_busy)),
     memory_bytes: total((report) => report.memory_bytes),

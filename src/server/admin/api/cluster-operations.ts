@@ -27,6 +27,12 @@ const nodeReport = object('NodeReport', 'What a node reports of itself.', {
   tunnels: integer('Tunnels to this node that take requests.'),
   requests_in_flight: integer('Requests and connections of clients of this node.'),
   streams_in_flight: integer('Requests and connections on the tunnels of this node.'),
+  relayed_out: optional(
+    integer('Requests and connections that it relayed to other nodes since its start.'),
+  ),
+  relayed_in: optional(
+    integer('Requests and connections that other nodes relayed to it since its start.'),
+  ),
   event_loop_busy: number(
     'Share of the time in which the event loop worked, over the last seconds: 1 is saturated.',
     { minimum: 0, maximum: 1 },
