@@ -9,7 +9,22 @@ import { ERROR_RESPONSES } from '../src/net/http/error-response.ts'
 const page = readFileSync('docs/manage/troubleshooting.md', 'utf8')
 
 /** The error texts of the tables: the code in the first cell of each row. */
-const listed = Array.from(page.matchAll(/^\| (?:\d{3} )?`([^`]+)` \|/gm), ([, text = '']) => text)
+const listed = Array.from(page.matchAll(/^\| (?:\d{3} )?`(.+?)` \|/gm)).flatMap(([, texts = '']) =>
+  texts.split('`, `'),
+)
+
+/** The folders whose errors reach clients and agents. Those of the API are in its reference. */
+const PORT_FOLDERS = ['balancing', 'edge', 'exchange', 'limits', 'proxy', 'routing', 'tunnels']
+  .map((folder) => `src/server/${folder}`)
+  .concat('src/http1', 'src/websocket')
+
+function sourceOf(folders: readonly string[]): string {
+  return execFileSync('git', ['ls-files', ...folders], { encoding: 'utf8' })
+    .split('\n')
+    .filter((path) => path.endsWith('.ts') && !path.endsWith('.test.ts'))
+    .map((path) => readFileSync(path, 'utf8'))
+    .join('\n')
+}
 
 test('troubleshooting has every error response of the program, with its status', () => {
   const responses = [...Object.values(ERROR_RESPONSES), ...Object.values(DENIALS)]
@@ -19,12 +34,16 @@ test('troubleshooting has every error response of the program, with its status',
   expect(missing).toEqual([])
 })
 
+test('troubleshooting has the errors that the proxy port and the upstream port add', () => {
+  const literals = sourceOf(PORT_FOLDERS).matchAll(/(?:\berror: |badRequest\()'([^']+)'/g)
+  const errors = Array.from(literals, ([, text = '']) => text)
+  expect(errors.length).toBeGreaterThan(20)
+  expect(errors.filter((text) => !listed.includes(text))).toEqual([])
+})
+
 test('troubleshooting has no error that the program does not write', () => {
-  const files = execFileSync('git', ['ls-files', 'src/**/*.ts'], { encoding: 'utf8' }).split('\n')
-  const source = files
-    .filter((path) => path !== '' && !path.endsWith('.test.ts'))
-    .map((path) => readFileSync(path, 'utf8'))
-    .join('\n')
+  const source = sourceOf(['src'])
+  const parts = listed.flatMap((text) => text.split('…'))
   expect(listed.length).toBeGreaterThan(20)
-  expect(listed.filter((text) => !source.includes(text))).toEqual([])
+  expect(parts.filter((text) => !source.includes(text))).toEqual([])
 })

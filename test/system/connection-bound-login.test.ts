@@ -4,6 +4,7 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { ERROR_RESPONSES } from '../../src/net/http/error-response.ts'
 import { adminPage, knowsEndpoint, startCluster } from '../support/cluster.ts'
+import { askHttp2, connectHttp2 } from '../support/http2-client.ts'
 import { NtlmService, ntlmMessage } from '../support/ntlm-service.ts'
 import { dialPort, ENDPOINT, startAgent, startServer, startTcpAgent } from '../support/piko.ts'
 import type { Wire } from '../support/wire.ts'
@@ -64,6 +65,21 @@ test('a login stays with the connection that it was made on', async () => {
   // Services and logs see nothing of what keeps them apart.
   const logged = JSON.stringify([agent.log.everything(), node.log.everything()])
   expect(service.fields.join() + logged).not.toMatch(/x-piko-connection/i)
+})
+
+test('an HTTP/2 connection may carry several users, and keeps no login', async () => {
+  const service = await NtlmService.start()
+  const [owner, edge] = await startCluster(2)
+  await startAgent(owner!.addresses.upstream, service)
+  await knowsEndpoint(edge!, 'n1')
+  for (const { addresses } of [owner!, edge!]) {
+    expect(await logIn(await dialPort(addresses.proxy), 'alice')).toBe(alice)
+    const session = await connectHttp2(addresses.proxy)
+    const step = (type: 1 | 3) => ({ authorization: `NTLM ${ntlmMessage(type, 'bob')}` })
+    for (const headers of [{}, step(1), step(3), {}]) {
+      expect((await askHttp2(session, headers)).status).toBe(401)
+    }
+  }
 })
 
 test('a login stays with its connection through another node, as does the next one', async () => {

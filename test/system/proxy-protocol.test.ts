@@ -88,7 +88,7 @@ test('a trusted balancer has to send a header', async () => {
   expect(await metricOf(node, 'piko_proxy_protocol_errors_total')).toBe(1)
 })
 
-test('from others a header is a malformed request', async () => {
+test('a PROXY header of an untrusted client is a malformed request', async () => {
   const node = await startNode([
     '--proxy.proxy-protocol=true',
     '--proxy.trusted-proxies',

@@ -231,7 +231,7 @@ test('Without `admin.auth` no web page reads the admin port by a name of its own
   }
 })
 
-test('Without `admin.auth` clients read status and metrics; none changes anything', async () => {
+test('Without `admin.auth` clients read status and metrics, and cannot write to them', async () => {
   const node = await startServer()
   for (const path of ['/metrics', '/status/upstream/endpoints', '/status/cluster/nodes']) {
     expect((await adminPage(node, path)).status).toBe(200)
@@ -240,6 +240,25 @@ test('Without `admin.auth` clients read status and metrics; none changes anythin
       expect((await fetch(url, { method })).status).toBe(405)
     }
   }
+})
+
+test('Without `admin.auth` only a loopback port takes actions and shows requests', async () => {
+  const statuses = async ({ addresses }: RunningServer, fields = {}): Promise<number[]> => {
+    const api = `http://127.0.0.1:${addresses.admin.port}/api/v1`
+    const headers = { 'content-type': 'application/json', ...fields }
+    const responses = await Promise.all([
+      fetch(`${api}/endpoints/${ENDPOINT}/block`, { method: 'POST', headers, body: '{}' }),
+      fetch(`${api}/requests`, { headers }),
+      fetch(`${api}/config`, { headers }),
+    ])
+    await Promise.all(responses.map(async ({ body }) => body?.cancel()))
+    return responses.map(({ status }) => status)
+  }
+  const local = await startServer()
+  expect(await statuses(local)).toEqual([200, 200, 200])
+  expect(await statuses(local, { 'x-forwarded-for': '192.0.2.1' })).toEqual([403, 403, 403])
+  const exposed = await startServer(['--admin.bind-addr', '0.0.0.0:0'])
+  expect(await statuses(exposed)).toEqual([403, 403, 403])
 })
 
 test('With `admin.auth` a client without a token reads liveness and readiness only', async () => {

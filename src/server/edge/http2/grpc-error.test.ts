@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest'
+import { fieldValue } from '../../../http1/head/fields.ts'
+import { grpcErrorFields } from './grpc-error.ts'
+
+test.each([
+  [502, '14'],
+  [401, '16'],
+  [429, '8'],
+  [504, '4'],
+  [421, '2'],
+])('grpcErrorFields: a refusal with %i has grpc-status %s', (status, grpcStatus) => {
+  const fields = grpcErrorFields({ status, error: '100 % voll: ä', kind: 'request' })
+  expect(fieldValue(fields, 'grpc-status')).toBe(grpcStatus)
+  expect(fieldValue(fields, 'grpc-message')).toBe('100 %25 voll: %C3%A4')
+})
