@@ -63,7 +63,7 @@ export class MuxStream implements Stream, Opener, SenderStream {
   private hasConfirmed = false
   /** FIN follows the written bytes, and received bytes are dropped. */
   private isFinishing = false
-  /** That FIN was sent: nothing is in flight on the stream. */
+  /** That FIN was sent, or the peer has closed the stream: nothing is in flight on the stream. */
   private isFinished = false
   /** The time at which the stream is reset unless the peer sends something; see `tick`. */
   private deadlineMs = Infinity
@@ -214,10 +214,11 @@ export class MuxStream implements Stream, Opener, SenderStream {
     if (next === 'closed') this.leave('peerFin')
     else this.advance('peerFin')
     this.handler?.end()
-    if (this.host.config.peerHalfCloses !== false || !this.isWritable) return true
+    if (this.host.config.peerHalfCloses !== false || this.isClosed) return true
     // The peer has closed the whole stream: what this side still writes has no reader.
     const { handler } = this
     this.finish()
+    this.countAsFinished()
     handler?.reset(new YamuxError('ended'))
     return true
   }
@@ -258,8 +259,7 @@ export class MuxStream implements Stream, Opener, SenderStream {
   tick(nowMs: number): void {
     if (nowMs < this.deadlineMs) return
     const isEnding = this.state === 'localEnded' || this.isFinishing
-    const code = isEnding ? 'half-close-timeout' : 'open-timeout'
-    this.fail(new YamuxError(code))
+    this.fail(new YamuxError(isEnding ? 'half-close-timeout' : 'open-timeout'))
   }
 
   /** A slot for a SYN is free. */
@@ -348,14 +348,16 @@ export class MuxStream implements Stream, Opener, SenderStream {
   private finishNow(): void {
     const hasSentFin = this.state === 'localEnded' || this.state === 'openingEnded'
     if (!this.isFinishing || !hasSentFin) return
-    if (this.host.config.peerReadsEnded === true) {
-      this.sendRst(ResetReason.ended)
-      this.leave('aborted')
-    } else if (!this.isFinished) {
-      this.isFinished = true
-      this.host.finished()
-      this.renewHalfClose()
-    }
+    if (this.host.config.peerReadsEnded !== true) return this.countAsFinished()
+    this.sendRst(ResetReason.ended)
+    this.leave('aborted')
+  }
+
+  private countAsFinished(): void {
+    if (this.isFinished || this.isClosed) return
+    this.isFinished = true
+    this.host.finished()
+    this.renewHalfClose()
   }
 
   private claimSlot(): boolean {

@@ -407,6 +407,21 @@ describe('finish', () => {
     expect(seen).toEqual(['end'])
   })
 
+  test.each([false, true])(
+    'bytes for such a peer are not in flight (finished before: %s)',
+    (isFinished) => {
+      const world = new World({ peerHalfCloses: false })
+      const [stream] = world.openAcked()
+      stream.write(new Uint8Array(INITIAL_WINDOW_BYTES + 1))
+      if (isFinished) stream.finish()
+      expect(world.session.streamCount).toBe(1)
+      world.peer('WindowUpdate|FIN 2 0')
+      expect(world.session.streamCount).toBe(0)
+      world.peer('WindowUpdate 2 4096')
+      expect([stream.isClosed, world.session.streamCount]).toEqual([true, 0])
+    },
+  )
+
   test('a peer’s RST means `ended` only after its FIN', () => {
     for (const [frames, heard] of [
       [

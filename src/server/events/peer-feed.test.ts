@@ -72,6 +72,16 @@ test('PeerFeed: a node that left gets nothing more, nor does one that refuses', 
   }
 })
 
+test('PeerFeed: a node that leaves between two tries is not waited for', async () => {
+  const world = new World()
+  world.failure = 'lost'
+  world.feed.send(1)
+  await world.pass()
+  expect(world.feed.isBusy).toBe(true)
+  world.gone.add('n2').add('n3')
+  expect(world.feed.isBusy).toBe(false)
+})
+
 test('PeerFeed: messages of other nodes are handed on one by one', () => {
   const world = new World()
   world.receive([1, { event: 2 }])

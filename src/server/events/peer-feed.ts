@@ -50,9 +50,9 @@ export class PeerFeed<Message> {
     })
   }
 
-  /** Whether some nodes have not received everything yet. */
+  /** Whether some nodes have not received everything yet, and have not left. */
   get isBusy(): boolean {
-    return this.queues.size > 0
+    return [...this.queues.keys()].some((nodeId) => this.options.mayReturn(nodeId))
   }
 
   send(message: Message): void {
