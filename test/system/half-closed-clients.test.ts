@@ -126,29 +126,47 @@ for (const [way, start] of WAYS) {
     expect(await peer.rest()).toBe('')
   })
 
-  test(`${way}: a client that has closed altogether is missed once it is written to`, async () => {
-    const { client, service, proxy } = await startWay(start)
+  test(`${way}: a client that has closed altogether is missed before a response`, async () => {
+    const { client, service } = await startWay(start)
     client.send(get('/'))
     const peer = await service.connection()
     await peer.head()
     client.finish()
     client.socket.destroy()
-    await noticed(proxy)
-    peer.send('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n')
     expect(await peer.rest()).toBe('')
   })
 }
 
-test('a client that has closed altogether is missed after the half-close timeout', async () => {
+test('a half-closed client counts as gone after the half-close timeout', async () => {
   const serverFlags = ['--proxy.http.half-close-timeout', '100ms']
   const { piko, service } = await pikoWithRawService({ serverFlags })
-  const { client, peer } = await halfClosed(piko, service)
-  client.socket.destroy()
+  const { peer } = await halfClosed(piko, service)
   expect(await peer.rest()).toBe('')
   const { request } = await piko.node.log.entry('request', ({ request: line }) => {
     return (line as { status: number }).status === 499
   })
   expect(request).toMatchObject({ reason: 'client closed' })
+})
+
+test('a client that has closed altogether is a 499 without that timeout', async () => {
+  const serverFlags = ['--proxy.http.half-close-timeout', '0']
+  const { piko, service } = await pikoWithRawService({ serverFlags })
+  const client = await piko.dial()
+  client.send(get('/'))
+  await (await service.connection()).head()
+  client.socket.destroy()
+  const { request } = await piko.node.log.entry('request', () => true)
+  expect(request).toMatchObject({ status: 499, reason: 'client closed' })
+})
+
+test('the bytes that probe a half-closed client are the first ones of its responses', async () => {
+  const { piko, service } = await pikoWithRawService()
+  const { client, peer } = await halfClosed(piko, service)
+  expect((await client.bytes(2)).toString()).toBe('HT')
+  peer.send(`HTTP/1.1 103 Early Hints\r\n\r\n${ok('late')}`)
+  expect(await client.rest()).toMatch(
+    /^TP\/1.1 103 Early Hints\r\n\r\nHTTP\/1.1 200 OK\r\n.*late$/s,
+  )
 })
 
 /** A request whose client has ended its side, and the node knows. */

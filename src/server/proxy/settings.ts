@@ -149,7 +149,7 @@ export const proxySection = section(
         help:
           'How long a client that ended its side of the connection behind its request waits for ' +
           'bytes of the response; it then counts as gone, since a client that closed the ' +
-          'connection looks the same. 0 turns it off.',
+          'connection may look the same. 0 turns it off.',
       }),
       idleTimeoutMs: duration({
         default: '5m',

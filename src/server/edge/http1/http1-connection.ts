@@ -292,7 +292,8 @@ export class Http1Connection implements RequestHandler, Timed {
   private ended(): void {
     const { state, reader } = this
     if (state.kind === 'idle' || state.kind === 'readingHead') return this.close()
-    if (state.kind !== 'inFlight' || state.request.body.isComplete || reader.isStopped) return
+    if (state.kind !== 'inFlight' || reader.isStopped) return
+    if (state.request.body.isComplete) return state.request.response.probe()
     reader.stop()
     this.isLast = true
     // The client has its response, and gives up the rest of its body.

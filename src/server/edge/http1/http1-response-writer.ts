@@ -22,6 +22,12 @@ const HELD_BYTES_MAX = 4_096
 /** Up to this size a response is copied into one buffer, which is cheaper than several writes. */
 const JOINED_BYTES_MAX = 16 * 1024
 
+/** Every response begins with it. */
+const VERSION = 'HTTP/1.1'
+
+/** The pause before each byte of a probe: a reset takes a round trip to arrive. */
+const PROBE_PAUSES_MS = [10, 10, 30, 100, 300] as const
+
 /** How the end of the body is told to the client. */
 type Ending = 'none' | 'length' | 'chunked' | 'close'
 
@@ -53,6 +59,8 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   private pieceBytes = 0
   private isDue = false
   private isEnding = false
+  /** Bytes of the next head that `probe` has sent. */
+  private probedBytes = 0
   /** The client waits for a 100 before it sends its body. */
   private awaitsContinue: boolean
   hasBegun = false
@@ -71,7 +79,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   informational(head: ResponseHead): void {
     if (head.status === 100) this.awaitsContinue = false
     if (this.isOldClient) return
-    this.add(formatResponseHead({ ...head, minorVersion: 1 }))
+    this.addHead(formatResponseHead({ ...head, minorVersion: 1 }))
     this.flushSoon()
   }
 
@@ -79,7 +87,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     this.ending = this.endingOf(framing)
     // The body may come all the same, or the next request in its place (RFC 9110 §10.1.1).
     if (this.awaitsContinue || this.ending === 'close') this.connection.last()
-    this.writeHead(`HTTP/1.1 ${status} ${reason}\r\n`, fields)
+    this.writeHead(`${VERSION} ${status} ${reason}\r\n`, fields)
     this.flushSoon()
   }
 
@@ -105,7 +113,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     if (!hasDate) text += `Date: ${new Date().toUTCString()}\r\n`
     if (!hasConnection) text += this.connectionLines()
     if (this.ending === 'chunked') text += 'Transfer-Encoding: chunked\r\n'
-    this.add(`${text}\r\n`)
+    this.addHead(`${text}\r\n`)
   }
 
   private connectionLines(): string {
@@ -148,7 +156,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     const { fields, body } = renderErrorResponse(errorResponse)
     const { status } = errorResponse
     if (this.awaitsContinue || closesConnection(errorResponse)) this.connection.last()
-    this.writeHead(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`, fields)
+    this.writeHead(`${VERSION} ${status} ${STATUS_CODES[status]}\r\n`, fields)
     if (this.request.head.method !== 'HEAD') this.add(Buffer.from(body))
     this.isEnding = true
     this.flushSoon()
@@ -173,6 +181,29 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   /** Called by the connection. */
   drained(): void {
     this.handler?.drained()
+  }
+
+  /**
+   * Finds out whether a client that sent FIN still waits for its response. The first bytes of the
+   * status line are sent early, one by one: a closed socket responds with a reset, and the next
+   * write fails. A client that waits receives the same bytes as without a probe.
+   */
+  probe([pauseMs, ...laterMs]: readonly number[] = PROBE_PAUSES_MS): void {
+    if (pauseMs === undefined) return
+    setTimeout(() => {
+      if (this.hasBegun || !this.connection.socket.writable) return
+      // Without an exchange, the connection or an upgrade may write a response of its own.
+      if (this.handler !== undefined) {
+        this.add(VERSION.charAt(this.probedBytes++))
+        this.flushSoon()
+      }
+      this.probe(laterMs)
+    }, pauseMs).unref()
+  }
+
+  private addHead(text: string): void {
+    this.add(this.probedBytes === 0 ? text : text.slice(this.probedBytes))
+    this.probedBytes = 0
   }
 
   private get isOldClient(): boolean {
