@@ -33,6 +33,8 @@ export interface BenchOptions {
   readonly rounds: number
   /** Length of one sample. */
   readonly seconds: number
+  /** Whether the contenders of a round are loaded at the same time. */
+  readonly together: boolean
   readonly peer: PeerCommands | undefined
   /** The built program. */
   readonly piko: string
@@ -54,6 +56,7 @@ export const USAGE = `Measures what a request costs, beside nginx, in interleave
   --contenders <list>    ${CONTENDER_NAMES.join(', ')}
   --rounds <n>           samples of each contender in each cell (3)
   --seconds <n>          length of one sample (2)
+  --together             load the contenders at the same time: for small differences of CPU
   --check                exit with 1 when a "must" is missed
   --previous <path>      the built program of the previous release, to measure in the same run
   --deployed <path>      the executable of the deployed Piko (Go), likewise
@@ -78,6 +81,7 @@ export function parseOptions(argv: readonly string[]): BenchOptions | undefined 
     contenders: values.contenders?.split(',').map(parseContender),
     rounds: parseCount('rounds', values.rounds),
     seconds: parseCount('seconds', values.seconds),
+    together: values.together === true,
     peer: parsePeer(values['peer-server'], values['peer-agent'], values['peer-header']),
     piko: values.piko,
     previous: values.previous,
@@ -98,6 +102,7 @@ function readFlags(argv: readonly string[]) {
         contenders: { type: 'string' },
         rounds: { type: 'string', default: '3' },
         seconds: { type: 'string', default: '2' },
+        together: { type: 'boolean' },
         check: { type: 'boolean' },
         previous: { type: 'string' },
         deployed: { type: 'string' },

@@ -36,11 +36,18 @@ export function saveResults(
   { results, goals }: { results: readonly CellResult[]; goals: readonly GoalOutcome[] },
 ): string {
   const about = surroundings()
-  const { rounds, seconds, peer, serverFlags, agentFlags } = options
+  const { rounds, seconds, together, peer, serverFlags, agentFlags } = options
   const cells = results.map((result) => ({ ...summarize(result), series: result.series }))
   const path = join(folder, `${about.date.slice(0, 10)}-${about.commit}.json`)
   mkdirSync(folder, { recursive: true })
-  const settings = { rounds, seconds, serverFlags, agentFlags, isPeerMeasured: peer !== undefined }
+  const settings = {
+    rounds,
+    seconds,
+    together,
+    serverFlags,
+    agentFlags,
+    isPeerMeasured: peer !== undefined,
+  }
   writeFileSync(path, `${JSON.stringify({ ...about, settings, cells, goals }, null, 2)}\n`)
   return path
 }

@@ -124,10 +124,8 @@ export class Rounds {
       for (const contender of contenders) await requestLoad(contender, cell, WARM_UP_SECONDS)
     }
     for (let round = 1; round <= this.options.rounds; round += 1) {
-      for (const [index, contender] of contenders.entries()) {
-        this.progress.step(`${cell.name} round ${round} ${contender.name}`)
-        series[index]?.samples.push(await takeSample(contender, cell, this.options.seconds))
-      }
+      const samples = await this.round(cell, contenders, round)
+      for (const [index, sample] of samples.entries()) series[index]?.samples.push(sample)
     }
     if (countSyscalls && cell.kind === 'requests') {
       for (const [index, contender] of contenders.entries()) {
@@ -137,6 +135,22 @@ export class Rounds {
       }
     }
     return { cell, series }
+  }
+
+  /** One sample of each contender. */
+  private async round(
+    cell: Cell,
+    contenders: readonly Contender[],
+    round: number,
+  ): Promise<Sample[]> {
+    const take = async (contender: Contender): Promise<Sample> => {
+      this.progress.step(`${cell.name} round ${round} ${contender.name}`)
+      return takeSample(contender, cell, this.options.seconds)
+    }
+    if (this.options.together) return Promise.all(contenders.map(take))
+    const samples: Sample[] = []
+    for (const contender of contenders) samples.push(await take(contender))
+    return samples
   }
 }
 
