@@ -101,6 +101,20 @@ test('FrameBatch: reuses a slab only after its bytes were sent', () => {
   expect(slabOf(0)).not.toBe(second)
 })
 
+test.each([0, 65_536])(
+  'FrameBatch: joins copies of %i bytes, below the smallest message limit',
+  (size) => {
+    const sink = new Sink(true)
+    const batch = new FrameBatch(sink, new SlabPool())
+    while (batch.sentBytes + batch.byteLength < 512 * 1024) {
+      if (size === 0) batch.control(1, 2, 3)
+      else batch.data(0, 1, Buffer.alloc(size))
+    }
+    expect(sink.messages[0]?.length).toBeGreaterThanOrEqual(256 * 1024)
+    expect(sink.messages[0]?.length).toBeLessThan(512 * 1024)
+  },
+)
+
 test('FrameBatch: a flush without frames sends nothing', () => {
   const sink = new Sink(false)
   new FrameBatch(sink, new SlabPool()).flush()

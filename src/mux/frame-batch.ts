@@ -22,8 +22,8 @@ const BATCH_BYTES_MAX = 256 * 1024
  *
  * Small payloads are copied after their header; large ones are passed by reference, unless the
  * transport overwrites them. The headroom is for the transport's own framing. If the operating
- * system accepts all bytes at once, which is usual, the slab returns to the pool. Otherwise the
- * pending write keeps it, and it is not reused.
+ * system accepts all bytes at once, which is usual, the slabs return to the pool. Otherwise the
+ * pending write keeps them, and they are not reused.
  */
 export class FrameBatch {
   private readonly transport: Transport
@@ -32,6 +32,8 @@ export class FrameBatch {
   /** The start and end of the slab's current run. Earlier runs are among the pieces. */
   private runStart = 0
   private runEnd = 0
+  /** The slabs of this batch before the current one. */
+  private fullSlabs: Buffer[] = []
   private pieces: Uint8Array[] = []
   /** The number of bytes that are not flushed yet. */
   byteLength = 0
@@ -56,26 +58,29 @@ export class FrameBatch {
     this.control(typeAndFlags, streamId, payload.length)
     if (payload.length >= BY_REFERENCE_BYTES && !this.transport.overwrites) this.reference(payload)
     else this.copy(payload)
+    if (this.byteLength >= BATCH_BYTES_MAX) this.flush()
   }
 
   /** Sends all frames. */
   flush(): void {
     if (this.slab === undefined) return
     this.closeRun()
-    const { pieces, byteLength, slab } = this
+    const { pieces, byteLength, slab, fullSlabs } = this
+    this.fullSlabs = []
     this.pieces = []
     this.byteLength = 0
     this.sentBytes += byteLength
     this.slab = undefined
     this.transport.send(pieces, byteLength)
-    if (this.transport.bufferedBytes === 0) this.slabs.release(slab)
+    if (this.transport.bufferedBytes > 0) return
+    for (const full of fullSlabs) this.slabs.release(full)
+    this.slabs.release(slab)
   }
 
   private reference(payload: Uint8Array): void {
     this.closeRun()
     this.pieces.push(payload)
     this.byteLength += payload.length
-    if (this.byteLength >= BATCH_BYTES_MAX) this.flush()
   }
 
   private copy(payload: Uint8Array): void {
@@ -93,18 +98,24 @@ export class FrameBatch {
     }
   }
 
-  /**
-   * Returns a slab with at least `byteCount` free bytes after the run. A full slab is flushed
-   * first.
-   */
+  /** Returns a slab with at least `byteCount` free bytes after the run. */
   private slabWithRoom(byteCount: number): Buffer {
-    if (this.slab !== undefined && this.runEnd + byteCount > this.slab.length) this.flush()
+    const { slab } = this
+    if (slab !== undefined && this.runEnd + byteCount > slab.length) this.setAside(slab)
     if (this.slab === undefined) {
       this.slab = this.slabs.take()
       this.runStart = HEADROOM_BYTES
       this.runEnd = HEADROOM_BYTES
     }
     return this.slab
+  }
+
+  /** The batch goes on in another slab, unless it is large enough. */
+  private setAside(slab: Buffer): void {
+    if (this.byteLength >= BATCH_BYTES_MAX) return this.flush()
+    this.closeRun()
+    this.fullSlabs.push(slab)
+    this.slab = undefined
   }
 
   private closeRun(): void {

@@ -16,8 +16,11 @@ import { abortSocket } from '../../../net/socket/abort-socket.ts'
 import type { ResponseWriter, ResponseWriterHandler, SentResponse } from '../client-request.ts'
 import type { ReceivedHead } from '../edge-request.ts'
 
-/** Larger pieces of a body leave at once: the end of the tick would only add a delay. */
+/** Larger pieces of a body go to the socket at once, so that it tells when it is full. */
 const HELD_BYTES_MAX = 4_096
+
+/** So many bytes leave before the end of the tick: their credit keeps the upstream sending. */
+const CORKED_BYTES_MAX = 96 * 1024
 
 /** Up to this size a response is copied into one buffer, which is cheaper than several writes. */
 const JOINED_BYTES_MAX = 16 * 1024
@@ -132,18 +135,16 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
       this.add(bytes)
     }
     if (bytes.length > HELD_BYTES_MAX) this.flushTogether()
-    else this.flushSoon()
+    this.flushSoon()
     return !this.connection.socket.writableNeedDrain
   }
 
-  /** Several large pieces of one read need one write to the operating system. */
+  /** Several large pieces of one tick need one write to the operating system. */
   private flushTogether(): void {
     const { socket } = this.connection
-    if (socket.writableCorked === 0) {
-      socket.cork()
-      process.nextTick(() => socket.uncork())
-    }
+    if (socket.writableCorked === 0) socket.cork()
     this.flush()
+    if (socket.writableLength > CORKED_BYTES_MAX) socket.uncork()
   }
 
   end(trailers: Fields): void {
@@ -169,6 +170,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
    */
   abort(): void {
     const { socket } = this.connection
+    socket.uncork()
     if (this.ending === 'close') abortSocket(socket)
     else socket.destroy()
   }
@@ -176,6 +178,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   flushTick(): void {
     this.isDue = false
     this.flush()
+    this.connection.socket.uncork()
   }
 
   /** Called by the connection. */
