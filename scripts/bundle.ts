@@ -17,6 +17,9 @@ const file = 'piko.cjs'
 /** The commands that lead to the file; the first documents call the program pico. */
 const links = ['piko', 'pico'] as const
 
+/** Node defines these globals as getters, whose calls take 1 to 2 % of the time of a request. */
+const GLOBALS = '"use strict";const{Buffer,performance}=globalThis;'
+
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
 const commit = buildCommit()
 const info = { version, ...(commit !== undefined && { commit }) }
@@ -34,6 +37,7 @@ const { metafile } = await build({
   format: 'cjs',
   minifySyntax: true,
   minifyWhitespace: true,
+  banner: { js: GLOBALS },
   legalComments: 'none',
   define: {
     PIKO_BUILD: JSON.stringify(info),

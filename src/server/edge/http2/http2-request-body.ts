@@ -22,9 +22,9 @@ export class Http2RequestBody implements RequestBody {
     this.connection = connection
     this.stream = stream
     this.isComplete = !hasBody
-    stream.once('end', () => (this.isComplete = true))
-    // node:http2 closes a stream only when its end was read.
-    if (!hasBody) stream.resume()
+    // Without a body nothing is read: node:http2 would then destroy the stream before its last
+    // write has completed, which creates an error with a stack trace for each response.
+    if (hasBody) stream.once('end', () => (this.isComplete = true))
   }
 
   get isPaused(): boolean {

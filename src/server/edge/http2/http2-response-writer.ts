@@ -46,12 +46,12 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   }
 
   informational({ status, fields }: ResponseHead): void {
-    if (this.isOpen) this.stream.additionalHeaders({ ':status': status, ...headersOf(fields) })
+    if (this.isOpen) this.stream.additionalHeaders(headersOf(fields, status))
   }
 
   head({ status, fields }: ResponseHead, framing: BodyFraming): void {
     this.hasBegun = true
-    const headers = { ':status': status, ...headersOf(fields) }
+    const headers = headersOf(fields, status)
     this.waitingHead = { headers, mayTrail: framing.kind === 'chunked' }
     this.flushSoon()
   }
@@ -106,12 +106,12 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     this.hasBegun = true
     if (this.options.isGrpc) {
       const fields = grpcErrorFields(errorResponse)
-      if (this.isOpen) stream.respond({ ':status': 200, ...headersOf(fields) }, { endStream: true })
+      if (this.isOpen) stream.respond(headersOf(fields, 200), { endStream: true })
       return { status, fields, byteCount: 0 }
     }
     const { fields, body } = renderErrorResponse(errorResponse)
     if (this.isOpen) {
-      stream.respond({ ':status': status, ...headersOf(fields) })
+      stream.respond(headersOf(fields, status))
       stream.end(body)
     }
     return { status, fields, byteCount: body.length }
@@ -140,17 +140,20 @@ const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
 
 /**
  * Fields as node:http2 takes them. It throws if some fields appear twice, so that values of the
- * same name are joined (RFC 9110 §5.3); only Set-Cookie cannot be joined.
+ * same name are joined (RFC 9110 §5.3); only Set-Cookie cannot be joined. Trailers have no status.
  */
-function headersOf(fields: Readonly<Fields>): OutgoingHttpHeaders {
-  const headers = Object.create(null) as Record<string, string>
+function headersOf(fields: Readonly<Fields>, status?: number): OutgoingHttpHeaders {
+  const headers = Object.create(null) as OutgoingHttpHeaders
+  if (status !== undefined) headers[':status'] = status
   const cookies: string[] = []
   for (let i = 0; i < fields.length; i += 2) {
     const name = (fields[i] as string).toLowerCase()
     const value = fields[i + 1] as string
     if (CONNECTION_FIELDS.has(name)) continue
+    const before = headers[name]
     if (name === 'set-cookie') cookies.push(value)
-    else headers[name] = name in headers ? `${headers[name]}, ${value}` : value
+    else headers[name] = typeof before === 'string' ? `${before}, ${value}` : value
   }
-  return cookies.length > 0 ? { ...headers, 'set-cookie': cookies } : headers
+  if (cookies.length > 0) headers['set-cookie'] = cookies
+  return headers
 }
