@@ -1,3 +1,4 @@
+import type { Agent, AgentOptions } from 'node:http'
 import type { IOtlpExportDelegate } from '@opentelemetry/otlp-exporter-base'
 import {
   convertLegacyHttpOptions,
@@ -87,10 +88,13 @@ function createExporter({ collector, limits }: OtlpExportOptions): IOtlpExportDe
   const options = convertLegacyHttpOptions(given, 'TRACES', 'v1/traces', {
     'Content-Type': 'application/x-protobuf',
   })
+  const timeoutMillis = Math.min(options.timeoutMillis, limits.timeoutMs)
   return createOtlpHttpExportDelegate(
     {
       ...options,
-      timeoutMillis: Math.min(options.timeoutMillis, limits.timeoutMs),
+      timeoutMillis,
+      agentFactory: async (protocol) =>
+        limitDials(await options.agentFactory(protocol), timeoutMillis),
       // The queue bounds what is being sent.
       concurrencyLimit: limits.spansMax,
     },
@@ -99,6 +103,13 @@ function createExporter({ collector, limits }: OtlpExportOptions): IOtlpExportDe
     { name: 'span', countItems: ({ spanCount }) => spanCount },
     undefined,
   )
+}
+
+/** The exporter's timeout begins once it is connected; that of its agent includes the dial. */
+function limitDials(agent: Agent, timeoutMs: number): Agent {
+  const { options } = agent as Agent & { readonly options: AgentOptions }
+  options.timeout = timeoutMs
+  return agent
 }
 
 /** OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES, whose values are texts. */

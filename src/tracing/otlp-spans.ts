@@ -41,6 +41,8 @@ const KNOWN_VALUES_MAX = 256
 const KINDS = { server: 2, client: 3 } as const
 const STATUS_ERROR = 2
 const TWO_32 = 2 ** 32
+/** Of the length of a usual span. */
+const SPAN_LENGTH_BYTES = 2
 /** Of the two messages around the spans. */
 const HEADERS_BYTES_MAX = 12
 
@@ -80,7 +82,7 @@ export class OtlpSpans {
 
   add(span: Span): void {
     const { spans } = this
-    const start = spans.open(SCOPE_SPANS.spans)
+    const start = spans.open(SCOPE_SPANS.spans, SPAN_LENGTH_BYTES)
     this.addTraceId(span.traceId)
     spans.hex(SPAN.spanId, span.spanId)
     if (span.parentId !== '') spans.hex(SPAN.parentSpanId, span.parentId)
@@ -96,7 +98,7 @@ export class OtlpSpans {
       spans.int(STATUS.code, STATUS_ERROR)
       spans.close(status)
     }
-    spans.close(start)
+    spans.close(start, SPAN_LENGTH_BYTES)
   }
 
   /** What `moveTo` writes, at most. */
@@ -123,9 +125,8 @@ export class OtlpSpans {
   private addTraceId(traceId: string): void {
     const { spans } = this
     if (traceId === this.traceId) return spans.raw(this.encodedTraceId)
-    const start = spans.byteLength
     spans.hex(SPAN.traceId, traceId)
-    this.encodedTraceId.set(spans.bytes.subarray(start))
+    spans.copyLast(this.encodedTraceId)
     this.traceId = traceId
   }
 
@@ -173,7 +174,7 @@ function cut(text: string): string {
 /** Nanoseconds since 1970, which exceed the whole numbers of JavaScript, in two halves. */
 function writeTime(writer: ProtobufWriter, tag: number, ms: number): void {
   const microseconds = Math.round(ms * 1_000)
-  const low = (microseconds % TWO_32) * 1_000
+  const low = (microseconds >>> 0) * 1_000
   const high = Math.floor(microseconds / TWO_32) * 1_000 + Math.floor(low / TWO_32)
-  writer.fixed64(tag, high, low % TWO_32)
+  writer.fixed64(tag, high, low >>> 0)
 }

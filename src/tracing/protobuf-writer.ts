@@ -101,27 +101,34 @@ export class ProtobufWriter {
     this.at = at
   }
 
-  /** Begins a message in this one. The result is for `close`. */
-  open(tag: number): number {
-    this.makeRoom(2)
+  /**
+   * Begins a message in this one, behind room for its length: one byte is enough for 127, two for
+   * 16,383. The result is for `close`.
+   */
+  open(tag: number, lengthBytes = 1): number {
+    this.makeRoom(1 + lengthBytes)
     this.buffer[this.at] = tag
-    this.at += 2
+    this.at += 1 + lengthBytes
     return this.at
   }
 
-  /** Ends the message that began at `start`, behind room for a length of one byte. */
-  close(start: number): void {
+  /** Ends the message that began at `start`. It is moved if its length does not fit its room. */
+  close(start: number, lengthBytes = 1): void {
     const length = this.at - start
-    if (length < ONE_BYTE_END) {
-      this.buffer[start - 1] = length
-      return
+    const moved = start - lengthBytes + varintBytes(length)
+    if (moved !== start) {
+      this.makeRoom(4)
+      this.buffer.copyWithin(moved, start, this.at)
     }
-    this.makeRoom(4)
-    const moved = start - 1 + varintBytes(length)
-    this.buffer.copyWithin(moved, start, this.at)
-    this.at = start - 1
+    this.at = start - lengthBytes
     this.varint(length)
     this.at += length
+  }
+
+  /** Copies the last bytes that were written, as many as `target` has. */
+  copyLast(target: Uint8Array): void {
+    const start = this.at - target.length
+    for (let i = 0; i < target.length; i++) target[i] = this.buffer[start + i] as number
   }
 
   private utf8(lengthAt: number, value: string): void {
@@ -134,7 +141,7 @@ export class ProtobufWriter {
   private varint(value: number): void {
     let rest = value
     while (rest >= ONE_BYTE_END) {
-      this.buffer[this.at++] = (rest % ONE_BYTE_END) | ONE_BYTE_END
+      this.buffer[this.at++] = (rest & 0x7f) | ONE_BYTE_END
       rest = Math.floor(rest / ONE_BYTE_END)
     }
     this.buffer[this.at++] = rest

@@ -1,4 +1,4 @@
-import { type Fields, fieldValue, withoutField } from '../../http1/head/fields.ts'
+import { type Fields, fieldValue, isField, withoutField } from '../../http1/head/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { RequestAttributes } from '../../tracing/request-attributes.ts'
 import { formatServiceCall, type ServiceCall, spansOf } from '../../tracing/returned-spans.ts'
@@ -138,8 +138,12 @@ export class ServiceTrace {
 /** The fields with `context` as the cause. `tracestate` belongs to a trace, and ends with it. */
 function withCause(fields: Readonly<Fields>, context: SpanContext): Fields {
   const isContinued = fieldValue(fields, 'traceparent')?.includes(context.traceId) === true
-  const others = withoutField(fields, 'traceparent')
-  const kept = isContinued ? others : withoutField(others, 'tracestate')
+  const kept: Fields = []
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = fields[i] as string
+    const isStale = isField(name, 'traceparent') || (!isContinued && isField(name, 'tracestate'))
+    if (!isStale) kept.push(name, fields[i + 1] as string)
+  }
   kept.push('traceparent', formatTraceparent(context))
   return kept
 }
