@@ -148,10 +148,11 @@ function NodeActions({ id, isDraining, isOnly, done }: ActionsProps): JSX.Elemen
     done()
     return moving === 0 ? 'No tunnel above the average.' : `${countOf(moving, 'tunnel')} move.`
   }
+  // Both directions have one key, so that the button keeps the focus.
   if (isDraining) {
     return (
       <footer>
-        <Action key="undo" label="Take back" run={undo} />
+        <Action key="drain" label="Take back" run={undo} />
       </footer>
     )
   }

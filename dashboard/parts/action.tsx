@@ -28,6 +28,8 @@ export function Action({ label, question, run }: ActionProps): JSX.Element {
     step.value = 'idle'
   }
   const press = (): void => {
+    // A disabled button would lose the focus.
+    if (step.value === 'running') return
     outcome.value = undefined
     if (question === undefined) void begin()
     else step.value = 'asking'
@@ -50,7 +52,7 @@ export function Action({ label, question, run }: ActionProps): JSX.Element {
   }
   return (
     <span class="action">
-      <button type="button" disabled={step.value === 'running'} onClick={press}>
+      <button type="button" aria-disabled={step.value === 'running'} onClick={press}>
         {label}
       </button>
       <span role="status" class={outcome.value?.failed === true ? 'outcome failed' : 'outcome'}>

@@ -47,6 +47,11 @@ test('Requests appear as they end, without their secrets, and can be saved', asy
   proxied.cut()
   await expect.poll(async () => isSeen('/second'), { timeout: 20_000 }).toBe(true)
 
+  // A long path does not make the page wider than a telephone.
+  await page.setViewportSize({ width: 360, height: 800 })
+  await expect.poll(async () => isSeen(`/${'x'.repeat(80)}`), { timeout: 10_000 }).toBe(true)
+  expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(360)
+
   await page.getByText('GET /second', { exact: true }).first().click()
   await page.getByText('a-client/1').first().waitFor()
   const saved = await savedHar(page)

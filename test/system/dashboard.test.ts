@@ -109,7 +109,7 @@ test('A node is drained from the page under load, and no request fails', async (
   await card.getByRole('button', { name: 'Drain' }).click()
   await card.getByText('Drained').waitFor()
   await first.log.logged('upstream disconnected')
-  await card.getByRole('button', { name: 'Take back' }).click()
+  await card.locator('button:focus[aria-disabled=false]', { hasText: 'Take back' }).press('Enter')
   await card.getByText('Active', { exact: true }).waitFor()
   load.abort()
   await Promise.all(clients)
