@@ -63,8 +63,8 @@ export const USAGE = `Measures what a request costs, beside nginx, in interleave
   --peer-server <cmd>    command of another server to measure in the same run
   --peer-agent <cmd>     command of its agent
   --peer-header <line>   names the peer's endpoint (x-piko-endpoint: my-endpoint)
-  --server-flags <text>  more flags for piko server
-  --agent-flags <text>   more flags for piko agent
+  --server-flags=<text>  more flags for piko server
+  --agent-flags=<text>   more flags for piko agent
   --piko <path>          the built program (build/piko.cjs)
   --no-save              write no file into lab/results
 
