@@ -76,7 +76,7 @@ export async function startNodeProcess(
 ): Promise<NodeProcess> {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
   const program = new RunningProgram([
-    'dist/main.js',
+    'build/piko.cjs',
     'server',
     `--cluster.node-id=${id}`,
     '--shutdown.delay=0',

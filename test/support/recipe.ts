@@ -7,7 +7,7 @@ import { run } from '../../src/cli/run.ts'
 import { startServer, type RunningServer } from './piko.ts'
 import { RunningProgram } from './running-program.ts'
 
-const MAIN = resolve('dist/main.js')
+const MAIN = resolve('build/piko.cjs')
 
 /**
  * A page of the documentation whose files and commands a test uses. They work in a folder of their

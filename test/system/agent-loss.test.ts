@@ -75,7 +75,7 @@ test('what a killed agent has not answered its replica answers, where that is sa
   })
   const url = `http://127.0.0.1:${n1.addresses.upstream.port}`
   const listener = ['http', ENDPOINT, String(silent.port)]
-  const agent = new RunningProgram(['dist/main.js', 'agent', ...listener, '--connect.url', url])
+  const agent = new RunningProgram(['build/piko.cjs', 'agent', ...listener, '--connect.url', url])
   await Promise.all([n2, n3].map(async (node) => knowsEndpoint(node, 'n1')))
   const waiting = [n1, n3].flatMap(({ addresses: { proxy } }) => [
     send(proxy),

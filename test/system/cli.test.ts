@@ -21,7 +21,7 @@ const ALIAS_BOMB = ['a: &a0 x\n']
   .join('')
 
 function piko(...args: readonly string[]): RunningProgram {
-  return new RunningProgram(['dist/main.js', ...args])
+  return new RunningProgram(['build/piko.cjs', ...args])
 }
 
 function startServer(upstreamPort = 0): RunningProgram {

@@ -9,7 +9,7 @@ import { isAlive, RunningProgram } from '../support/running-program.ts'
 
 /** `piko test cluster` and `piko status`, as a user runs them. */
 
-const PIKO = 'dist/main.js'
+const PIKO = 'build/piko.cjs'
 
 function startTestCluster(...flags: readonly string[]): RunningProgram {
   const cluster = new RunningProgram([

@@ -40,7 +40,7 @@ test('First start: the commands of the page lead to the first response', async (
   // The port of the example may be in use on this machine.
   const { service } = await freePorts('service')
   const run = (command: string) => {
-    const program = command.replace(/^piko/, `"${process.execPath}" dist/main.js`)
+    const program = command.replace(/^piko/, `"${process.execPath}" build/piko.cjs`)
     return shell(program.replace(' 3000', ` ${service}`))
   }
   run(`${serve} --bind 127.0.0.1 --directory docs/demo`)

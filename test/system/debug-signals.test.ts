@@ -32,7 +32,7 @@ async function silentServer(): Promise<{ server: Server; url: string }> {
 }
 
 function untilLine(pattern: RegExp, ...args: readonly string[]): Started {
-  const program = new RunningProgram(['dist/main.js', ...args])
+  const program = new RunningProgram(['build/piko.cjs', ...args])
   return { program, running: program.line(pattern) }
 }
 
@@ -43,7 +43,7 @@ async function untilConnected(
 ): Promise<Started> {
   const { server, url } = await silentServer()
   const running = once(server, event)
-  return { program: new RunningProgram(['dist/main.js', ...args(url)]), running }
+  return { program: new RunningProgram(['build/piko.cjs', ...args(url)]), running }
 }
 
 const PROGRAMS: Readonly<Record<string, () => Started | Promise<Started>>> = {

@@ -67,7 +67,7 @@ test('the nodes are shown, and can be asked for by the printed commands', async 
   const [, line = ''] = await demo.line(
     /^ {2}bin\/piko (status upstream endpoints --forward n1.*)$/,
   )
-  const { code, stdout } = await new RunningProgram(['dist/main.js', ...line.split(' ')]).ended
+  const { code, stdout } = await new RunningProgram(['build/piko.cjs', ...line.split(' ')]).ended
   expect([code, stdout]).toEqual([0, expect.stringMatching(/^(my-demo: \d|\{\})\n$/)])
 })
 

@@ -26,7 +26,7 @@ async function piko(node: RunningServer, line: string) {
 
 function follow(node: RunningServer, format: string): RunningProgram {
   const line = `status events --follow --types tunnel.* --output ${format}`
-  return new RunningProgram(['dist/main.js', ...argumentsFor(node, line)])
+  return new RunningProgram(['build/piko.cjs', ...argumentsFor(node, line)])
 }
 
 async function startNode(): Promise<RunningServer> {

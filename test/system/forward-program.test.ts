@@ -14,7 +14,7 @@ import { endAt } from '../support/tcp.ts'
 /** `piko forward` and `piko agent` for TCP as users run them: real processes, files and flags. */
 
 function piko(...args: readonly string[]): RunningProgram {
-  return new RunningProgram(['dist/main.js', ...args])
+  return new RunningProgram(['build/piko.cjs', ...args])
 }
 
 function settingsFile(lines: readonly string[]): string {

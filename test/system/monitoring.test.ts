@@ -109,7 +109,7 @@ async function startAgent({ upstream }: NodeProcess, service: HttpService): Prom
     ],
   }
   const file = temporaryFile('agent.yaml', JSON.stringify(config))
-  const agent = new RunningProgram(['dist/main.js', 'agent', 'start', `--config.path=${file}`])
+  const agent = new RunningProgram(['build/piko.cjs', 'agent', 'start', `--config.path=${file}`])
   const [, port] = await agent.line(/"msg":"serving metrics","port":(\d+)/)
   return { host: '127.0.0.1', port: Number(port) }
 }

@@ -8,7 +8,7 @@ import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 skipTestsIf(whyNoNamespaces())
 
-const PIKO = 'dist/main.js'
+const PIKO = 'build/piko.cjs'
 
 /** Resolves to every host of the network. */
 const NAME = 'piko-nodes'

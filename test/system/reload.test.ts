@@ -9,7 +9,7 @@ import { ask, load } from '../support/steady-load.ts'
 /** Configurations that change under load: real processes, real files, real signals. */
 
 function piko(...args: readonly string[]): RunningProgram {
-  return new RunningProgram(['dist/main.js', ...args])
+  return new RunningProgram(['build/piko.cjs', ...args])
 }
 
 function folderOfTest(): string {

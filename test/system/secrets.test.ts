@@ -22,7 +22,7 @@ log: { level: debug }
 }
 
 async function startServer(file: string) {
-  const server = new RunningProgram(['dist/main.js', 'server', '--config.path', file])
+  const server = new RunningProgram(['build/piko.cjs', 'server', '--config.path', file])
   const [, started = ''] = await server.line(/^(?=.*"msg":"node started")(.*)$/)
   const ports = JSON.parse(started) as Record<string, number>
   return { server, url: (port: string) => `http://127.0.0.1:${ports[`${port}-port`]}` }
@@ -47,7 +47,7 @@ test('no secret is in a log, an error, the status, the metrics or the process li
   })
   onTestFinished(async () => service.close())
   const agent = new RunningProgram(
-    ['dist/main.js', 'agent', 'http', 'e', String(service.port), '--log.level', 'debug'].concat([
+    ['build/piko.cjs', 'agent', 'http', 'e', String(service.port), '--log.level', 'debug'].concat([
       `--connect.url=${url('upstream')}`,
       `--connect.token=${agentToken}`,
     ]),

@@ -8,7 +8,7 @@ import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 skipTestsIf(whyNoSlowConnections())
 
-const PIKO = 'dist/main.js'
+const PIKO = 'build/piko.cjs'
 /** Resolves to a host that is slow, and to one that cannot be reached. */
 const NAME = 'piko-nodes'
 

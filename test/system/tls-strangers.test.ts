@@ -123,7 +123,7 @@ test('an https service is reached if its certificate is trusted, else not', asyn
   const node = await startServer()
   const connect = `--connect.url=http://127.0.0.1:${node.addresses.upstream.port}`
   const agent = (endpointId: string, ...flags: readonly string[]) => {
-    const command = ['dist/main.js', 'agent', 'http', endpointId, `https://127.0.0.1:${port}`]
+    const command = ['build/piko.cjs', 'agent', 'http', endpointId, `https://127.0.0.1:${port}`]
     return new RunningProgram([...command, connect, ...flags])
   }
   agent('wary')

@@ -13,7 +13,7 @@ const stranger = new TlsSetup('TLS')
 async function outcome(env: Record<string, string>, flags: readonly string[] = []) {
   const node = await startServer(setup.serverFlags)
   const url = `--connect.url=https://localhost:${node.addresses.upstream.port}`
-  const args = ['dist/main.js', 'agent', 'http', 'my-endpoint', '3000', url, ...flags]
+  const args = ['build/piko.cjs', 'agent', 'http', 'my-endpoint', '3000', url, ...flags]
   const agent = new RunningProgram(args, { SSL_CERT_FILE: '', SSL_CERT_DIR: '', ...env })
   const [, message] = await agent.line(/"msg":"((?:dis)?connected)"/)
   return message
