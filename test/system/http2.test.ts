@@ -10,6 +10,7 @@ import { HttpService } from '../support/http-service.ts'
 import type { ServiceListener } from '../support/http-service.ts'
 import { startAgent, startServer } from '../support/piko.ts'
 import { http2Head } from '../support/refused-http2-requests.ts'
+import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
 /** A node with a service behind it, and an HTTP/2 connection to the node. */
 async function started(listener: ServiceListener, flags: readonly string[] = []) {
@@ -73,6 +74,32 @@ test('HTTP/2: bodies and trailers pass in both directions', async () => {
   stream.end('hello')
   const { body, trailers } = await response
   expect([body.toString(), trailers['x-sum']]).toEqual(['hello', '5'])
+})
+
+test('HTTP/2: trailers that arrive while a token is verified pass', async () => {
+  const key = makeSigningKey('HS256')
+  const { node, service } = await started(
+    (request, response) => void request.resume().on('end', () => response.end()),
+    [`--proxy.auth.hmac-secret-key=${key.verifier}`],
+  )
+  const token = ['authorization', `Bearer ${await signToken(key, {})}`] as const
+  const client = await dialHttp2(node.addresses.proxy)
+  client.send(
+    frames.head(1, [...http2Head('POST', '/'), token]),
+    frames.data(1, 'hello'),
+    frames.head(1, [['x-count', '5']], { end: true }),
+  )
+  await node.log.logged('request')
+  expect(service.requests.map(({ trailers }) => trailers['x-count'])).toEqual(['5'])
+})
+
+test('HTTP/2: a request that is cancelled as it arrives reaches no upstream', async () => {
+  const { node } = await started(empty)
+  const client = await dialHttp2(node.addresses.proxy)
+  const get = (id: number) => frames.head(id, http2Head('GET', '/'), { end: true })
+  client.send(...[1, 3, 5].flatMap((id) => [get(id), frames.reset(id, 8)]), get(7))
+  await client.first(({ id }) => id === 7)
+  expect(await metricOf(node, 'piko_upstreams_upstream_requests_total')).toBe(1)
 })
 
 test('HTTP/2: both directions stream at the same time', async () => {

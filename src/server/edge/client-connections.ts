@@ -75,9 +75,9 @@ export class ClientConnections implements Ticking {
       },
     })
     this.http2 = new Http2Connections(http2Limits(settings), {
-      request: (connection, { stream, fields, hasBody }) => {
-        const head = readHttp2Head(fields, hasBody)
-        handler.request(new Http2Request(connection, { stream, head, tick }))
+      request: (connection, received) => {
+        const head = readHttp2Head(received.fields, received.hasBody)
+        handler.request(new Http2Request(connection, { received, head, tick }))
       },
       malformed: (socket) => handler.malformedHttp2(socket),
       flooded: (socket) => handler.flooded(socket),

@@ -7,6 +7,7 @@ import type { Ticking } from '../../../net/loop/coarse-timer.ts'
 import { errorCode } from '../../../std/errors.ts'
 import { queuedBytesOf } from '../../../net/socket/queued-bytes.ts'
 import { FloodMeter } from './flood-meter.ts'
+import { NewStreams, type ReceivedStream } from './new-streams.ts'
 import { SessionWatch } from './session-watch.ts'
 import type { SessionFault } from './session-watch.ts'
 
@@ -23,14 +24,6 @@ export interface Http2Limits {
   readonly writeMs: number
   /** Whether a stream may carry a WebSocket. */
   readonly takesWebSockets: boolean
-}
-
-/** A request on its stream. */
-export interface ReceivedStream {
-  readonly stream: ServerHttp2Stream
-  /** With pseudo-fields. */
-  readonly fields: Readonly<Fields>
-  readonly hasBody: boolean
 }
 
 export interface Http2ConnectionHandler {
@@ -112,6 +105,7 @@ export class Http2Connection implements Ticking {
   private readonly handler: Http2ConnectionHandler
   private limits: Http2Limits
   private readonly requests = new Map<ServerHttp2Stream, Progress>()
+  private readonly newStreams = new NewStreams((received) => this.handler.request(this, received))
   private readonly watch: SessionWatch
   private readonly resets: FloodMeter
   private readonly controlFrames = new FloodMeter(CONTROL_FRAMES_MAX)
@@ -224,7 +218,7 @@ export class Http2Connection implements Ticking {
     })
     stream.on('error', () => {})
     stream.once('close', () => this.closed(stream))
-    this.handler.request(this, { stream, fields, hasBody: !endsStream })
+    this.newStreams.add(stream, fields, !endsStream)
   }
 
   private closed(stream: ServerHttp2Stream): void {

@@ -1,7 +1,7 @@
 import { constants, type ServerHttp2Stream } from 'node:http2'
 import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
-import type { Fields } from '../../../http1/head/fields.ts'
 import type { RequestBody } from '../client-request.ts'
+import type { ReceivedStream } from './new-streams.ts'
 
 /** The connection that a body arrives on. */
 interface BodyConnection {
@@ -14,11 +14,14 @@ interface BodyConnection {
  */
 export class Http2RequestBody implements RequestBody {
   private readonly connection: BodyConnection
+  private readonly received: ReceivedStream
   private readonly stream: ServerHttp2Stream
   private isDiscarded = false
   isComplete: boolean
 
-  constructor(connection: BodyConnection, stream: ServerHttp2Stream, hasBody: boolean) {
+  constructor(connection: BodyConnection, received: ReceivedStream, hasBody: boolean) {
+    const { stream } = received
+    this.received = received
     this.connection = connection
     this.stream = stream
     this.isComplete = !hasBody
@@ -32,16 +35,12 @@ export class Http2RequestBody implements RequestBody {
   }
 
   read(handler: BodyHandler): void {
-    let trailers: Fields = []
-    this.stream.once('trailers', (_headers: object, _flags: number, fields: Fields) => {
-      trailers = fields
-    })
     this.stream.on('data', (bytes: Buffer) => {
       this.connection.receivedBody(bytes.length)
       if (!this.isDiscarded) handler.data(bytes)
     })
     this.stream.once('end', () => {
-      if (!this.isDiscarded) handler.end(trailers)
+      if (!this.isDiscarded) handler.end(this.received.trailers)
     })
   }
 

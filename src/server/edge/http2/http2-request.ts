@@ -11,6 +11,7 @@ import { isGrpc } from './grpc-error.ts'
 import type { Http2Connection } from './http2-connection.ts'
 import { Http2RequestBody } from './http2-request-body.ts'
 import { Http2ResponseWriter } from './http2-response-writer.ts'
+import type { ReceivedStream } from './new-streams.ts'
 
 /** A request on an HTTP/2 stream. */
 export class Http2Request implements ClientRequest {
@@ -22,14 +23,15 @@ export class Http2Request implements ClientRequest {
 
   constructor(
     connection: Http2Connection,
-    { stream, head, tick }: { stream: ServerHttp2Stream; head: ReceivedHead; tick: TickFlush },
+    { received, head, tick }: { received: ReceivedStream; head: ReceivedHead; tick: TickFlush },
   ) {
+    const { stream } = received
     this.connection = connection
     this.stream = stream
     this.head = head
     // The bytes of another protocol are read like a body, although the request has none.
     const hasBytes = head.hasBody !== false || head.upgrade !== undefined
-    this.body = new Http2RequestBody(connection, stream, hasBytes)
+    this.body = new Http2RequestBody(connection, received, hasBytes)
     this.response = new Http2ResponseWriter(stream, {
       tick,
       isGrpc: isGrpc(head.fields),
