@@ -4,6 +4,9 @@ import type { Socket } from 'node:net'
 /** The number of source addresses, which no other program of the campaign uses. */
 const ADDRESSES = 16
 
+/** Each attack is a process with addresses of its own: those of the last one are still banned. */
+const NETWORK = `127.${1 + ((process.pid >> 8) % 250)}.${process.pid % 256}`
+
 export interface StrangerOptions {
   readonly port: number
   readonly count: number
@@ -41,7 +44,7 @@ class Stranger {
 
   constructor(options: StrangerOptions, index: number) {
     this.options = options
-    this.address = `127.0.0.${2 + (index % ADDRESSES)}`
+    this.address = `${NETWORK}.${2 + (index % ADDRESSES)}`
     this.begun = new Promise((resolve) => {
       this.hasBegun = resolve
     })

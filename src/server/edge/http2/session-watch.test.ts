@@ -57,11 +57,20 @@ test('SessionWatch: a session that writes no PING has ended', () => {
 test('SessionWatch: frames that carry nothing are a flood when they go on', () => {
   const { socket, watch } = watched()
   const send = () => {
-    socket.bytesRead += 9 * MEGABYTES
+    socket.bytesRead += 2 * MEGABYTES
     return watch.tick(0)
   }
   expect([send(), send(), watch.tick(0)]).toEqual([undefined, undefined, undefined])
   expect([send(), send(), send()]).toEqual([undefined, undefined, 'flood'])
+})
+
+test('SessionWatch: the window updates of a fast download are no flood', () => {
+  const { socket, watch } = watched()
+  for (let i = 1; i <= 10; i++) {
+    socket.bytesWritten += 1_000 * MEGABYTES
+    socket.bytesRead += 2 * MEGABYTES
+    expect(watch.tick(0)).toBeUndefined()
+  }
 })
 
 test('SessionWatch: heads and bodies are no flood, whether a service takes them or not', () => {

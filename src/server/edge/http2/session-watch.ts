@@ -17,11 +17,11 @@ const PONG_TICKS = 10
 const PONG_BYTES = 17
 
 /**
- * Bytes per second that are neither heads nor bodies, and for how many ticks in a row. A client
- * that takes a gigabyte per second sends about 2 MB of WINDOW_UPDATEs; what a client still sends of
- * a body that was refused arrives within moments.
+ * Bytes per second that are neither heads nor bodies, and for how many ticks in a row. A client may
+ * send as many more as it is sent, for WINDOW_UPDATEs; what it still sends of a body that was
+ * refused arrives within moments.
  */
-const OVERHEAD_BYTES_MAX = 8 * 1024 * 1024
+const OVERHEAD_BYTES_MAX = 1024 * 1024
 const OVERHEAD_TICKS = 3
 
 /**
@@ -37,6 +37,7 @@ export class SessionWatch {
   private readonly session: ServerHttp2Session
   private readonly socket: Socket
   private readBytes = 0
+  private writtenBytes = 0
   private heldBytes = 0
   private usefulBytes = 0
   private overheadTicks = 0
@@ -58,15 +59,17 @@ export class SessionWatch {
 
   /** Must be called once a second. `heldBytes` of bodies have arrived and wait for services. */
   tick(heldBytes: number): SessionFault | undefined {
-    const { bytesRead } = this.socket
+    const { bytesRead, bytesWritten } = this.socket
     const newBytes = bytesRead - this.readBytes
     const overheadBytes = newBytes - this.usefulBytes - (heldBytes - this.heldBytes)
     const isQuiet = newBytes === 0 || (this.hasPong && newBytes === PONG_BYTES)
+    const allowedBytes = OVERHEAD_BYTES_MAX + bytesWritten - this.writtenBytes
     this.readBytes = bytesRead
+    this.writtenBytes = bytesWritten
     this.heldBytes = heldBytes
     this.usefulBytes = 0
     this.hasPong = false
-    this.overheadTicks = overheadBytes > OVERHEAD_BYTES_MAX ? this.overheadTicks + 1 : 0
+    this.overheadTicks = overheadBytes > allowedBytes ? this.overheadTicks + 1 : 0
     if (isQuiet) return this.quiet()
     this.quietTicks = 0
     if (this.pingTicks !== undefined) this.pingTicks = 0
