@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { constants } from 'node:http2'
 import { expect, onTestFinished, test } from 'vitest'
 import { metricOf } from '../support/cluster.ts'
 import { askHttp2, connectHttp2, headOf, openStream, responseOf } from '../support/http2-client.ts'
@@ -24,6 +25,8 @@ async function started(listener: ServiceListener, flags: readonly string[] = [])
 
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
 const hasResetOptions = major > 22 || (major === 22 && minor >= 11)
+
+const RESET_CODES = [constants.NGHTTP2_NO_ERROR, constants.NGHTTP2_CANCEL]
 
 const empty: ServiceListener = (_request, response) => void response.end()
 
@@ -91,6 +94,42 @@ test('HTTP/2: trailers that arrive while a token is verified pass', async () => 
   )
   await node.log.logged('request')
   expect(service.requests.map(({ trailers }) => trailers['x-count'])).toEqual(['5'])
+})
+
+test('HTTP/2: an empty body that ends before it is read passes', async () => {
+  const { node } = await started((request, response) => {
+    request.resume().on('end', () => response.end())
+  })
+  const client = await dialHttp2(node.addresses.proxy, 5000)
+  client.send(frames.head(1, http2Head('POST', '/')), frames.data(1, '', { end: true }))
+  expect(await client.responseTo(1)).toMatchObject({ outcome: '200' })
+})
+
+test.each(RESET_CODES)('HTTP/2: a body that is reset with %d breaks off', async (code) => {
+  const { node, service } = await started((request, response) => {
+    request.once('data', () => response.flushHeaders())
+  })
+  const client = await dialHttp2(node.addresses.proxy)
+  client.send(frames.head(1, http2Head('POST', '/')), frames.data(1, 'the first half'))
+  await client.first(({ id }) => id === 1)
+  const request = service.requests[0] as IncomingMessage
+  const closed = new Promise((resolve) => request.once('close', resolve))
+  client.send(frames.reset(1, code))
+  await closed
+  expect(request.complete).toBe(false)
+})
+
+test.each(RESET_CODES)('HTTP/2: resets with %d count although bytes are unread', async (code) => {
+  const { node } = await started(empty, ['--proxy.http2.max-resets', '20'])
+  const client = await dialHttp2(node.addresses.proxy, 5000)
+  const post = http2Head('POST', '/')
+  const cancel = (id: number) => [
+    frames.head(id, post),
+    frames.data(id, 'a'),
+    frames.reset(id, code),
+  ]
+  client.send(...Array.from({ length: 40 }, (_, i) => cancel(2 * i + 1)).flat())
+  expect(await client.responseTo(1)).toMatchObject({ outcome: 'goaway 11' })
 })
 
 test('HTTP/2: a request that is cancelled as it arrives reaches no upstream', async () => {
@@ -232,8 +271,8 @@ test('HTTP/2: cancelled requests never end another one', { timeout: 60_000 }, as
 
 test('HTTP/2: a client that cancels too many requests is disconnected and banned', async () => {
   const { node, session } = await started(empty, ['--proxy.http2.max-resets', '20'])
-  const closed = once(session, 'close')
+  const ended = once(session, 'goaway')
   for (let i = 0; i < 40; i++) openStream(session).close(8)
-  await closed
+  expect((await ended)[0]).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM)
   expect(node.log.fieldsOf('limit exceeded')).toMatchObject([{ limit: 'flood' }])
 })

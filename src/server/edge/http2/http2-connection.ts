@@ -79,6 +79,9 @@ const FLOOD_CODES: ReadonlySet<string | undefined> = new Set([
 /** node:http2 resets a stream that has an error with INTERNAL_ERROR. */
 const BROKE_OFF = new Error('the response broke off')
 
+/** Without an error, node:http2 ignores the code of a GOAWAY and sends NO_ERROR. */
+const FLOODED = new Error('the client flooded the connection')
+
 /** A request, and the progress of its response. */
 interface Progress {
   /** Undefined until the request is routed. */
@@ -261,6 +264,6 @@ export class Http2Connection implements Ticking {
   private flooded(): void {
     if (this.session.destroyed) return
     this.handler.flooded(this.socket)
-    this.session.destroy(undefined, constants.NGHTTP2_ENHANCE_YOUR_CALM)
+    this.session.destroy(FLOODED, constants.NGHTTP2_ENHANCE_YOUR_CALM)
   }
 }

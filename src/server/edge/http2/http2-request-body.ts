@@ -11,23 +11,26 @@ interface BodyConnection {
 /**
  * The body of a request on an HTTP/2 stream. While it is paused the client gets no credit for more
  * than the stream's window.
+ *
+ * A stream without a body is never read: node:http2 would then destroy it before its last write has
+ * completed, which creates an error with a stack trace for each response.
  */
 export class Http2RequestBody implements RequestBody {
   private readonly connection: BodyConnection
   private readonly received: ReceivedStream
   private readonly stream: ServerHttp2Stream
+  private readonly hasBody: boolean
   private isDiscarded = false
-  isComplete: boolean
 
   constructor(connection: BodyConnection, received: ReceivedStream, hasBody: boolean) {
-    const { stream } = received
-    this.received = received
     this.connection = connection
-    this.stream = stream
-    this.isComplete = !hasBody
-    // Without a body nothing is read: node:http2 would then destroy the stream before its last
-    // write has completed, which creates an error with a stack trace for each response.
-    if (hasBody) stream.once('end', () => (this.isComplete = true))
+    this.received = received
+    this.stream = received.stream
+    this.hasBody = hasBody
+  }
+
+  get isComplete(): boolean {
+    return !this.hasBody || this.stream.readableEnded
   }
 
   get isPaused(): boolean {
@@ -39,9 +42,13 @@ export class Http2RequestBody implements RequestBody {
       this.connection.receivedBody(bytes.length)
       if (!this.isDiscarded) handler.data(bytes)
     })
-    this.stream.once('end', () => {
-      if (!this.isDiscarded) handler.end(this.received.trailers)
-    })
+    // node:http2 also ends the body of a stream that the client resets with NO_ERROR.
+    const ended = (): void => {
+      if (!this.isDiscarded && !this.stream.aborted) handler.end(this.received.trailers)
+    }
+    // An empty body ends without a reader.
+    if (this.stream.readableEnded) process.nextTick(ended)
+    else this.stream.once('end', ended)
   }
 
   pause(): void {

@@ -38,7 +38,9 @@ export class NewStreams {
   }
 
   private readonly beginSome = (): void => {
-    const open = this.waiting.filter(({ stream }) => !stream.closed && !stream.destroyed)
+    // After a reset with NO_ERROR, node:http2 may keep a stream until its bytes are read.
+    for (const { stream } of this.waiting) if (stream.closed) stream.destroy()
+    const open = this.waiting.filter(({ stream }) => !stream.destroyed)
     this.waiting = open.splice(STREAMS_PER_TICK)
     if (this.waiting.length > 0) setImmediate(this.beginSome)
     for (const received of open) this.begin(received)
