@@ -72,7 +72,7 @@ function Certificates({ limits }: LimitsProps): JSX.Element {
 
 function KeySets({ limits }: LimitsProps): JSX.Element {
   return (
-    <Part title="Key sets" none="Tokens are not verified with key sets (JWKS).">
+    <Part title="Key sets" none="No port is configured with a key set (JWKS).">
       {keySetsOf(limits).map(({ url, keys, loaded, nodes }) => (
         <li key={`${url} ${nodes.join()}`}>
           <State tone={loaded ? 'good' : 'bad'}>{url}</State>
