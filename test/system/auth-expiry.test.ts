@@ -14,7 +14,7 @@ import { makeSigningKey, signToken } from '../support/token-keys.ts'
 const key = makeSigningKey('ES256')
 const SERVER = ['--upstream.auth.ecdsa-public-key', key.verifier]
 
-/** A token that ends so many whole seconds from now, and at once a moment more or less. */
+/** A token that lasts up to a second less than `seconds`: `exp` is a whole number. */
 async function tokenFor(seconds: number): Promise<string> {
   return signToken(key, { exp: Math.floor(Date.now() / 1_000) + seconds })
 }
@@ -128,7 +128,7 @@ test('an agent that finds no fresh token in time comes back when there is one', 
 test('a tunnel outlives its token where that is allowed', async () => {
   const node = await startServer([...SERVER, '--upstream.auth.disable-disconnect-on-expiry=true'])
   const file = tokenFile()
-  const token = await tokenFor(1)
+  const token = await tokenFor(3)
   file.write(token)
   await startAgent(node.addresses.upstream, await service(), {
     flags: ['--connect.token-file', file.path],
