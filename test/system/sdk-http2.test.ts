@@ -33,6 +33,15 @@ test('listener.serve: an HTTP/2 server gets the body and responds with trailers'
   expect(String(response.body) === body).toBe(true)
 })
 
+test('listener.serve: a response without a body may announce trailers', async () => {
+  const node = await startServing((stream) => {
+    stream.respond({ trailer: 'x-sum' }, { endStream: true })
+  })
+  for (const method of ['HEAD', 'GET']) {
+    expect((await send(node.addresses.proxy, { method })).status).toBe(200)
+  }
+})
+
 test('listener.serve: a truncated response of an HTTP/2 server never ends cleanly', async () => {
   const node = await startServing((stream) => {
     stream.on('error', () => {}).respond({})

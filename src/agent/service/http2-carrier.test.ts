@@ -104,6 +104,13 @@ test.each([
   expect(stream.calls[0]).toMatch(/\r\n\r\n$/)
 })
 
+test.each(['000', '099'])('the status %s is a 502', async (status) => {
+  const { request } = await start(({ id }) => [frames.head(id, [[':status', status]])])
+  const { stream, done } = request(GET)
+  await done
+  expect(stream.calls[0]).toMatch(/^HTTP\/1.1 502 /)
+})
+
 test.each([
   ['a reset', (request: Http2Request) => [...TRUNCATED(request), frames.reset(request.id, 2)]],
   ['a cancel', (request: Http2Request) => [...TRUNCATED(request), frames.reset(request.id, 8)]],

@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2'
 import { Duplex } from 'node:stream'
 import { withoutHopByHop } from '../../http1/hop-by-hop.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import { type Fields, withoutField } from '../../http1/head/fields.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import { framedResponse, responseHead, sendFields, sendRequestHead } from './http2-fields.ts'
 
@@ -88,7 +88,10 @@ function passResponse(stream: ClientHttp2Stream, method: string, response: Serve
       response.destroy()
       return
     }
-    response.writeHead(framed.head.status, framed.head.fields)
+    const { status, fields } = framed.head
+    // node:http throws if a response that is not chunked announces trailers.
+    const isChunked = framed.framing.kind === 'chunked'
+    response.writeHead(status, isChunked ? fields : withoutField(fields, 'trailer'))
     if (!isEmpty) response.flushHeaders()
     stream.pipe(response, { end: false })
   })

@@ -67,12 +67,14 @@ export function responseHead(lines: Fields): ResponseHead {
   return { status, reason: STATUS_CODES[status] ?? '', minorVersion: 1, fields: lines.slice(2) }
 }
 
-/** The head with what HTTP/1.1 needs in order to find the end of the body. */
+/** A final head with what HTTP/1.1 needs in order to find the end of the body. */
 export function framedResponse(
   head: ResponseHead,
   method: string,
   isEmpty: boolean,
 ): { head: ResponseHead; framing: BodyFraming } | HttpViolation {
+  // nghttp2 accepts any three digits.
+  if (head.status < 200) return new HttpViolation('bad-status-line')
   const framing = responseBodyFraming(head, method)
   if (framing instanceof HttpViolation) return framing
   if (framing.kind === 'none' && head.status !== 204) return { head, framing }

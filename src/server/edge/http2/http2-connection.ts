@@ -43,6 +43,12 @@ const CONTROL_FRAMES_MAX = 10_000
 /** Bytes of a body that a client may send before the service has taken them. */
 const STREAM_WINDOW_BYTES = 256 * 1024
 
+/**
+ * More than any head of a response, to which nghttp2 adds 12 bytes per field. node:http2 closes the
+ * connection for a head above this limit, by default 64 KiB.
+ */
+const SENT_HEAD_BYTES_MAX = 1024 * 1024
+
 const MEGABYTE = 1_000_000
 const SESSION_MEGABYTES_MIN = 10
 
@@ -123,6 +129,7 @@ export class Http2Connection implements Ticking {
       // Two more than allowed are enough to refuse a head with 431; pseudo-fields are counted, too.
       maxHeaderListPairs: limits.fieldsMax + 6,
       maxSessionMemory: sessionMemoryOf(limits),
+      maxSendHeaderBlockLength: SENT_HEAD_BYTES_MAX,
       ...resetOptionsOf(limits),
       settings: {
         maxConcurrentStreams: limits.maxConcurrentStreams,

@@ -11,6 +11,9 @@ import type { Flushable, TickFlush } from '../../../net/loop/tick-flush.ts'
 import type { ResponseWriter, ResponseWriterHandler, SentResponse } from '../client-request.ts'
 import { grpcErrorFields } from './grpc-error.ts'
 
+/** node:http2 throws for a higher status, which counts as a server error (RFC 9110 §15). */
+const STATUS_MAX = 599
+
 /** A head that waits for the end of the tick: a response without a body is one frame. */
 interface WaitingHead {
   readonly headers: OutgoingHttpHeaders
@@ -51,7 +54,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
 
   head({ status, fields }: ResponseHead, framing: BodyFraming): void {
     this.hasBegun = true
-    const headers = headersOf(fields, status)
+    const headers = headersOf(fields, status > STATUS_MAX ? 502 : status)
     this.waitingHead = { headers, mayTrail: framing.kind === 'chunked' }
     this.flushSoon()
   }
