@@ -128,12 +128,6 @@ test.each([
   expect(answer.body.toString()).toBe('hi')
 })
 
-test('OPTIONS * reaches the service as it is', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const { seen } = await passage(piko, service, `OPTIONS * HTTP/1.1\r\n${TO}\r\n`)
-  expect(seen.start).toBe('OPTIONS * HTTP/1.1')
-})
-
 test('an absolute-form target becomes origin-form, and its host wins', async () => {
   const { piko, service } = await pikoWithRawService()
   const targets = [
@@ -174,22 +168,6 @@ test('fields of the connection end here, but not those that Piko needs', async (
   expect(lineValue(seen.lines, 'x-stays')).toBe('2')
   expect(lineValue(seen.lines, 'x-forwarded-for')).toBe('127.0.0.1')
   expect(seen.body.toString()).toBe('b')
-})
-
-test('the answer loses its connection fields too', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  client.send(`GET / HTTP/1.1\r\n${TO}\r\n`)
-  const peer = await service.connection()
-  await peer.head()
-  peer.send(
-    'HTTP/1.1 200 OK\r\nConnection: x-own\r\nX-Own: 1\r\nKeep-Alive: timeout=1\r\n' +
-      'X-Stays: 1\r\nContent-Length: 0\r\n\r\n',
-  )
-  const { lines } = await client.message()
-  expect(lineNames(lines)).not.toContain('x-own')
-  expect(lineValue(lines, 'keep-alive')).not.toBe('timeout=1')
-  expect(lineValue(lines, 'x-stays')).toBe('1')
 })
 
 test('what is between clients and Piko never reaches a service', async () => {
@@ -273,13 +251,6 @@ test('a request head up to the limit passes, one above it gets a 431', async () 
   client.send(`GET / HTTP/1.1\r\n${TO}X: ${'v'.repeat(LIMIT + 100_000)}\r\n\r\n`)
   expect((await client.message()).status).toBe(431)
   expect(await client.ending()).toBe('end')
-})
-
-test('a head of very many fields passes', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const fields = Array.from({ length: 900 }, (_, i) => `X-${i}: ${i}\r\n`).join('')
-  const { seen } = await passage(piko, service, `GET / HTTP/1.1\r\n${TO}${fields}\r\n`)
-  expect(lineValue(seen.lines, 'x-899')).toBe('899')
 })
 
 test('more fields than the tunnel carries get a 431', async () => {

@@ -1,94 +1,17 @@
 import { createHash } from 'node:crypto'
-import type { ServerResponse } from 'node:http'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
 import type { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
-import { ENDPOINT, pikoWithHttpService, pikoWithRawService } from '../support/piko.ts'
+import { ENDPOINT, pikoWithHttpService } from '../support/piko.ts'
 import type { Piko } from '../support/piko.ts'
-import type { RawService } from '../support/raw-service.ts'
 import type { Wire } from '../support/wire.ts'
 
-/** Bytes are sent at once, and a slow reader holds back its own sender only. */
+/** A slow reader holds back its own sender only. */
 
 const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const GET = `GET / HTTP/1.1\r\n${TO}\r\n`
-
-/** A request whose answer the test writes by hand. */
-async function opened(piko: Piko, service: RawService) {
-  const client = await piko.dial()
-  client.send(GET)
-  const peer = await service.connection()
-  await peer.head()
-  return { client, peer }
-}
-
-test('a head without a body arrives while the body is still to come', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const { client, peer } = await opened(piko, service)
-  peer.send('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n')
-  expect((await client.head()).start).toBe('HTTP/1.1 200 OK')
-})
-
-test('a slow body arrives byte by byte, with a length and without', async () => {
-  const { piko, service } = await pikoWithRawService()
-  for (const framing of ['Connection: close\r\nContent-Length: 5', 'Connection: close']) {
-    const { client, peer } = await opened(piko, service)
-    peer.send(`HTTP/1.1 200 OK\r\n${framing}\r\n\r\n`)
-    await client.head()
-    for (const letter of 'hello') {
-      peer.send(letter)
-      expect(await client.until(letter)).toContain(letter)
-    }
-    client.reset()
-  }
-})
-
-test('an upload reaches the service byte by byte', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  client.send(`POST / HTTP/1.1\r\n${TO}Content-Length: 5\r\n\r\n`)
-  const peer = await service.connection()
-  await peer.head()
-  for (const letter of 'hello') {
-    client.send(letter)
-    expect((await peer.bytes(1)).toString()).toBe(letter)
-  }
-})
-
-test('server-sent events arrive event by event', async () => {
-  let response: ServerResponse | undefined
-  const { piko } = await pikoWithHttpService((_request, answer) => {
-    response = answer
-    answer.writeHead(200, { 'content-type': 'text/event-stream' })
-    answer.flushHeaders()
-  })
-  const client = await piko.dial()
-  client.send(GET)
-  await client.head()
-  for (let i = 0; i < 20; i++) {
-    response?.write(`data: ${i}\n\n`)
-    expect(await client.until(`data: ${i}\n\n`)).toContain('data:')
-  }
-})
-
-test('a request and its answer may flow at the same time', async () => {
-  const { piko } = await pikoWithHttpService((request, response) => {
-    response.writeHead(200)
-    response.flushHeaders()
-    request.pipe(response)
-  })
-  const client = await piko.dial()
-  client.send(`POST / HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n`)
-  await client.head()
-  for (const word of ['one', 'two', 'six']) {
-    client.send(`3\r\n${word}\r\n`)
-    expect(await client.until(word)).toContain(word)
-  }
-  client.send('0\r\n\r\n')
-  await client.until('\r\n0\r\n\r\n')
-})
 
 /** Large enough that no kernel buffer on the way could hold it. */
 const LARGE_BYTES = 64 * 1024 * 1024

@@ -1,12 +1,12 @@
 import { createHash, randomBytes } from 'node:crypto'
-import { METHODS, request as httpRequest } from 'node:http'
+import { request as httpRequest } from 'node:http'
 import type { IncomingMessage, RequestOptions } from 'node:http'
 import { expect, test } from 'vitest'
 import { ENDPOINT, pikoWithHttpService, pikoWithRawService } from '../support/piko.ts'
 import type { Piko } from '../support/piko.ts'
 import { lineNames, lineValue } from '../support/wire.ts'
 
-/** Messages of every shape pass through unchanged: methods, bodies, trailers, bodiless answers. */
+/** Messages of every shape pass through unchanged: bodies, trailers, bodiless answers. */
 
 const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 
@@ -52,21 +52,11 @@ async function exchange(piko: Piko, { options, body, chunked, trailers }: Sent) 
 const echo = () =>
   pikoWithHttpService(async (request, response) => {
     const body = await bodyOf(request)
-    response.setHeader('x-method', request.method as string)
     response.setHeader('x-length', request.headers['content-length'] ?? 'chunked')
     // Once the head is out, node:http can no longer count the body.
     if (request.headers['x-framing'] === 'chunked') response.flushHeaders()
     response.end(body)
   })
-
-test('every method reaches the service as it is', async () => {
-  const { piko } = await echo()
-  const methods = METHODS.filter((method) => method !== 'CONNECT')
-  for (const method of methods) {
-    const { answer } = await exchange(piko, { options: { method } })
-    expect([method, answer.statusCode, answer.headers['x-method']]).toEqual([method, 200, method])
-  }
-})
 
 test.each([0, 1, 65_536, 5_000_001])(
   'a body of %i bytes is the same at the other end and back, with a length and chunked',

@@ -1,9 +1,9 @@
 import { request as httpRequest } from 'node:http'
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http'
 import type { ClientHttp2Session } from 'node:http2'
-import type { HostPort } from '../../src/std/host-port.ts'
-import { ENDPOINT } from './endpoint.ts'
-import { connectHttp2 } from './http2-client.ts'
+import type { HostPort } from '../../../src/std/host-port.ts'
+import { ENDPOINT } from '../endpoint.ts'
+import { connectHttp2 } from '../http2-client.ts'
 
 interface ResponseHead {
   readonly status: number
@@ -85,6 +85,7 @@ export class ClientExchange {
 
 export interface SentHead {
   readonly method: string
+  readonly path: string
   readonly headers?: OutgoingHttpHeaders
 }
 
@@ -102,12 +103,18 @@ export const CLIENTS: Readonly<Record<string, (proxy: HostPort) => Promise<OpenE
 
 const isBodiless = (method: string) => method === 'GET' || method === 'HEAD'
 
-function openHttp1(to: ClientExchange, { port }: HostPort, { method, headers }: SentHead): Sender {
+function openHttp1(
+  to: ClientExchange,
+  { port }: HostPort,
+  { method, path, headers }: SentHead,
+): Sender {
   const request = httpRequest({
     host: '127.0.0.1',
     port,
     method,
+    path,
     agent: false,
+    maxHeaderSize: 128 * 1024,
     headers: { host: 'a.example', 'x-piko-endpoint': ENDPOINT, ...headers },
   })
   request.on('information', ({ statusCode, headers: fields }) =>
@@ -139,11 +146,17 @@ function openHttp1(to: ClientExchange, { port }: HostPort, { method, headers }: 
 function openHttp2(
   to: ClientExchange,
   session: ClientHttp2Session,
-  { method, headers }: SentHead,
+  { method, path, headers }: SentHead,
 ): Sender {
   const endStream = isBodiless(method)
   const stream = session.request(
-    { ':method': method, ':authority': 'a.example', 'x-piko-endpoint': ENDPOINT, ...headers },
+    {
+      ':method': method,
+      ':path': path,
+      ':authority': 'a.example',
+      'x-piko-endpoint': ENDPOINT,
+      ...headers,
+    },
     { endStream, waitForTrailers: !endStream },
   )
   let sentTrailers: Record<string, string> = {}
