@@ -18,7 +18,7 @@ export interface ChoiceFacts {
   readonly isSecure: () => boolean
   readonly tags: SessionTags
   /** Whether the request should go to a listener, if one is there for which this is true. */
-  readonly isMeant?: (target: ListenerTarget) => boolean
+  readonly isMeant: ((target: ListenerTarget) => boolean) | undefined
 }
 
 const ANY = (): boolean => true

@@ -47,14 +47,9 @@ export class ListenerChoices {
     const isUniform = listeners?.isUniform !== false && routes.length === 0
     if (mode.kind === 'none' && isUniform) return undefined
     const { isSecure, fields } = request
-    return new ListenerChoice({
-      routeKey,
-      mode,
-      isSecure,
-      tags,
-      ...commonalityOf(request, mode),
-      ...(routes.length > 0 && { isMeant: listenersFor(routes, fields) }),
-    })
+    const { keyHash, sessionTag } = commonalityOf(request, mode)
+    const isMeant = routes.length > 0 ? listenersFor(routes, fields) : undefined
+    return new ListenerChoice({ routeKey, mode, isSecure, tags, keyHash, sessionTag, isMeant })
   }
 
   private modeOf(listeners: EndpointListeners | undefined): AffinityMode {

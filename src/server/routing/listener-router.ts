@@ -45,6 +45,8 @@ export class ListenerRouter {
   private readonly options: ListenerRouterOptions
   private readonly ejections = new OutlierEjection<string>(EJECTED)
   private readonly decisions: Family<Counter>
+  /** The members of `decisions` by mode, so that a request joins no labels. */
+  private readonly counters: Record<string, Partial<Record<Decision, Counter>>> = {}
 
   constructor(options: ListenerRouterOptions) {
     this.options = options
@@ -115,8 +117,10 @@ export class ListenerRouter {
   private isEligible({ id, nodes }: ListenerTarget, { mode }: ListenerChoice): boolean {
     const { table, registry } = this.options
     if (id === '' && (mode.kind === 'cookie' || mode.kind === 'mcp')) return false
+    if (registry.isEjected(id)) return false
+    if (this.ejections.isEmpty && table.ejections.isEmpty) return true
     const nowMs = performance.now()
-    if (this.ejections.isEjected(id, nowMs) || registry.isEjected(id)) return false
+    if (this.ejections.isEjected(id, nowMs)) return false
     return table.ejections.isEmpty || nodes.some((node) => !this.isNodeEjected(node, nowMs))
   }
 
@@ -167,7 +171,9 @@ export class ListenerRouter {
   }
 
   private decided({ mode }: ListenerChoice, decision: Decision): void {
-    this.decisions.with(mode.kind, decision).inc()
+    const counters = (this.counters[mode.kind] ??= {})
+    const counter = (counters[decision] ??= this.decisions.with(mode.kind, decision))
+    counter.inc()
   }
 }
 
