@@ -5,7 +5,7 @@ import { ENDPOINT, startServer } from './piko.ts'
 import { TcpBalancer } from '../../src/cli/test-cluster/tcp-balancer.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
-import { RunningProgram } from './running-program.ts'
+import { BUNDLE, RunningProgram } from './running-program.ts'
 
 /** A node of a cluster in this process. */
 export interface ClusterMember extends RunningServer {
@@ -76,7 +76,7 @@ export async function startNodeProcess(
 ): Promise<NodeProcess> {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
   const program = new RunningProgram([
-    'build/piko.cjs',
+    BUNDLE,
     'server',
     `--cluster.node-id=${id}`,
     '--shutdown.delay=0',

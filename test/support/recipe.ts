@@ -5,9 +5,9 @@ import { join, resolve } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { run } from '../../src/cli/run.ts'
 import { startServer, type RunningServer } from './piko.ts'
-import { RunningProgram } from './running-program.ts'
+import { BUNDLE, RunningProgram } from './running-program.ts'
 
-const MAIN = resolve('build/piko.cjs')
+const MAIN = resolve(BUNDLE)
 
 /**
  * A page of the documentation whose files and commands a test uses. They work in a folder of their

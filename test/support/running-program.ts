@@ -4,6 +4,9 @@ import { EventEmitter, once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { onTestFinished } from 'vitest'
 
+/** The built program, from the root of the project. */
+export const BUNDLE = 'build/piko.cjs'
+
 /** The exit status and the output of a program. */
 export interface ProgramEnd {
   readonly code: number | null

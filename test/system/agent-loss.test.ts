@@ -5,7 +5,7 @@ import { bodyOf, openRequest, responseTo, send } from '../support/http-client.ts
 import { HttpService } from '../support/http-service.ts'
 import type { ServiceListener } from '../support/http-service.ts'
 import { ENDPOINT, startAgent } from '../support/piko.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 
 /** Agents leave or die while requests run, and another one has the same endpoint. */
 
@@ -75,7 +75,7 @@ test('what a killed agent has not answered its replica answers, where that is sa
   })
   const url = `http://127.0.0.1:${n1.addresses.upstream.port}`
   const listener = ['http', ENDPOINT, String(silent.port)]
-  const agent = new RunningProgram(['build/piko.cjs', 'agent', ...listener, '--connect.url', url])
+  const agent = new RunningProgram([BUNDLE, 'agent', ...listener, '--connect.url', url])
   await Promise.all([n2, n3].map(async (node) => knowsEndpoint(node, 'n1')))
   const waiting = [n1, n3].flatMap(({ addresses: { proxy } }) => [
     send(proxy),

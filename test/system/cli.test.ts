@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 
 /** The command line as a user meets it: real processes of the built program. */
 
@@ -21,7 +21,7 @@ const ALIAS_BOMB = ['a: &a0 x\n']
   .join('')
 
 function piko(...args: readonly string[]): RunningProgram {
-  return new RunningProgram(['build/piko.cjs', ...args])
+  return new RunningProgram([BUNDLE, ...args])
 }
 
 function startServer(upstreamPort = 0): RunningProgram {

@@ -5,15 +5,13 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { isAlive, RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, isAlive, RunningProgram } from '../support/running-program.ts'
 
 /** `piko test cluster` and `piko status`, as a user runs them. */
 
-const PIKO = 'build/piko.cjs'
-
 function startTestCluster(...flags: readonly string[]): RunningProgram {
   const cluster = new RunningProgram([
-    PIKO,
+    BUNDLE,
     'test',
     'cluster',
     ...['proxy', 'upstream', 'admin'].map((port) => `--${port}.bind-addr=127.0.0.1:0`),
@@ -25,7 +23,7 @@ function startTestCluster(...flags: readonly string[]): RunningProgram {
 }
 
 async function piko(...args: readonly string[]): Promise<string> {
-  const { stdout } = await new RunningProgram([PIKO, ...args]).ended
+  const { stdout } = await new RunningProgram([BUNDLE, ...args]).ended
   return stdout
 }
 
@@ -77,7 +75,7 @@ test('a port that is taken is named before any node is started', async () => {
   await once(taken, 'listening')
   const { port } = taken.address() as AddressInfo
   const flag = `--upstream.bind-addr=127.0.0.1:${port}`
-  const cluster = new RunningProgram([PIKO, 'test', 'cluster', '--proxy.bind-addr=:0', flag])
+  const cluster = new RunningProgram([BUNDLE, 'test', 'cluster', '--proxy.bind-addr=:0', flag])
   const { code, stdout, stderr } = await cluster.ended
   expect([code, stdout]).toEqual([1, ''])
   expect(stderr).toContain(

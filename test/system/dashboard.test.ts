@@ -8,7 +8,7 @@ import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
 import { startPrefixProxy } from '../support/prefix-proxy.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
@@ -40,7 +40,7 @@ test('First start: the commands of the page lead to the first response', async (
   // The port of the example may be in use on this machine.
   const { service } = await freePorts('service')
   const run = (command: string) => {
-    const program = command.replace(/^piko/, `"${process.execPath}" build/piko.cjs`)
+    const program = command.replace(/^piko/, `"${process.execPath}" ${BUNDLE}`)
     return shell(program.replace(' 3000', ` ${service}`))
   }
   run(`${serve} --bind 127.0.0.1 --directory docs/demo`)

@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 
 /**
  * SIGUSR1 opens Node's debugger at 127.0.0.1:9229 to every user of the machine, and SIGUSR2 ends a
@@ -32,7 +32,7 @@ async function silentServer(): Promise<{ server: Server; url: string }> {
 }
 
 function untilLine(pattern: RegExp, ...args: readonly string[]): Started {
-  const program = new RunningProgram(['build/piko.cjs', ...args])
+  const program = new RunningProgram([BUNDLE, ...args])
   return { program, running: program.line(pattern) }
 }
 
@@ -43,7 +43,7 @@ async function untilConnected(
 ): Promise<Started> {
   const { server, url } = await silentServer()
   const running = once(server, event)
-  return { program: new RunningProgram(['build/piko.cjs', ...args(url)]), running }
+  return { program: new RunningProgram([BUNDLE, ...args(url)]), running }
 }
 
 const PROGRAMS: Readonly<Record<string, () => Started | Promise<Started>>> = {

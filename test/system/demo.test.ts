@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
 import { dialPort } from '../support/piko.ts'
-import { isAlive, RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, isAlive, RunningProgram } from '../support/running-program.ts'
 
 /** The demo as `make demo` starts it, at free ports. */
 function startDemo(ports: { proxy?: number } = {}): RunningProgram {
@@ -67,7 +67,7 @@ test('the nodes are shown, and can be asked for by the printed commands', async 
   const [, line = ''] = await demo.line(
     /^ {2}bin\/piko (status upstream endpoints --forward n1.*)$/,
   )
-  const { code, stdout } = await new RunningProgram(['build/piko.cjs', ...line.split(' ')]).ended
+  const { code, stdout } = await new RunningProgram([BUNDLE, ...line.split(' ')]).ended
   expect([code, stdout]).toEqual([0, expect.stringMatching(/^(my-demo: \d|\{\})\n$/)])
 })
 

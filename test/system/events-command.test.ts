@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { run } from '../../src/cli/run.ts'
 import { startAgent, startServer, type RunningServer } from '../support/piko.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 
 /** `piko status events`, against real nodes. */
 
@@ -26,7 +26,7 @@ async function piko(node: RunningServer, line: string) {
 
 function follow(node: RunningServer, format: string): RunningProgram {
   const line = `status events --follow --types tunnel.* --output ${format}`
-  return new RunningProgram(['build/piko.cjs', ...argumentsFor(node, line)])
+  return new RunningProgram([BUNDLE, ...argumentsFor(node, line)])
 }
 
 async function startNode(): Promise<RunningServer> {

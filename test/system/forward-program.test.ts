@@ -8,13 +8,13 @@ import { expect, onTestFinished, test } from 'vitest'
 import { startConnectProxy } from '../support/connect-proxy.ts'
 import { dialPort, startServer, startTcpAgent } from '../support/piko.ts'
 import { RawService } from '../support/raw-service.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { endAt } from '../support/tcp.ts'
 
 /** `piko forward` and `piko agent` for TCP as users run them: real processes, files and flags. */
 
 function piko(...args: readonly string[]): RunningProgram {
-  return new RunningProgram(['build/piko.cjs', ...args])
+  return new RunningProgram([BUNDLE, ...args])
 }
 
 function settingsFile(lines: readonly string[]): string {

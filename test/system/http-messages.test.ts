@@ -2,6 +2,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { request as httpRequest } from 'node:http'
 import type { IncomingMessage, RequestOptions } from 'node:http'
 import { expect, test } from 'vitest'
+import { BODILESS_RESPONSES } from '../support/exchanges/body-cases.ts'
 import { ENDPOINT, pikoWithHttpService, pikoWithRawService } from '../support/piko.ts'
 import type { Piko } from '../support/piko.ts'
 import { lineNames, lineValue } from '../support/wire.ts'
@@ -94,30 +95,26 @@ test('trailers travel both ways', async () => {
   expect(answer.trailers).toEqual({ 'x-sum': 'down' })
 })
 
-test.each([
-  ['HEAD', 200, 'Content-Length: 12\r\n', '12'],
-  ['HEAD', 200, 'Transfer-Encoding: chunked\r\n', undefined],
-  ['HEAD', 200, '', undefined],
-  ['GET', 204, '', undefined],
-  ['GET', 304, '', undefined],
-  ['GET', 304, 'Content-Length: 12\r\n', '12'],
-])('%s → %i with "%s" has no body and leaves the connection usable', async (...row) => {
-  const [method, status, fields, length] = row
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  for (let round = 0; round < 2; round++) {
-    client.send(`${method} / HTTP/1.1\r\n${TO}\r\n`)
-    const peer = await service.connection()
-    await peer.head()
-    peer.send(`HTTP/1.1 ${status} X\r\nConnection: close\r\n${fields}\r\n`)
-    peer.finish()
-    const answer = await client.message({ bodiless: true })
-    expect(answer.status).toBe(status)
-    expect(lineValue(answer.lines, 'content-length')).toBe(length)
-    expect(lineNames(answer.lines)).not.toContain('transfer-encoding')
-  }
-  expect(client.pending).toBe('')
-})
+test.each(BODILESS_RESPONSES)(
+  '%s → %i with "%s" has no body and leaves the connection usable',
+  async (...row) => {
+    const [method, status, fields, length] = row
+    const { piko, service } = await pikoWithRawService()
+    const client = await piko.dial()
+    for (let round = 0; round < 2; round++) {
+      client.send(`${method} / HTTP/1.1\r\n${TO}\r\n`)
+      const peer = await service.connection()
+      await peer.head()
+      peer.send(`HTTP/1.1 ${status} X\r\nConnection: close\r\n${fields}\r\n`)
+      peer.finish()
+      const answer = await client.message({ bodiless: true })
+      expect(answer.status).toBe(status)
+      expect(lineValue(answer.lines, 'content-length')).toBe(length)
+      expect(lineNames(answer.lines)).not.toContain('transfer-encoding')
+    }
+    expect(client.pending).toBe('')
+  },
+)
 
 test.each(['HTTP/1.1', 'HTTP/1.0'])(
   'a Trailer field on an answer that cannot have trailers is harmless to a %s client',

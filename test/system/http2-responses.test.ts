@@ -1,10 +1,9 @@
 import fc from 'fast-check'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { metricOf } from '../support/cluster.ts'
 import { frames, FrameType } from '../support/http2-frames.ts'
 import { dialHttp2 } from '../support/http2-wire.ts'
-import { startAgent, startServer } from '../support/piko.ts'
-import { RawService } from '../support/raw-service.ts'
+import { pikoWithRawService } from '../support/piko.ts'
 import { http2Head } from '../support/refused-http2-requests.ts'
 
 /** node:http2 throws, or ends a connection, for several responses that HTTP/1.1 can carry. */
@@ -47,13 +46,9 @@ const responses = fc
   })
 
 test('HTTP/2: any response of a service ends its stream in order', async () => {
-  const service = await RawService.start()
-  onTestFinished(async () => service.close())
-  const node = await startServer()
-  await startAgent(node.addresses.upstream, service)
-  await node.log.logged('upstream connected')
+  const { piko, service } = await pikoWithRawService()
   const exchange = async (method: string, response: string): Promise<void> => {
-    const client = await dialHttp2(node.addresses.proxy, 5000)
+    const client = await dialHttp2(piko.proxy, 5000)
     client.send(frames.head(1, http2Head(method, '/'), { end: true }))
     const peer = await service.connection()
     await peer.head()
@@ -65,5 +60,5 @@ test('HTTP/2: any response of a service ends its stream in order', async () => {
     client.socket.destroy()
   }
   await fc.assert(fc.asyncProperty(fc.constantFrom('GET', 'HEAD'), responses, exchange))
-  await expect.poll(async () => metricOf(node, 'piko_proxy_requests_in_flight')).toBe(0)
+  await expect.poll(async () => metricOf(piko.node, 'piko_proxy_requests_in_flight')).toBe(0)
 })

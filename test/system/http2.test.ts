@@ -272,7 +272,9 @@ test('HTTP/2: cancelled requests never end another one', { timeout: 60_000 }, as
 test('HTTP/2: a client that cancels too many requests is disconnected and banned', async () => {
   const { node, session } = await started(empty, ['--proxy.http2.max-resets', '20'])
   const ended = once(session, 'goaway')
+  const closed = new Promise((resolve) => session.once('close', resolve))
   for (let i = 0; i < 40; i++) openStream(session).close(8)
   expect((await ended)[0]).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM)
+  await closed
   expect(node.log.fieldsOf('limit exceeded')).toMatchObject([{ limit: 'flood' }])
 })

@@ -14,7 +14,7 @@ import { HttpService } from '../support/http-service.ts'
 import { knock } from '../support/knock.ts'
 import { Prometheus, whyNoPrometheus } from '../support/prometheus.ts'
 import { comparedBy, selectorsOf } from '../support/promql.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../support/token-keys.ts'
 
@@ -109,7 +109,7 @@ async function startAgent({ upstream }: NodeProcess, service: HttpService): Prom
     ],
   }
   const file = temporaryFile('agent.yaml', JSON.stringify(config))
-  const agent = new RunningProgram(['build/piko.cjs', 'agent', 'start', `--config.path=${file}`])
+  const agent = new RunningProgram([BUNDLE, 'agent', 'start', `--config.path=${file}`])
   const [, port] = await agent.line(/"msg":"serving metrics","port":(\d+)/)
   return { host: '127.0.0.1', port: Number(port) }
 }

@@ -1,14 +1,12 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { Host } from '../support/network-namespaces.ts'
 import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 /** A cluster on several hosts, each in a network namespace: nodes die, cables are pulled. */
 
 skipTestsIf(whyNoNamespaces())
-
-const PIKO = 'build/piko.cjs'
 
 /** Resolves to every host of the network. */
 const NAME = 'piko-nodes'
@@ -73,7 +71,7 @@ class HostedNode {
   }
 
   private run(args: readonly string[]): RunningProgram {
-    return new RunningProgram([PIKO, ...args], {}, this.network.runOn(this.host))
+    return new RunningProgram([BUNDLE, ...args], {}, this.network.runOn(this.host))
   }
 }
 

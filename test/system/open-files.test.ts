@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 /** A node that may open no more files still says how it is. */
@@ -13,7 +13,7 @@ test('a node without descriptors logs it, and its admin port answers', async () 
   const shell = ['sh', '-c', `ulimit -n ${OPEN_FILES}; exec "$@"`, 'sh']
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
   const flags = ports.map((port) => `--${port}.bind-addr=127.0.0.1:0`)
-  const node = new RunningProgram(['build/piko.cjs', 'server', ...flags], {}, shell)
+  const node = new RunningProgram([BUNDLE, 'server', ...flags], {}, shell)
   const started = await node.line(/"msg":"node started"/)
   const portOf = (name: string): number =>
     Number(new RegExp(`"${name}-port":(\\d+)`).exec(started.input)?.[1])

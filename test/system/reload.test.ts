@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { HttpService } from '../support/http-service.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { ask, load } from '../support/steady-load.ts'
 
 /** Configurations that change under load: real processes, real files, real signals. */
 
 function piko(...args: readonly string[]): RunningProgram {
-  return new RunningProgram(['build/piko.cjs', ...args])
+  return new RunningProgram([BUNDLE, ...args])
 }
 
 function folderOfTest(): string {

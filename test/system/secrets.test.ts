@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { HttpService } from '../support/http-service.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
 /** Secrets of a node, an agent and a client, in all that others can read of the programs. */
@@ -22,7 +22,7 @@ log: { level: debug }
 }
 
 async function startServer(file: string) {
-  const server = new RunningProgram(['build/piko.cjs', 'server', '--config.path', file])
+  const server = new RunningProgram([BUNDLE, 'server', '--config.path', file])
   const [, started = ''] = await server.line(/^(?=.*"msg":"node started")(.*)$/)
   const ports = JSON.parse(started) as Record<string, number>
   return { server, url: (port: string) => `http://127.0.0.1:${ports[`${port}-port`]}` }
@@ -47,7 +47,7 @@ test('no secret is in a log, an error, the status, the metrics or the process li
   })
   onTestFinished(async () => service.close())
   const agent = new RunningProgram(
-    ['build/piko.cjs', 'agent', 'http', 'e', String(service.port), '--log.level', 'debug'].concat([
+    [BUNDLE, 'agent', 'http', 'e', String(service.port), '--log.level', 'debug'].concat([
       `--connect.url=${url('upstream')}`,
       `--connect.token=${agentToken}`,
     ]),

@@ -8,7 +8,7 @@ import {
   startPiko,
   startServer,
 } from '../support/piko.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 
 /** Settings that no other test is about do what their help says. */
 
@@ -84,7 +84,7 @@ test('http_client.idle_conn_timeout is how long they wait', async () => {
 
 test('server.enabled serves the agent’s metrics', async () => {
   const agent = new RunningProgram(
-    ['build/piko.cjs', 'agent', 'http', 'e', '1', '--server.enabled'].concat([
+    [BUNDLE, 'agent', 'http', 'e', '1', '--server.enabled'].concat([
       '--server.bind-addr=127.0.0.1:0',
     ]),
   )
@@ -125,7 +125,7 @@ test.each([
   const bind = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
     (port) => `--${port}.bind-addr=127.0.0.1:${port === 'proxy' ? proxyPort : 0}`,
   )
-  const node = new RunningProgram(['build/piko.cjs', 'server', ...bind, level, other])
+  const node = new RunningProgram([BUNDLE, 'server', ...bind, level, other])
   const ask = async (): Promise<number> =>
     fetch(`http://127.0.0.1:${proxyPort}/`, { headers: { 'x-piko-endpoint': 'unserved' } }).then(
       ({ status }) => status,

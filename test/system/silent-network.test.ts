@@ -1,26 +1,24 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { Host } from '../support/network-namespaces.ts'
 import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 /** A link that goes down without a word: no FIN, no RST, only silence. */
 
 skipTestsIf(whyNoNamespaces())
 
-const PIKO = 'build/piko.cjs'
-
 function startNode(network: TwoSwitchNetwork, host: Host): RunningProgram {
   const { address } = host
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
     (port, index) => `--${port}.bind-addr=${address}:${8_000 + index}`,
   )
-  return new RunningProgram([PIKO, 'server', ...ports], {}, network.runOn(host))
+  return new RunningProgram([BUNDLE, 'server', ...ports], {}, network.runOn(host))
 }
 
 function startAgent(network: TwoSwitchNetwork, host: Host, node: Host): RunningProgram {
   const url = `http://${node.address}:8001`
-  const args = [PIKO, 'agent', 'http', 'my-endpoint', '3000', `--connect.url=${url}`]
+  const args = [BUNDLE, 'agent', 'http', 'my-endpoint', '3000', `--connect.url=${url}`]
   return new RunningProgram(args, {}, network.runOn(host))
 }
 

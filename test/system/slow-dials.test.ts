@@ -1,14 +1,13 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { Host } from '../support/network-namespaces.ts'
 import { TwoSwitchNetwork, whyNoSlowConnections } from '../support/network-namespaces.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 /** Names with a dead address, over a link on which a connection takes a second to open. */
 
 skipTestsIf(whyNoSlowConnections())
 
-const PIKO = 'build/piko.cjs'
 /** Resolves to a host that is slow, and to one that cannot be reached. */
 const NAME = 'piko-nodes'
 
@@ -30,26 +29,26 @@ test('nodes and services are reached though one address is dead and the other sl
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
     (port, index) => `--${port}.bind-addr=${host.address}:${8_000 + index}`,
   )
-  const node = run(PIKO, 'server', ...ports)
+  const node = run(BUNDLE, 'server', ...ports)
   await node.line(/"msg":"node started"/)
   run('-e', SERVICE)
   network.slowDown(host)
   network.pullCable()
 
   const upstream = `--connect.url=http://${NAME}:8001`
-  run(PIKO, 'agent', 'http', 'my-endpoint', `http://${NAME}:3000`, upstream)
-  run(PIKO, 'agent', 'tcp', 'my-tcp', `${NAME}:3000`, upstream)
+  run(BUNDLE, 'agent', 'http', 'my-endpoint', `http://${NAME}:3000`, upstream)
+  run(BUNDLE, 'agent', 'tcp', 'my-tcp', `${NAME}:3000`, upstream)
   await node.line(/"msg":"upstream connected","endpoint-id":"my-endpoint"/)
   await node.line(/"msg":"upstream connected","endpoint-id":"my-tcp"/)
   const viaProxy = run('-e', asking(`http://${host.address}:8000/`))
   expect((await viaProxy.ended).stdout).toBe('200 hello\n')
 
   const proxy = `--connect.url=http://${NAME}:8000`
-  const forward = run(PIKO, 'forward', 'tcp', '7000', 'my-tcp', proxy)
+  const forward = run(BUNDLE, 'forward', 'tcp', '7000', 'my-tcp', proxy)
   await forward.line(/"msg":"forwarding"/)
   const viaForward = run('-e', asking('http://127.0.0.1:7000/'))
   expect((await viaForward.ended).stdout).toBe('200 hello\n')
 
-  const status = run(PIKO, 'status', 'cluster', 'nodes', `--server.url=http://${NAME}:8002`)
+  const status = run(BUNDLE, 'status', 'cluster', 'nodes', `--server.url=http://${NAME}:8002`)
   expect(await status.ended).toMatchObject({ code: 0 })
 }, 120_000)

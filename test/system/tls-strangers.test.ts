@@ -6,7 +6,7 @@ import { startMember } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { pikoWithHttpService, startAgent, startServer } from '../support/piko.ts'
 import type { RunningServer } from '../support/piko.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { TlsSetup } from '../support/tls-setup.ts'
 
 /** Clients that are set up wrong, and what both sides hear of it. */
@@ -123,7 +123,7 @@ test('an https service is reached if its certificate is trusted, else not', asyn
   const node = await startServer()
   const connect = `--connect.url=http://127.0.0.1:${node.addresses.upstream.port}`
   const agent = (endpointId: string, ...flags: readonly string[]) => {
-    const command = ['build/piko.cjs', 'agent', 'http', endpointId, `https://127.0.0.1:${port}`]
+    const command = [BUNDLE, 'agent', 'http', endpointId, `https://127.0.0.1:${port}`]
     return new RunningProgram([...command, connect, ...flags])
   }
   agent('wary')

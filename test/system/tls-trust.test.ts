@@ -1,7 +1,7 @@
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
 import { startServer } from '../support/piko.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { TlsSetup } from '../support/tls-setup.ts'
 
 /** Agents trust what the system trusts, as the deployed Piko's do. */
@@ -13,7 +13,7 @@ const stranger = new TlsSetup('TLS')
 async function outcome(env: Record<string, string>, flags: readonly string[] = []) {
   const node = await startServer(setup.serverFlags)
   const url = `--connect.url=https://localhost:${node.addresses.upstream.port}`
-  const args = ['build/piko.cjs', 'agent', 'http', 'my-endpoint', '3000', url, ...flags]
+  const args = [BUNDLE, 'agent', 'http', 'my-endpoint', '3000', url, ...flags]
   const agent = new RunningProgram(args, { SSL_CERT_FILE: '', SSL_CERT_DIR: '', ...env })
   const [, message] = await agent.line(/"msg":"((?:dis)?connected)"/)
   return message

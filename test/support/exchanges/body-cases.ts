@@ -13,6 +13,17 @@ const FRAMINGS = [
   { head: `${OK}\r\n`, piece: (text: string) => text, last: '' },
 ]
 
+/** Method, status, the service's fields, and the Content-Length that the client gets. */
+export const BODILESS_RESPONSES = [
+  ['HEAD', 200, 'Content-Length: 12\r\n', '12'],
+  ['HEAD', 200, 'Transfer-Encoding: chunked\r\n', undefined],
+  ['HEAD', 200, '', undefined],
+  ['GET', 204, '', undefined],
+  ['GET', 204, 'Content-Length: 5\r\n', undefined],
+  ['GET', 304, '', undefined],
+  ['GET', 304, 'Content-Length: 12\r\n', '12'],
+] as const
+
 /** Bodies and trailers, and exchanges that break off. */
 export const BODY_CASES: ExchangeCases = {
   'a response arrives piece by piece, however it is framed': async (open) => {
@@ -84,15 +95,7 @@ export const BODY_CASES: ExchangeCases = {
   },
 
   'responses to HEAD, 204 and 304 have no body': async (open) => {
-    const rows = [
-      ['HEAD', 200, 'Content-Length: 12\r\n', '12'],
-      ['HEAD', 200, 'Transfer-Encoding: chunked\r\n', undefined],
-      ['HEAD', 200, '', undefined],
-      ['GET', 204, '', undefined],
-      ['GET', 204, 'Content-Length: 5\r\n', undefined],
-      ['GET', 304, 'Content-Length: 12\r\n', '12'],
-    ] as const
-    for (const [method, status, fields, length] of rows) {
+    for (const [method, status, fields, length] of BODILESS_RESPONSES) {
       const response = `HTTP/1.1 ${status} X\r\nConnection: close\r\n${fields}\r\n`
       const seen = await responds(await open(method), response)
       expect([status, seen.headers['content-length']]).toEqual([seen.status, length])
