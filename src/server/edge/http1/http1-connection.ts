@@ -54,13 +54,13 @@ export interface MalformedRequest {
 /**
  * - idle: waits for the next request
  * - readingHead: waits for the end of a head, or for the first byte of a new connection
- * - inFlight: a request was received, and its response is not sent yet
- * - upgraded: the socket belongs to the exchange that carries another protocol
+ * - inFlight: a head was received; its body has not arrived whole, or its response is not sent
+ * - detached: the socket belongs to the exchange that asks for another protocol, and carries it
  * - closing: the last response is on its way; bytes of the client are dropped
  */
 type State =
   | { readonly kind: 'idle' | 'readingHead' | 'closing' | 'closed' }
-  | { readonly kind: 'inFlight' | 'upgraded'; readonly request: Http1Request }
+  | { readonly kind: 'inFlight' | 'detached'; readonly request: Http1Request }
 
 /** Bytes of later requests that are kept while a response is on its way. */
 const AHEAD_BYTES_MAX = 64 * 1024
@@ -74,12 +74,18 @@ const PROBE_MS = 15_000
 /**
  * A client's HTTP/1.1 connection. It serves one request at a time:
  *
- *     readingHead ──head──▶ inFlight ──response sent──▶ idle ──first byte──▶ readingHead …
- *          │                  │  └─ protocol granted ─▶ upgraded
- *          └─── refused ──────┴──── last response ────▶ closing ──▶ closed
+ *     accept ─▶ readingHead ──head──▶ inFlight ──upgrade asked for──▶ detached
+ *                    ▲                 ▲    │                            │
+ *             part of a head   whole head   body read, response sent     not granted
+ *                    │                 │    ▼                            │
+ *                    └───────────────── idle ◀───────────────────────────┘
+ *
+ *     idle, readingHead, inFlight ──refusal, timeout or last response──▶ closing
+ *     every state ──the socket closes──▶ closed
  *
  * Bytes behind a request stay unread until its response was sent. A connection that is `closing`
- * never interprets another byte (RFC 9112 §9.6).
+ * never interprets another byte (RFC 9112 §9.6). After a half-close by the client, the requests
+ * that have arrived whole get their responses before `closing`.
  *
  * The file is long because every event of the socket and of the request depends on this one state.
  */
@@ -87,12 +93,12 @@ export class Http1Connection implements RequestHandler, Timed {
   readonly socket: Socket
   readonly port: Http1Port
   private readonly reader: RequestReader
-  private state: State = { kind: 'idle' }
+  private state: State = { kind: 'readingHead' }
   private ahead: Uint8Array[] = []
   private aheadBytes = 0
   private droppedBytes = 0
   /** The client has ended its side, and still reads as far as can be known. */
-  private hasEnded = false
+  private isHalfClosed = false
   /** The request in flight is the last one. */
   private isLast = false
   /** 0 until the first tick without a request. */
@@ -112,17 +118,17 @@ export class Http1Connection implements RequestHandler, Timed {
 
   /** Whether a request is in flight, or the connection carries another protocol. */
   get isBusy(): boolean {
-    return this.state.kind === 'inFlight' || this.state.kind === 'upgraded'
+    return this.state.kind === 'inFlight' || this.state.kind === 'detached'
   }
 
-  /** Whether a response of HTTP/1.1 is awaited. */
+  /** Whether a request is in flight, and the socket is not detached. */
   get isResponding(): boolean {
     return this.state.kind === 'inFlight'
   }
 
   /** Whether the connection closes behind the response to the request in flight. */
   get closesBehind(): boolean {
-    return this.isLast || (this.hasEnded && this.aheadBytes + this.reader.unreadBytes === 0)
+    return this.isLast || (this.isHalfClosed && this.aheadBytes + this.reader.unreadBytes === 0)
   }
 
   /** Whether the connection waits for a head, which may have arrived too late. */
@@ -177,7 +183,7 @@ export class Http1Connection implements RequestHandler, Timed {
 
   /** Hands the socket over to another protocol. Returns the bytes behind the request. */
   detach(request: Http1Request): Buffer {
-    this.setState({ kind: 'upgraded', request })
+    this.setState({ kind: 'detached', request })
     this.socket.off('data', this.onData).off('end', this.onEnd).off('drain', this.onDrain)
     this.socket.resume()
     return this.takeAhead()
@@ -185,7 +191,7 @@ export class Http1Connection implements RequestHandler, Timed {
 
   /** Takes the socket back when the other protocol was not granted. `early` is read first. */
   reattach(early: Buffer): void {
-    if (this.state.kind !== 'upgraded') return
+    if (this.state.kind !== 'detached') return
     this.listen()
     this.ahead.push(early)
     this.next()
@@ -258,7 +264,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.reader.next()
     if (this.socket.isPaused()) this.socket.resume()
     if (this.ahead.length > 0) this.read(this.takeAhead())
-    if (this.hasEnded) this.ended()
+    if (this.isHalfClosed) this.halfClosed()
   }
 
   private malformed(violation: HttpViolation): void {
@@ -283,13 +289,13 @@ export class Http1Connection implements RequestHandler, Timed {
   }
 
   private readonly onEnd = (): void => {
-    this.hasEnded = true
+    this.isHalfClosed = true
     if (this.isBusy) this.socket.setKeepAlive(true, PROBE_MS)
-    this.ended()
+    this.halfClosed()
   }
 
   /** No byte follows those that were read: what is incomplete remains so. */
-  private ended(): void {
+  private halfClosed(): void {
     const { state, reader } = this
     if (state.kind === 'idle' || state.kind === 'readingHead') return this.close()
     if (state.kind !== 'inFlight' || reader.isStopped) return
@@ -309,7 +315,7 @@ export class Http1Connection implements RequestHandler, Timed {
     const { state } = this
     this.stopHeadDeadline()
     this.setState({ kind: 'closed' })
-    if (state.kind === 'inFlight' || state.kind === 'upgraded') state.request.clientGone()
+    if (state.kind === 'inFlight' || state.kind === 'detached') state.request.clientGone()
   }
 
   private awaitHead(): void {
