@@ -43,7 +43,7 @@ test('HTTP/2: a flood ends its connection, is counted, and bans its address', as
   for (const [i, flood] of sudden.entries()) {
     const address = `127.0.1.${i + 1}`
     await pour(dialFrom(address, proxy), flood)
-    expect([flood.name, await count('flood')]).toEqual([flood.name, i + 1])
+    await expect.poll(async () => [flood.name, await count('flood')]).toEqual([flood.name, i + 1])
     dialFrom(address, proxy)
     await expect.poll(async () => count('proxy.limits.flood_ban')).toBe(i + 1)
   }

@@ -75,13 +75,16 @@ export class ClientConnections implements Ticking {
       },
     })
     this.http2 = new Http2Connections(http2Limits(settings), {
-      request: (connection, received) => {
-        const head = readHttp2Head(received.fields, received.hasBody)
-        handler.request(new Http2Request(connection, { received, head, tick }))
+      tick,
+      handler: {
+        request: (connection, received) => {
+          const head = readHttp2Head(received.fields, received.hasBody)
+          handler.request(new Http2Request(connection, { received, head, tick }))
+        },
+        malformed: (socket) => handler.malformedHttp2(socket),
+        flooded: (socket) => handler.flooded(socket),
+        stalled: () => handler.stalled(),
       },
-      malformed: (socket) => handler.malformedHttp2(socket),
-      flooded: (socket) => handler.flooded(socket),
-      stalled: () => handler.stalled(),
     })
   }
 

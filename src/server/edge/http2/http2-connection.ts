@@ -4,10 +4,12 @@ import type { Socket } from 'node:net'
 import type { Fields } from '../../../http1/head/fields.ts'
 import type { InFlight } from '../../../net/http/server-connection.ts'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
+import type { TickFlush } from '../../../net/loop/tick-flush.ts'
 import { errorCode } from '../../../std/errors.ts'
 import { queuedBytesOf } from '../../../net/socket/queued-bytes.ts'
 import { FloodMeter } from './flood-meter.ts'
-import { NewStreams, type ReceivedStream } from './new-streams.ts'
+import { PacedSocket } from './paced-socket.ts'
+import { receiveStream, type ReceivedStream } from './received-stream.ts'
 import { SessionWatch } from './session-watch.ts'
 import type { SessionFault } from './session-watch.ts'
 
@@ -37,6 +39,14 @@ export interface Http2ConnectionHandler {
   stalled(): void
 }
 
+export interface Http2ConnectionOptions {
+  readonly tick: TickFlush
+  readonly handler: Http2ConnectionHandler
+}
+
+/** Streams above the limit that a client may open before it knows the limit, as in node:http2. */
+const EXCESS_STREAMS_MAX = 100
+
 /** PING and SETTINGS frames within a second. Clients that measure the bandwidth send many PINGs. */
 const CONTROL_FRAMES_MAX = 10_000
 
@@ -44,10 +54,10 @@ const CONTROL_FRAMES_MAX = 10_000
 const STREAM_WINDOW_BYTES = 256 * 1024
 
 /**
- * More than any head of a response, to which nghttp2 adds 12 bytes per field. node:http2 closes the
- * connection for a head above this limit, by default 64 KiB.
+ * More than nghttp2 adds to the size of a response's head, with 12 bytes per field. node:http2
+ * closes the connection for a head above its limit, by default 64 KiB.
  */
-const SENT_HEAD_BYTES_MAX = 1024 * 1024
+const SENT_HEAD_MARGIN_BYTES = 1024 * 1024
 
 const MEGABYTE = 1_000_000
 const SESSION_MEGABYTES_MIN = 10
@@ -114,22 +124,29 @@ export class Http2Connection implements Ticking {
   private readonly handler: Http2ConnectionHandler
   private limits: Http2Limits
   private readonly requests = new Map<ServerHttp2Stream, Progress>()
-  private readonly newStreams = new NewStreams((received) => this.handler.request(this, received))
+  private readonly paced: PacedSocket
   private readonly watch: SessionWatch
   private readonly resets: FloodMeter
   private readonly controlFrames = new FloodMeter(CONTROL_FRAMES_MAX)
   private idleSinceMs = performance.now()
 
-  constructor(socket: Socket, limits: Http2Limits, handler: Http2ConnectionHandler) {
+  constructor(socket: Socket, limits: Http2Limits, { tick, handler }: Http2ConnectionOptions) {
     this.socket = socket
     this.limits = limits
     this.handler = handler
     this.resets = new FloodMeter(limits.maxResets)
-    this.session = performServerHandshake(socket, {
+    this.paced = new PacedSocket(socket, tick, {
+      cancelled: () => this.count(this.resets),
+      controlFrame: () => this.count(this.controlFrames),
+      queued: (streamCount) => {
+        if (streamCount > limits.maxConcurrentStreams + EXCESS_STREAMS_MAX) this.flooded()
+      },
+    })
+    this.session = performServerHandshake(this.paced, {
       // Two more than allowed are enough to refuse a head with 431; pseudo-fields are counted, too.
       maxHeaderListPairs: limits.fieldsMax + 6,
       maxSessionMemory: sessionMemoryOf(limits),
-      maxSendHeaderBlockLength: SENT_HEAD_BYTES_MAX,
+      maxSendHeaderBlockLength: limits.headBytesMax + SENT_HEAD_MARGIN_BYTES,
       ...resetOptionsOf(limits),
       settings: {
         maxConcurrentStreams: limits.maxConcurrentStreams,
@@ -147,8 +164,6 @@ export class Http2Connection implements Ticking {
       },
     )
     this.session.on('error', (error) => this.failed(error))
-    this.session.on('ping', this.onControlFrame)
-    this.session.on('remoteSettings', this.onControlFrame)
   }
 
   get requestCount(): number {
@@ -198,7 +213,8 @@ export class Http2Connection implements Ticking {
 
   tick(nowMs: number): void {
     const { idleMs } = this.limits
-    if (this.session.destroyed) return
+    // After an error node:http2 waits until the client has read everything, which it may never do.
+    if (this.session.destroyed) return this.session.closed ? undefined : this.destroy()
     const fault = this.watch.tick(this.heldBytes())
     if (fault !== undefined) this.faulty(fault)
     else if (this.requests.size > 0) this.checkReaders(nowMs)
@@ -220,15 +236,22 @@ export class Http2Connection implements Ticking {
 
   private received(stream: ServerHttp2Stream, fields: Fields, endsStream: boolean): void {
     this.watch.useful(this.limits.headBytesMax)
+    stream.on('error', () => {})
+    // Such a request (rapid reset, CVE-2023-44487) costs no agent and no service anything.
+    if (this.paced.isCancelled(stream.id as number)) {
+      this.paced.slowDown()
+      return void stream.destroy()
+    }
     this.requests.set(stream, {
       inFlight: undefined,
       waitingBytes: 0,
       sinceMs: performance.now(),
       isAborted: false,
     })
-    stream.on('error', () => {})
     stream.once('close', () => this.closed(stream))
-    this.newStreams.add(stream, fields, !endsStream)
+    // node:http2 may keep a stream that was reset until its bytes are read.
+    if (stream.closed) stream.destroy()
+    else this.handler.request(this, receiveStream(stream, fields, !endsStream))
   }
 
   private closed(stream: ServerHttp2Stream): void {
@@ -237,7 +260,9 @@ export class Http2Connection implements Ticking {
     this.idleSinceMs = performance.now()
     progress?.inFlight?.clientGone()
     const isReset = stream.aborted && progress?.isAborted === false
-    if (isReset && this.resets.isFlood(this.idleSinceMs)) this.flooded()
+    if (!isReset) return this.paced.speedUp()
+    this.paced.slowDown()
+    this.count(this.resets)
   }
 
   /** Ends requests whose client does not read the response. */
@@ -258,8 +283,8 @@ export class Http2Connection implements Ticking {
     }
   }
 
-  private readonly onControlFrame = (): void => {
-    if (this.controlFrames.isFlood(performance.now())) this.flooded()
+  private count(meter: FloodMeter): void {
+    if (meter.isFlood(performance.now())) this.flooded()
   }
 
   private failed(error: Error & { readonly errno?: number }): void {

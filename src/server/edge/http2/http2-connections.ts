@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
 import { closeGently } from '../../../net/socket/close-gently.ts'
 import { Http2Connection } from './http2-connection.ts'
-import type { Http2ConnectionHandler, Http2Limits } from './http2-connection.ts'
+import type { Http2ConnectionOptions, Http2Limits } from './http2-connection.ts'
 
 /** How long clients of a leaving node may still send requests that are on their way. */
 const NOTICE_MS = 500
@@ -10,13 +10,13 @@ const NOTICE_MS = 500
 /** The open HTTP/2 connections of the proxy port. */
 export class Http2Connections implements Ticking {
   private readonly connections = new Set<Http2Connection>()
-  private readonly handler: Http2ConnectionHandler
+  private readonly options: Http2ConnectionOptions
   private limits: Http2Limits
   private isLeaving = false
 
-  constructor(limits: Http2Limits, handler: Http2ConnectionHandler) {
+  constructor(limits: Http2Limits, options: Http2ConnectionOptions) {
     this.limits = limits
-    this.handler = handler
+    this.options = options
   }
 
   get requestCount(): number {
@@ -37,7 +37,7 @@ export class Http2Connections implements Ticking {
     socket.once('end', () => socket.destroy())
     // node:http2 waits for ever until the client has ended its side, too.
     socket.once('finish', () => closeGently(socket))
-    const connection = new Http2Connection(socket, this.limits, this.handler)
+    const connection = new Http2Connection(socket, this.limits, this.options)
     this.connections.add(connection)
     socket.once('close', () => this.connections.delete(connection))
     if (this.isLeaving) connection.leave()

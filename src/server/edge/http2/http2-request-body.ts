@@ -1,7 +1,7 @@
 import { constants, type ServerHttp2Stream } from 'node:http2'
 import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
 import type { RequestBody } from '../client-request.ts'
-import type { ReceivedStream } from './new-streams.ts'
+import type { ReceivedStream } from './received-stream.ts'
 
 /** The connection that a body arrives on. */
 interface BodyConnection {

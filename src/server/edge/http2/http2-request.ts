@@ -11,7 +11,7 @@ import { isGrpc } from './grpc-error.ts'
 import type { Http2Connection } from './http2-connection.ts'
 import { Http2RequestBody } from './http2-request-body.ts'
 import { Http2ResponseWriter } from './http2-response-writer.ts'
-import type { ReceivedStream } from './new-streams.ts'
+import type { ReceivedStream } from './received-stream.ts'
 
 /** A request on an HTTP/2 stream. */
 export class Http2Request implements ClientRequest {

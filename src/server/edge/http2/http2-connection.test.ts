@@ -1,0 +1,102 @@
+import type { ServerHttp2Stream } from 'node:http2'
+import { setImmediate as nextTick } from 'node:timers/promises'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { FakeSocket } from '../../../../test/support/fake-socket.ts'
+import { frames, PREFACE } from '../../../../test/support/http2-frames.ts'
+import { http2Head } from '../../../../test/support/refused-http2-requests.ts'
+import { TickFlush } from '../../../net/loop/tick-flush.ts'
+import { Http2Connection } from './http2-connection.ts'
+
+const LIMITS = {
+  maxConcurrentStreams: 250,
+  maxResets: 500,
+  headBytesMax: 65_536,
+  fieldsMax: 100,
+  idleMs: 0,
+  writeMs: 0,
+  takesWebSockets: false,
+}
+
+const get = (id: number) => frames.head(id, http2Head('GET', '/'), { end: true })
+const reset = (id: number) => frames.reset(id, 8)
+
+/** A connection in memory, with node:http2 behind it. */
+function connected({ isRead = true } = {}) {
+  const socket = new FakeSocket()
+  if (!isRead) socket.stopReading()
+  onTestFinished(() => void socket.destroy())
+  const streams: ServerHttp2Stream[] = []
+  const flooded = vi.fn<() => void>()
+  const connection = new Http2Connection(socket.asSocket, LIMITS, {
+    tick: new TickFlush(),
+    handler: {
+      request: (_connection, { stream }) => void streams.push(stream),
+      flooded,
+      malformed: () => {},
+      stalled: () => {},
+    },
+  })
+  const send = (sent: readonly Uint8Array[]) => void socket.push(Buffer.concat(sent))
+  let lastId = -1
+  const newIds = (length: number) => Array.from({ length }, () => (lastId += 2))
+  /** Sends requests at once. Returns how many of them began in one tick at most. */
+  const burst = async (count: number): Promise<number> => {
+    send(newIds(count).map(get))
+    let most = 0
+    while (streams.at(-1)?.id !== lastId) {
+      const before = streams.length
+      await nextTick()
+      most = Math.max(most, streams.length - before)
+    }
+    return most
+  }
+  send([PREFACE, frames.settings()])
+  return { socket, connection, streams, flooded, send, newIds, burst }
+}
+
+test('Http2Connection: responses raise the requests per tick, and resets lower them', async () => {
+  const { connection, streams, send, burst } = connected()
+  expect(await burst(40)).toBe(1)
+  for (const stream of streams.splice(0)) stream.respond({}, { endStream: true })
+  await expect.poll(() => connection.requestCount).toBe(0)
+  expect(await burst(100)).toBe(32)
+  send(streams.map(({ id }) => reset(id as number)))
+  await expect.poll(() => connection.requestCount).toBe(0)
+  expect(await burst(10)).toBe(1)
+})
+
+test('Http2Connection: a client may cancel as many requests as allowed, and none begins', async () => {
+  const { streams, flooded, send, newIds, burst } = connected()
+  for (const ids of [newIds(250), newIds(250)]) send([...ids.map(get), ...ids.map(reset)])
+  await burst(1)
+  expect(streams).toHaveLength(1)
+  expect(flooded).not.toHaveBeenCalled()
+})
+
+test.each([
+  ['resets', 501, (id: number) => [get(id), reset(id)]],
+  ['streams', 351, (id: number) => [get(id)]],
+  ['PINGs', 10_000, () => [frames.ping()]],
+])('Http2Connection: a flood of %s ends before its first request', async (_name, count, one) => {
+  const { socket, streams, flooded, send, newIds } = connected()
+  send(newIds(count).flatMap(one))
+  await nextTick()
+  expect(flooded).toHaveBeenCalledTimes(1)
+  await expect.poll(() => socket.destroyed).toBe(true)
+  expect(streams).toEqual([])
+})
+
+test('Http2Connection: a client that reads nothing is read only so far', async () => {
+  const { socket, send } = connected({ isRead: false })
+  await expect.poll(() => socket.writableLength).toBeGreaterThan(0)
+  send(Array.from({ length: 20_000 }, () => frames.priority(1, 3)))
+  await expect.poll(() => socket.isPaused()).toBe(true)
+})
+
+test('Http2Connection: a flooding client that does not read its GOAWAY is closed', async () => {
+  const { socket, connection, flooded, send, newIds } = connected({ isRead: false })
+  send(newIds(351).map(get))
+  await expect.poll(() => flooded).toHaveBeenCalled()
+  connection.tick(0)
+  expect(socket.destroyed).toBe(true)
+})

@@ -1,0 +1,96 @@
+import type { Socket } from 'node:net'
+import { Duplex } from 'node:stream'
+import type { Flushable, TickFlush } from '../../../net/loop/tick-flush.ts'
+import { FrameQueue, type FrameQueueHandler } from './frame-queue.ts'
+
+/** Other clients wait for at most so many requests of one connection. */
+const GROUPS_PER_TICK_MAX = 32
+
+export interface PacedSocketHandler extends FrameQueueHandler {
+  /** Bytes have arrived, and so many new streams wait now. */
+  queued(streamCount: number): void
+}
+
+type Done = (error?: Error | null) => void
+
+/**
+ * A client's socket as node:http2 sees it: a few groups of frames arrive per tick. On the socket
+ * itself node:http2 would read thousands of requests at once, while all other clients wait.
+ *
+ * A connection begins with one request per tick, which is what one of HTTP/1.1 gets.
+ */
+export class PacedSocket extends Duplex implements Flushable {
+  private readonly socket: Socket
+  private readonly tick: TickFlush
+  private readonly handler: PacedSocketHandler
+  private readonly queue: FrameQueue
+  private groupsPerTick = 1
+  private isDue = false
+
+  constructor(socket: Socket, tick: TickFlush, handler: PacedSocketHandler) {
+    super()
+    this.socket = socket
+    this.tick = tick
+    this.handler = handler
+    this.queue = new FrameQueue(handler)
+    socket.on('data', (chunk: Buffer) => this.received(chunk)).resume()
+    socket.once('close', () => this.destroy())
+    // node:http2 pauses while one of its writes is in flight.
+    this.on('resume', () => this.passSoon())
+  }
+
+  /** Whether the client has reset a stream that node:http2 has just opened. */
+  isCancelled(streamId: number): boolean {
+    return this.queue.isCancelled(streamId)
+  }
+
+  /** One more request may pass per tick. */
+  speedUp(): void {
+    this.groupsPerTick = Math.min(this.groupsPerTick + 1, GROUPS_PER_TICK_MAX)
+  }
+
+  /** One request less may pass per tick. */
+  slowDown(): void {
+    this.groupsPerTick = Math.max(this.groupsPerTick - 1, 1)
+  }
+
+  private received(chunk: Buffer): void {
+    if (!this.writable) return
+    this.queue.push(chunk)
+    this.handler.queued(this.queue.streamCount)
+    if (this.queue.isFull) this.socket.pause()
+    this.passSoon()
+  }
+
+  private passSoon(): void {
+    if (this.isDue || this.queue.isEmpty) return
+    this.isDue = true
+    this.tick.add(this)
+  }
+
+  flushTick(): void {
+    this.isDue = false
+    if (!this.writable || this.isPaused()) return
+    for (const piece of this.queue.take(this.groupsPerTick)) this.push(piece)
+    if (!this.queue.isFull) this.socket.resume()
+    this.passSoon()
+  }
+
+  override _read(): void {}
+
+  override _writev(pieces: readonly { chunk: Buffer }[], done: Done): void {
+    const last = pieces.at(-1)
+    this.socket.cork()
+    for (const piece of pieces) this.socket.write(piece.chunk, piece === last ? done : undefined)
+    this.socket.uncork()
+  }
+
+  override _final(done: Done): void {
+    this.socket.end(done)
+  }
+
+  override _destroy(error: Error | null, done: Done): void {
+    this.socket.destroy()
+    done(error)
+  }
+}
