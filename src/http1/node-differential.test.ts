@@ -16,6 +16,7 @@ import { RequestReader } from './request-reader.ts'
 import { ResponseReader } from './response-reader.ts'
 import { mayTrail } from './body/trailers.ts'
 import { HttpViolation } from './head/violation.ts'
+import { repetitions } from '../../test/support/repetitions.ts'
 
 /**
  * Compares with Node's parser, in memory. Valid messages are damaged at random. Node must read
@@ -37,7 +38,7 @@ interface Read {
   rest: Uint8Array
 }
 
-const RUNS = 3_000
+const RUNS = repetitions(3_000)
 
 const decodeLatin1 = (bytes: Uint8Array, start: number, end: number) =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1', start, end)
@@ -64,7 +65,7 @@ function readBody(framing: BodyFraming, bytes: Uint8Array) {
 }
 
 /** The first message if it is accepted completely, and the bytes after it. */
-function ourRequest(bytes: Uint8Array): Read | undefined {
+function ourRequest(bytes: Uint8Array, pieceBytes = bytes.length): Read | undefined {
   const message: Message = { line: [], fields: [], body: '', trailers: [], complete: false }
   let isSound = false
   const reader = new RequestReader(
@@ -87,8 +88,12 @@ function ourRequest(bytes: Uint8Array): Read | undefined {
     },
     { decodeLatin1, headBytesMax: 16_384 },
   )
-  const rest = reader.push(bytes)
-  return message.complete && isSound ? { message, rest } : undefined
+  let at = 0
+  while (at < bytes.length && !message.complete && !reader.isStopped) {
+    const piece = bytes.subarray(at, at + pieceBytes)
+    at += piece.length - reader.push(piece).length
+  }
+  return message.complete && isSound ? { message, rest: bytes.subarray(at) } : undefined
 }
 
 /** The same for the final response after any number of 1xx responses. */
@@ -135,10 +140,10 @@ function record(incoming: IncomingMessage, line: Message['line']): Message {
 }
 
 /** The requests that Node's server reads, and its error code if it refused one. */
-async function nodeRequests(bytes: Uint8Array): Promise<{ seen: Message[]; code: string }> {
+async function nodeRequests(bytes: Uint8Array, insecureHTTPParser = false) {
   const seen: Message[] = []
   let code = ''
-  const server = createServer()
+  const server = createServer({ insecureHTTPParser })
   const see = (incoming: IncomingMessage) => {
     const message = record(incoming, [incoming.method, incoming.url, incoming.httpVersion])
     seen.push(message)
@@ -274,9 +279,10 @@ const requestTextArb = fc
 test('parseRequestHead: Node reads accepted requests in the same way', async () => {
   let compared = 0
   await fc.assert(
-    fc.asyncProperty(requestTextArb, editsArb, async (text, edits) => {
+    fc.asyncProperty(requestTextArb, editsArb, fc.nat(40), async (text, edits, size) => {
       const bytes = bytesOf(damage(text, edits))
       const ours = ourRequest(bytes)
+      expect(ourRequest(bytes, size + 1)).toEqual(ours)
       if (ours === undefined) return
       const whole = textOf(bytes.subarray(0, bytes.length - ours.rest.length))
       const { seen, code } = await nodeRequests(bytesOf(whole + NEXT_REQUEST))
@@ -286,6 +292,7 @@ test('parseRequestHead: Node reads accepted requests in the same way', async () 
       expect({ code, count: seen.length }).toEqual({ code: '', count: 2 })
       expect(seen[0]).toEqual(ours.message)
       expect(seen[1]?.line).toEqual(['GET', '/next', '1.1'])
+      expect(await nodeRequests(bytesOf(whole + NEXT_REQUEST), true)).toEqual({ seen, code })
     }),
     { numRuns: RUNS },
   )

@@ -8,12 +8,13 @@ import { dialPort, startAgent, startServer } from '../support/piko.ts'
 import { LAST_MESSAGES, TO } from '../support/refused-requests.ts'
 import type { LastMessage } from '../support/refused-requests.ts'
 import { dial } from '../support/wire.ts'
+import { repetitions } from '../support/repetitions.ts'
 
 /**
  * Nothing behind a refused request, or behind a response that closes its connection, is carried
  * out. Each cell of the table is tried `PIKO_REPETITIONS` times (CONTRIBUTING.md).
  */
-const REPETITIONS = Number(process.env['PIKO_REPETITIONS'] ?? 8)
+const REPETITIONS = repetitions(8)
 const AT_ONCE = 8
 
 const FRONT = `GET /front HTTP/1.1\r\n${TO}\r\n`

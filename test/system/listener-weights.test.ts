@@ -6,11 +6,12 @@ import { startCluster } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { agentOfConfig, ENDPOINT, startAgent, startAgentOf } from '../support/piko.ts'
+import { repetitions } from '../support/repetitions.ts'
 
 /** The part of the requests that each of several services gets. */
 
 /** Requests to each node; more to measure. */
-const REQUESTS = Number(process.env['PIKO_REPETITIONS'] ?? 1_000)
+const REQUESTS = repetitions(1_000)
 /** Five standard deviations of a share of 10 %: a test in two million fails by chance. */
 const MARGIN = 5 * Math.sqrt((0.1 * 0.9) / REQUESTS)
 

@@ -13,6 +13,7 @@ import { pageProgram } from '../support/page-program.ts'
 import { startAgent, type RunningAgent } from '../support/piko.ts'
 import { repeatDuring, replaceNode, stopsInOrder } from '../support/rolling.ts'
 import { RunningProgram } from '../support/running-program.ts'
+import { repetitions } from '../support/repetitions.ts'
 
 /** The recipe of docs/manage/mcp.md: two replicas of an MCP server with sessions. */
 
@@ -20,7 +21,7 @@ const PAGE = 'docs/manage/mcp.md'
 const ENDPOINT = 'counter'
 const FLAGS = stopsInOrder('3s')
 /** Calls of each session; more to measure. */
-const CALLS = Number(process.env['PIKO_REPETITIONS'] ?? 10)
+const CALLS = repetitions(10)
 
 /** Starts a server of the page, and an agent with tunnels to so many nodes. */
 async function startReplica(upstream: HostPort, tunnels: number): Promise<RunningAgent> {

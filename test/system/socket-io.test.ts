@@ -8,6 +8,7 @@ import type { HostPort } from '../../src/std/host-port.ts'
 import { type ClusterMember, startBalancer, startCluster } from '../support/cluster.ts'
 import { ENDPOINT, startAgent } from '../support/piko.ts'
 import { repeatDuring, replaceNode, stopsInOrder } from '../support/rolling.ts'
+import { repetitions } from '../support/repetitions.ts'
 
 /**
  * socket.io with long polling: each message is a request of its own, and only the replica that
@@ -18,7 +19,7 @@ const CLIENTS = 50
 /** A poll ends with the next message, so that the node has to cut none. */
 const FLAGS = stopsInOrder('1m')
 /** Messages of each client; more to measure. */
-const MESSAGES = Number(process.env['PIKO_REPETITIONS'] ?? 10)
+const MESSAGES = repetitions(10)
 /** A message without a response for so long is lost; far more than a busy machine needs. */
 const LOST_MS = 60_000
 
