@@ -25,13 +25,16 @@ export class Wire {
   readonly socket: Socket
   /** Bytes that were received and not read yet. */
   private received = Buffer.alloc(0)
+  /** Ends with `received` and so many free bytes: a large message is not copied for each chunk. */
+  private store = Buffer.alloc(0)
+  private freeBytes = 0
   private end: WireEnd | undefined
   private wake: () => void = () => {}
 
   constructor(socket: Socket) {
     this.socket = socket
     socket.on('data', (chunk: Buffer) => {
-      this.received = Buffer.concat([this.received, chunk])
+      this.append(chunk)
       this.wake()
     })
     socket.on('end', () => this.ended('end'))
@@ -116,6 +119,17 @@ export class Wire {
       trailers.push(line.trimEnd())
     }
     return { body: Buffer.concat(pieces), trailers }
+  }
+
+  private append(chunk: Buffer): void {
+    const length = this.received.length + chunk.length
+    if (chunk.length > this.freeBytes) {
+      this.store = Buffer.allocUnsafe(2 * length)
+      this.freeBytes = this.store.length - this.received.copy(this.store)
+    }
+    this.freeBytes -= chunk.copy(this.store, this.store.length - this.freeBytes)
+    const end = this.store.length - this.freeBytes
+    this.received = this.store.subarray(end - length, end)
   }
 
   private take(count: number): Buffer {
