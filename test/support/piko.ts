@@ -17,6 +17,7 @@ import type { ServerAddresses } from '../../src/server/server.ts'
 import { WorkerPool } from '../../src/server/workers/worker-pool.ts'
 import type { AgentConfig } from '../../src/agent/settings.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
+import { cleanUp } from './clean-up.ts'
 import { ENDPOINT } from './endpoint.ts'
 import { HttpService } from './http-service.ts'
 import { LogWatch } from './log-watch.ts'
@@ -83,7 +84,7 @@ export function beginServer(flags: readonly string[], yaml = ''): StartingServer
   const server = new Server(config, log, { pool: testWorkers(log) })
   const stop = once(async () => server.shutdown())
   // Also for a node that fails to start: it may have opened some of its ports.
-  onTestFinished(stop)
+  cleanUp(stop)
   return { started: server.start(), log, stop }
 }
 
@@ -168,7 +169,7 @@ async function runAgent(config: AgentConfig): Promise<RunningAgent> {
   const agent = new Agent(config, log)
   await agent.start()
   const stop = once(async () => agent.shutdown())
-  onTestFinished(stop)
+  cleanUp(stop)
   return { agent, log, stop }
 }
 

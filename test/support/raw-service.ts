@@ -45,6 +45,19 @@ export class RawService {
     return this.waiting.shift() as Wire
   }
 
+  /** Resolves when the other side has ended all connections. */
+  async ended(): Promise<void> {
+    await Promise.all([...this.open].map(async (wire) => wire.ending()))
+  }
+
+  /** Ends all connections and forgets them, so that another test can use the service. */
+  async clear(): Promise<void> {
+    for (const { socket } of this.open) socket.resume().end()
+    await this.ended()
+    this.waiting.length = 0
+    this.accepted = 0
+  }
+
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.server.close(() => resolve()))
     for (const { socket } of this.open) socket.destroy()

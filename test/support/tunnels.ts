@@ -13,14 +13,19 @@ export class ManyTunnels {
   private readonly tunnels: ListenerTunnel[] = []
 
   /** Opens `count` tunnels for the endpoints `e0`, `e1`, …; resolves when all are connected. */
-  static async open({ port }: HostPort, count: number, endpoints: number): Promise<ManyTunnels> {
+  static async open(
+    { port }: HostPort,
+    count: number,
+    endpoints: number,
+    prefix = 'e',
+  ): Promise<ManyTunnels> {
     const many = new ManyTunnels()
     const runtime = new MuxShared()
     const dial = async (index: number): Promise<void> =>
       new Promise((resolve, reject) => {
         const options = {
           url: `http://127.0.0.1:${port}`,
-          endpointId: `e${index % endpoints}`,
+          endpointId: `${prefix}${index % endpoints}`,
           connectTimeoutMs: 10_000,
           runtime,
         }

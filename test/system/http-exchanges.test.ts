@@ -1,59 +1,128 @@
-import { describe, expect, onTestFinished, test } from 'vitest'
-import type { HostPort } from '../../src/std/host-port.ts'
-import { knowsEndpoint, metricOf, startCluster } from '../support/cluster.ts'
-import type { ClusterMember } from '../support/cluster.ts'
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { startShared } from '../support/clean-up.ts'
+import { ABORT_CASES } from '../support/exchanges/abort-cases.ts'
 import { BODY_CASES } from '../support/exchanges/body-cases.ts'
-import type { Open } from '../support/exchanges/exchange-case.ts'
-import { CLIENTS, type OpenExchange } from '../support/exchanges/exchange-client.ts'
-import { HEAD_CASES } from '../support/exchanges/head-cases.ts'
-import { startAgent } from '../support/piko.ts'
-import { RawService } from '../support/raw-service.ts'
+import type { ExchangeCases } from '../support/exchanges/exchange-case.ts'
+import { PROTOCOLS } from '../support/exchanges/exchange-client.ts'
+import { FLOW_CASES } from '../support/exchanges/flow-cases.ts'
+import { FORM_CASES } from '../support/exchanges/form-cases.ts'
+import { forwardsAs, HEAD_CASES } from '../support/exchanges/head-cases.ts'
+import { LOGIN_CASES, loginIs, VIA } from '../support/exchanges/login-cases.ts'
+import { RECORD_CASES } from '../support/exchanges/record-cases.ts'
+import { REUSE_CASES } from '../support/exchanges/reuse-cases.ts'
+import {
+  LEAVING_NODE_CASES,
+  ROUTING_CASES,
+  UNUSUAL_ENDPOINT_CASES,
+  UNUSUAL_ENDPOINTS,
+} from '../support/exchanges/routing-cases.ts'
+import {
+  idle,
+  startScene,
+  startSite,
+  type Place,
+  type Site,
+  type SiteOptions,
+} from '../support/exchanges/scene.ts'
+import {
+  AGENT_TIMEOUT_CASES,
+  NODE_TIMEOUT_CASES,
+  READ_TIMEOUT_CASES,
+  SHORT,
+} from '../support/exchanges/timeout-cases.ts'
+import { WEBSOCKET_CASES } from '../support/exchanges/websocket-cases.ts'
 
 /**
- * What passes between a client and a service, for both protocols of clients, on the node of the
- * service and through another one.
+ * The table of HTTP behaviour. Each case is a test for each protocol of clients, on the node of the
+ * service and through another one. `-t 'HTTP/2 relayed a 204'` selects by protocol, place and name.
  */
 
-/** Tries each case on a node. A failure names its case. */
-async function tryAll(open: OpenExchange, service: RawService): Promise<void> {
-  const opened: Open = async (method, headers = {}, path = '/') => {
-    const client = open({ method, path, headers })
-    const peer = await service.connection()
-    return { client, peer, ...(await peer.head()) }
-  }
-  for (const [name, run] of Object.entries({ ...HEAD_CASES, ...BODY_CASES })) {
-    try {
-      await run(opened)
-    } catch (cause) {
-      throw new Error(`failed: ${name}`, { cause })
-    }
-  }
+/** Cases that share two nodes, an agent and a service, one after the other. */
+interface Group extends SiteOptions {
+  readonly cases: ExchangeCases
+  readonly places?: readonly Place[]
+  /** Its cases stop a node, so that each needs its own. */
+  readonly stopsNodes?: boolean
+  /** Its cases only wait for a deadline and start nothing, so that they can wait together. */
+  readonly concurrent?: boolean
 }
 
-async function startPlaces(): Promise<{
-  service: RawService
-  members: readonly ClusterMember[]
-  places: Readonly<Record<string, HostPort>>
-}> {
-  const service = await RawService.start()
-  onTestFinished(async () => service.close())
-  const members = await startCluster(2)
-  const [own, other] = members as [ClusterMember, ClusterMember]
-  await startAgent(own.addresses.upstream, service)
-  await knowsEndpoint(other, own.id)
-  return {
-    service,
-    members,
-    places: { 'own node': own.addresses.proxy, relayed: other.addresses.proxy },
-  }
+const NODES = ['own node', 'relayed'] as const
+const WEBSOCKETS = '--proxy.http2.websocket=true'
+const TRUSTED = '--proxy.trusted-proxies=127.0.0.0/8'
+const ALWAYS = '--proxy.connection-auth=always'
+
+const GROUPS: Readonly<Record<string, Group>> = {
+  'default settings': {
+    cases: {
+      ...HEAD_CASES,
+      ...BODY_CASES,
+      ...FLOW_CASES,
+      ...ABORT_CASES,
+      ...REUSE_CASES,
+      ...ROUTING_CASES,
+      ...AGENT_TIMEOUT_CASES,
+    },
+  },
+  'WebSockets, logs and logins': {
+    flags: [WEBSOCKETS],
+    cases: { ...WEBSOCKET_CASES, ...RECORD_CASES, ...LOGIN_CASES },
+  },
+  'unusual forms': { flags: [WEBSOCKETS], places: [...NODES, 'SDK listener'], cases: FORM_CASES },
+  'unusual endpoints': { endpointIds: UNUSUAL_ENDPOINTS, cases: UNUSUAL_ENDPOINT_CASES },
+  'a short timeout': { flags: [WEBSOCKETS, `--proxy.timeout=${SHORT}`], cases: NODE_TIMEOUT_CASES },
+  'a short read timeout': {
+    flags: [`--proxy.http.read-timeout=${SHORT}`],
+    concurrent: true,
+    cases: READ_TIMEOUT_CASES,
+  },
+  'a leaving node': { flags: ['--grace-period=1m'], stopsNodes: true, cases: LEAVING_NODE_CASES },
+  'forwarded: append': {
+    flags: ['--proxy.forwarded=append'],
+    cases: {
+      'only the claimed address is kept': forwardsAs('1.2.3.4, 127.0.0.1', 'a.example', 'http'),
+    },
+  },
+  'a trusted proxy': {
+    flags: [TRUSTED],
+    cases: {
+      'its claims are kept': forwardsAs('1.2.3.4, 127.0.0.1', 'shop.example', 'https'),
+      'a login is not kept': loginIs('unbound', {}),
+    },
+  },
+  'connection_auth: always': {
+    flags: [ALWAYS],
+    cases: { 'a login through a proxy counts as direct': loginIs('bound', VIA) },
+  },
+  'connection_auth: always, a trusted proxy': {
+    flags: [ALWAYS, TRUSTED],
+    cases: { 'a login counts as direct': loginIs('bound', {}) },
+  },
+  'connection_auth: off': {
+    flags: ['--proxy.connection-auth=off'],
+    cases: { 'a login is not kept': loginIs('unbound', {}) },
+  },
 }
 
-describe.each(Object.entries(CLIENTS))('%s', (_name, connect) => {
-  test('exchanges pass, on either node', { timeout: 90_000 }, async () => {
-    const { service, members, places } = await startPlaces()
-    for (const proxy of Object.values(places)) await tryAll(await connect(proxy), service)
-    for (const member of members) {
-      await expect.poll(async () => metricOf(member, 'piko_proxy_requests_in_flight')).toBe(0)
-    }
+describe.each(Object.entries(GROUPS))('%s', (_group, group) => {
+  const { cases, places = NODES, stopsNodes = false, concurrent = false } = group
+  let site: Site
+  const before = stopsNodes ? beforeEach : beforeAll
+  before(async () =>
+    startShared(async () => {
+      site = await startSite(group)
+    }),
+  )
+
+  describe.each(PROTOCOLS)('%s', { concurrent }, (protocol) => {
+    describe.each(places)('%s', (place) => {
+      if (!stopsNodes) afterAll(async () => idle(site))
+
+      test.for(Object.entries(cases))('%s', async ([, run], context) => {
+        expect.hasAssertions()
+        if (!concurrent) context.onTestFinished(async () => site.service.clear())
+        await run(await startScene(site, protocol, place, context))
+      })
+    })
   })
 })

@@ -3,8 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { constants } from 'node:http2'
 import { expect, onTestFinished, test } from 'vitest'
 import { metricOf } from '../support/cluster.ts'
-import { askHttp2, connectHttp2, headOf, openStream, responseOf } from '../support/http2-client.ts'
-import { bodyOf } from '../support/http-client.ts'
+import { askHttp2, connectHttp2, openStream } from '../support/http2-client.ts'
 import { frames } from '../support/http2-frames.ts'
 import { dialHttp2 } from '../support/http2-wire.ts'
 import { HttpService } from '../support/http-service.ts'
@@ -12,6 +11,8 @@ import type { ServiceListener } from '../support/http-service.ts'
 import { startAgent, startServer } from '../support/piko.ts'
 import { http2Head } from '../support/refused-http2-requests.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
+
+/** Only in HTTP/2: the order of frames, resets, GOAWAY, settings and gRPC. */
 
 /** A node with a service behind it, and an HTTP/2 connection to the node. */
 async function started(listener: ServiceListener, flags: readonly string[] = []) {
@@ -29,55 +30,6 @@ const hasResetOptions = major > 22 || (major === 22 && minor >= 11)
 const RESET_CODES = [constants.NGHTTP2_NO_ERROR, constants.NGHTTP2_CANCEL]
 
 const empty: ServiceListener = (_request, response) => void response.end()
-
-test('HTTP/2: a request and its response pass with their fields', async () => {
-  const { service, session } = await started((_request, response) => {
-    response.writeHead(201, [
-      ['X-One', 'a'],
-      ['Set-Cookie', 'a=1'],
-      ['Set-Cookie', 'b=2'],
-      ['Content-Length', '2'],
-    ])
-    response.end('hi')
-  })
-  const { status, headers, body } = await askHttp2(session, {
-    ':path': '/a?b=c',
-    cookie: ['x=1', 'y=2'],
-  })
-  expect([status, headers['x-one'], headers['set-cookie'], body.toString()]).toEqual([
-    201,
-    'a',
-    ['a=1', 'b=2'],
-    'hi',
-  ])
-  const [request] = service.requests as [IncomingMessage]
-  expect([request.method, request.url, request.httpVersion]).toEqual(['GET', '/a?b=c', '1.1'])
-  expect(request.headers).toMatchObject({
-    host: 'a.example',
-    cookie: 'x=1; y=2',
-    'x-forwarded-proto': 'http',
-    'x-forwarded-for': '127.0.0.1',
-  })
-})
-
-test('HTTP/2: bodies and trailers pass in both directions', async () => {
-  const { session } = await started(async (request, response) => {
-    const body = await bodyOf(request)
-    response.writeHead(200, { trailer: 'x-sum' })
-    response.write(body)
-    response.addTrailers({ 'x-sum': String(request.trailers['x-count']) })
-    response.end()
-  })
-  const stream = session.request(
-    { ':method': 'POST', ':authority': 'a.example', 'x-piko-endpoint': 'my-endpoint' },
-    { waitForTrailers: true },
-  )
-  stream.once('wantTrailers', () => stream.sendTrailers({ 'x-count': '5' }))
-  const response = responseOf(stream)
-  stream.end('hello')
-  const { body, trailers } = await response
-  expect([body.toString(), trailers['x-sum']]).toEqual(['hello', '5'])
-})
 
 test('HTTP/2: trailers that arrive while a token is verified pass', async () => {
   const key = makeSigningKey('HS256')
@@ -141,83 +93,9 @@ test('HTTP/2: a request that is cancelled as it arrives reaches no upstream', as
   expect(await metricOf(node, 'piko_upstreams_upstream_requests_total')).toBe(1)
 })
 
-test('HTTP/2: both directions stream at the same time', async () => {
-  const { session } = await started((request, response) => {
-    response.flushHeaders()
-    request.on('data', (piece: Buffer) => response.write(piece.toString().toUpperCase()))
-    request.on('end', () => response.end())
-  })
-  const stream = openStream(session, { ':method': 'POST' })
-  await headOf(stream)
-  for (const word of ['one', 'two', 'three']) {
-    stream.write(word)
-    const [piece] = (await once(stream, 'data')) as [Buffer]
-    expect(piece.toString()).toBe(word.toUpperCase())
-  }
-  stream.end()
-  await once(stream, 'end')
-})
-
-test('HTTP/2: 64 MiB pass in both directions', async () => {
-  const { session } = await started((request, response) => void request.pipe(response))
-  const large = Buffer.alloc(64 * 1024 * 1024, 'x')
-  const { body } = await askHttp2(session, { ':method': 'POST' }, large)
-  expect(body.equals(large)).toBe(true)
-})
-
-test('HTTP/2: a client that cancels a request ends it at the service', async () => {
-  const asked: [IncomingMessage, ServerResponse][] = []
-  const { session } = await started((request, response) => void asked.push([request, response]))
-  const stream = openStream(session, { ':method': 'POST' })
-  stream.write('x')
-  await expect.poll(() => asked.length).toBe(1)
-  const [[, response]] = asked as [[IncomingMessage, ServerResponse]]
-  const closed = once(response, 'close')
-  stream.close(8)
-  await closed
-  expect(response.writableFinished).toBe(false)
-})
-
-test('HTTP/2: a response that breaks off resets its stream, and no other', async () => {
-  const { session } = await started((request, response) => {
-    if (request.url === '/whole') {
-      response.end('whole')
-    } else {
-      response.writeHead(200, { 'content-length': 10 })
-      response.write('half', () => response.destroy())
-    }
-  })
-  await expect(askHttp2(session)).rejects.toThrow(/INTERNAL_ERROR|code 2/)
-  expect((await askHttp2(session, { ':path': '/whole' })).body.toString()).toBe('whole')
-})
-
-test('HTTP/2: an early response ends the upload', async () => {
-  const { session } = await started((_request, response) => {
-    response.writeHead(413, { 'content-length': 4 }).end('full')
-  })
-  const stream = openStream(session, { ':method': 'POST' })
-  stream.write('x')
-  const { status, body } = await responseOf(stream)
-  expect([status, body.toString()]).toEqual([413, 'full'])
-})
-
-test.each(['HEAD', 'GET'])('HTTP/2: a %s without a body in its response ends', async (method) => {
-  const { session } = await started((_request, response) => {
-    response.writeHead(
-      method === 'HEAD' ? 200 : 204,
-      method === 'HEAD' ? { 'content-length': 9 } : {},
-    )
-    response.end()
-  })
-  const { headers, body } = await askHttp2(session, { ':method': method })
-  expect([headers['content-length'], body.length]).toEqual([method === 'HEAD' ? '9' : undefined, 0])
-})
-
-test('HTTP/2: errors of Piko are JSON, and trailers for gRPC', async () => {
+test('HTTP/2: errors of Piko are trailers for gRPC', async () => {
   const node = await startServer()
   const session = await connectHttp2(node.addresses.proxy)
-  const { status, body } = await askHttp2(session)
-  expect([status, JSON.parse(body.toString())]).toEqual([502, { error: 'no available upstreams' }])
   const grpc = await askHttp2(session, {
     ':method': 'POST',
     'content-type': 'application/grpc+proto',
@@ -228,7 +106,16 @@ test('HTTP/2: errors of Piko are JSON, and trailers for gRPC', async () => {
     'grpc-message': 'no available upstreams',
   })
   expect(JSON.stringify(node.log.everything())).toContain('HTTP/2.0')
-  expect(await metricOf(node, 'piko_proxy_protocol_requests_total{proto="HTTP/2.0"}')).toBe(2)
+  expect(await metricOf(node, 'piko_proxy_protocol_requests_total{proto="HTTP/2.0"}')).toBe(1)
+})
+
+test('HTTP/2: a node takes no WebSockets unless it is told to', async () => {
+  for (const flags of [[], ['--proxy.http2.websocket=true']]) {
+    const node = await startServer(flags)
+    const session = await connectHttp2(node.addresses.proxy)
+    expect((await askHttp2(session)).status).toBe(502)
+    expect(session.remoteSettings.enableConnectProtocol).toBe(flags.length > 0)
+  }
 })
 
 test('HTTP/2: a leaving node finishes requests, and asks for another connection', async () => {

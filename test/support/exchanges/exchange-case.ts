@@ -1,27 +1,62 @@
+import { constants } from 'node:http2'
+import { expect, onTestFinished } from 'vitest'
+import { HttpService, type ServiceListener } from '../http-service.ts'
 import type { Wire } from '../wire.ts'
-import type { ClientExchange, SentHead } from './exchange-client.ts'
+import type { ClientExchange } from './client-exchange.ts'
+import type { Scene } from './scene.ts'
 
-interface Opened {
-  readonly client: ClientExchange
-  readonly peer: Wire
-  /** The request line and the field lines that the service received. */
-  readonly start: string
-  readonly lines: readonly string[]
-}
+/** A test that is written once, and runs for each protocol and place. */
+export type ExchangeCase = (scene: Scene) => Promise<void>
 
-/** Sends the head of a request, and waits until the service has it. */
-export type Open = (method: string, headers?: SentHead['headers'], path?: string) => Promise<Opened>
-
-/** Exchanges between a client and a service whose side is written by hand, by their names. */
-export type ExchangeCases = Readonly<Record<string, (open: Open) => Promise<void>>>
+/** Cases by their names. */
+export type ExchangeCases = Readonly<Record<string, ExchangeCase>>
 
 export const OK = 'HTTP/1.1 200 OK\r\nConnection: close\r\n'
 export const EMPTY = `${OK}Content-Length: 0\r\n\r\n`
+export const CHUNKED = `${OK}Transfer-Encoding: chunked\r\n\r\n`
+export const chunk = (text: string) => `${text.length.toString(16)}\r\n${text}\r\n`
+
+/** A response behind which the service keeps its connection. */
+export const ok = (body: string) =>
+  `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`
+
+/** The ways in which a service leaves a connection. */
+export const LEAVES = ['finish', 'reset'] as const
+
+/** An error response of Piko, as a client receives it. */
+export const errorResponse = (status: number, error: string) => ({
+  status,
+  headers: { 'content-type': 'application/json', 'x-content-type-options': 'nosniff' },
+  body: `${JSON.stringify({ error })}\n`,
+})
+
+export const UNREACHABLE = errorResponse(502, 'upstream unreachable')
 
 /** The service sends a response and closes. Returns what the client received. */
-export async function responds({ client, peer }: Opened, response: string) {
+export async function responds(
+  { client, peer }: { client: ClientExchange; peer: Wire },
+  response: string,
+) {
   peer.send(response)
   peer.finish()
-  const { status, headers } = await client.head()
-  return { status, headers, ...(await client.rest()) }
+  await peer.ending()
+  return client.response()
 }
+
+/** Waits until the response has broken off. Returns its body. */
+export async function breaksOff({ protocol }: Scene, client: ClientExchange): Promise<string> {
+  const { ending, body } = await client.rest()
+  expect(ending).toBe('cut')
+  if (protocol === 'HTTP/2') expect(client.resetCode).toBe(constants.NGHTTP2_INTERNAL_ERROR)
+  return body
+}
+
+/** Starts a service with `node:http`. Closed after the test. */
+export async function startService(listener: ServiceListener): Promise<HttpService> {
+  const service = await HttpService.start(listener)
+  onTestFinished(async () => service.close())
+  return service
+}
+
+/** A service that refuses connections: port 1 is never given out as a free port. */
+export const NO_SERVICE = { port: 1 }

@@ -1,162 +1,137 @@
-import { request as httpRequest } from 'node:http'
-import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http'
-import type { ClientHttp2Session } from 'node:http2'
+import { once } from 'node:events'
+import { Agent, request as httpRequest } from 'node:http'
+import type { ClientRequest, IncomingHttpHeaders } from 'node:http'
+import { connect as connectHttp2, constants, type ClientHttp2Session } from 'node:http2'
+import { connect, type Socket } from 'node:net'
 import type { HostPort } from '../../../src/std/host-port.ts'
-import { ENDPOINT } from '../endpoint.ts'
-import { connectHttp2 } from '../http2-client.ts'
+import { ClientExchange, type Sender } from './client-exchange.ts'
 
-interface ResponseHead {
-  readonly status: number
-  readonly headers: IncomingHttpHeaders
-}
+export const PROTOCOLS = ['HTTP/1.1', 'HTTP/2'] as const
+export type Protocol = (typeof PROTOCOLS)[number]
 
-/** The client's side of a request. */
-interface Sender {
-  /** Sends a piece of the body. */
-  write(piece: string | Buffer): boolean
-  /** Ends the body. */
-  end(trailers?: Record<string, string>): void
-  /** Gives the request up. */
-  cancel(): void
-}
+/** In place of a method: an upgrade in HTTP/1.1, an extended CONNECT in HTTP/2 (RFC 8441). */
+export const WEBSOCKET = 'a WebSocket'
 
-/** A request and what a client has received of its response, the same for HTTP/1.1 and HTTP/2. */
-export class ClientExchange {
-  readonly sender: Sender
-  private readonly heads: ResponseHead[] = []
-  private body = ''
-  private trailers: IncomingHttpHeaders = {}
-  private ending: 'whole' | 'cut' | undefined
-  private wake: () => void = () => {}
+/** The fields of a request; `host` is the authority. A field that is undefined is left out. */
+export type SentFields = Readonly<Record<string, string | string[] | undefined>>
 
-  constructor(connect: (exchange: ClientExchange) => Sender) {
-    this.sender = connect(this)
-  }
-
-  /** Waits for the next head, of an informational response or of the final one. */
-  async head(): Promise<ResponseHead> {
-    await this.until(() => this.heads.length > 0)
-    return this.heads.shift() as ResponseHead
-  }
-
-  /** Waits for a text in the body. */
-  async text(text: string): Promise<void> {
-    await this.until(() => this.body.includes(text))
-  }
-
-  /** Waits for the end of the response, whose head was read. */
-  async rest() {
-    await this.until(() => this.ending !== undefined)
-    const { ending, body, trailers } = this
-    return { ending, body, trailers }
-  }
-
-  // Called by the protocol.
-
-  receivedHead(status: number, headers: IncomingHttpHeaders): void {
-    this.heads.push({ status, headers })
-    this.wake()
-  }
-
-  receivedBody(piece: Buffer): void {
-    this.body += piece.toString('latin1')
-    this.wake()
-  }
-
-  receivedTrailers(trailers: IncomingHttpHeaders): void {
-    this.trailers = trailers
-  }
-
-  ended(isWhole: boolean): void {
-    this.ending ??= isWhole ? 'whole' : 'cut'
-    this.wake()
-  }
-
-  private async until(condition: () => boolean): Promise<void> {
-    while (!condition()) {
-      if (this.ending !== undefined)
-        throw new Error(`the response was ${this.ending}: ${this.body}`)
-      await new Promise<void>((resolve) => {
-        this.wake = resolve
-      })
-    }
-  }
-}
-
-export interface SentHead {
+interface SentHead {
   readonly method: string
   readonly path: string
-  readonly headers?: OutgoingHttpHeaders
+  readonly headers: SentFields
 }
 
-/** Sends the head of a request. A body may follow, except behind GET and HEAD. */
-export type OpenExchange = (head: SentHead) => ClientExchange
+/** A client of the proxy port. */
+export interface ExchangeClient {
+  /** All connections that it has opened. HTTP/1.1 opens one whenever none is idle. */
+  readonly sockets: readonly Socket[]
+  /** Sends the head of a request. A body may follow, except behind GET and HEAD. */
+  send(head: SentHead): ClientExchange
+}
 
-/** Clients of the proxy port, by their protocol. */
-export const CLIENTS: Readonly<Record<string, (proxy: HostPort) => Promise<OpenExchange>>> = {
-  'HTTP/1.1': async (proxy) => (head) => new ClientExchange((to) => openHttp1(to, proxy, head)),
-  'HTTP/2': async (proxy) => {
-    const session = await connectHttp2(proxy)
-    return (head) => new ClientExchange((to) => openHttp2(to, session, head))
-  },
+const HEAD_BYTES_MAX = 256 * 1024
+
+export async function connectClient(
+  protocol: Protocol,
+  { port }: HostPort,
+): Promise<ExchangeClient> {
+  const sockets: Socket[] = []
+  const createConnection = (): Socket => {
+    const socket = connect({ host: '127.0.0.1', port, noDelay: true }).setDefaultEncoding('latin1')
+    sockets.push(socket)
+    return socket
+  }
+  if (protocol === 'HTTP/1.1') {
+    const agent = Object.assign(new Agent({ keepAlive: true }), { createConnection })
+    return { sockets, send: (head) => new ClientExchange((to) => sendHttp1(to, agent, head)) }
+  }
+  const session = connectHttp2('http://127.0.0.1', {
+    createConnection,
+    maxSessionMemory: 1_000,
+    maxHeaderListPairs: 3_000,
+    maxSendHeaderBlockLength: HEAD_BYTES_MAX,
+    settings: { maxHeaderListSize: HEAD_BYTES_MAX },
+  })
+  session.on('error', () => {})
+  await Promise.all([once(session, 'remoteSettings'), once(session, 'localSettings')])
+  return { sockets, send: (head) => new ClientExchange((to) => sendHttp2(to, session, head)) }
 }
 
 const isBodiless = (method: string) => method === 'GET' || method === 'HEAD'
 
-function openHttp1(
-  to: ClientExchange,
-  { port }: HostPort,
-  { method, path, headers }: SentHead,
-): Sender {
-  const request = httpRequest({
-    host: '127.0.0.1',
-    port,
-    method,
-    path,
-    agent: false,
-    maxHeaderSize: 128 * 1024,
-    headers: { host: 'a.example', 'x-piko-endpoint': ENDPOINT, ...headers },
-  })
-  request.on('information', ({ statusCode, headers: fields }) =>
-    to.receivedHead(statusCode, fields),
-  )
-  request.on('response', (response) => {
-    to.receivedHead(response.statusCode as number, response.headers)
-    response.on('data', (piece: Buffer) => to.receivedBody(piece))
-    response.on('error', () => {})
-    response.once('close', () => {
-      to.receivedTrailers(response.trailers)
-      to.ended(response.complete)
-    })
-  })
-  request.on('error', () => to.ended(false))
+const UPGRADE = {
+  connection: 'keep-alive, Upgrade',
+  upgrade: 'websocket',
+  'sec-websocket-key': 'dGhlIHNhbXBsZSBub25jZQ==',
+  'sec-websocket-version': '13',
+}
+
+function sendHttp1(to: ClientExchange, agent: Agent, { path, ...head }: SentHead): Sender {
+  const isUpgrade = head.method === WEBSOCKET
+  const method = isUpgrade ? 'GET' : head.method
+  const fields = Object.entries({ ...(isUpgrade && UPGRADE), ...head.headers })
+  const headers = Object.fromEntries(fields.filter(([, value]) => value !== undefined))
+  const request = httpRequest({ agent, method, path, headers, maxHeaderSize: HEAD_BYTES_MAX })
+  // node:http has changed the method to upper case.
+  request.method = method
+  request.maxHeadersCount = 0
+  receiveHttp1(to, request)
   request.flushHeaders()
   if (isBodiless(method)) request.end()
+  const body = () => (isUpgrade ? (request.socket as Socket) : request)
   return {
-    write: (piece) => request.write(piece),
+    get body() {
+      return body()
+    },
+    write: (piece) => body().write(piece),
     end: (trailers = {}) => {
       request.addTrailers(trailers)
-      request.end()
+      body().end()
     },
     // A plain close looks like the end of the client's side, behind which it waits for a response.
     cancel: () => void request.socket?.resetAndDestroy(),
   }
 }
 
-function openHttp2(
+function receiveHttp1(to: ClientExchange, request: ClientRequest): void {
+  request.on('information', ({ statusCode, headers }) => to.receivedHead(statusCode, headers))
+  request.on('response', (response) => {
+    to.receivedHead(response.statusCode as number, response.headers)
+    to.receivesBody(response)
+    // By itself node:http closes behind a response to HEAD that has no length.
+    request.shouldKeepAlive = response.headers.connection !== 'close'
+    response.once('close', () => {
+      to.receivedTrailers(response.trailers)
+      to.ended(response.complete)
+    })
+  })
+  request.on('upgrade', ({ statusCode, headers }, socket, early) => {
+    to.receivedHead(statusCode as number, headers)
+    socket.allowHalfOpen = true
+    socket.unshift(early)
+    to.receivesBody(socket)
+    socket.once('end', () => to.ended(true))
+    socket.once('close', () => to.ended(false))
+  })
+  request.on('error', () => to.ended(false))
+}
+
+const EXTENDED_CONNECT = {
+  ':method': 'CONNECT',
+  ':protocol': 'websocket',
+  ':scheme': 'http',
+  'sec-websocket-version': '13',
+}
+
+function sendHttp2(
   to: ClientExchange,
   session: ClientHttp2Session,
-  { method, path, headers }: SentHead,
+  { method, path, headers: { host, ...headers } }: SentHead,
 ): Sender {
   const endStream = isBodiless(method)
+  const start = method === WEBSOCKET ? EXTENDED_CONNECT : { ':method': method }
   const stream = session.request(
-    {
-      ':method': method,
-      ':path': path,
-      ':authority': 'a.example',
-      'x-piko-endpoint': ENDPOINT,
-      ...headers,
-    },
+    { ':path': path, ':authority': host, ...start, ...headers },
     { endStream, waitForTrailers: !endStream },
   )
   let sentTrailers: Record<string, string> = {}
@@ -164,17 +139,17 @@ function openHttp2(
   stream.on('wantTrailers', () => stream.sendTrailers(sentTrailers))
   stream.on('headers', (fields) => to.receivedHead(Number(fields[':status']), fields))
   stream.on('response', (fields) => to.receivedHead(Number(fields[':status']), fields))
-  stream.on('data', (piece: Buffer) => to.receivedBody(piece))
+  to.receivesBody(stream)
   stream.on('trailers', (trailers: IncomingHttpHeaders) => to.receivedTrailers(trailers))
   stream.on('end', () => (hasEnded = true))
-  stream.on('error', () => {})
-  stream.once('close', () => to.ended(hasEnded && stream.rstCode === 0))
+  stream.once('close', () => to.ended(hasEnded && stream.rstCode === 0, stream.rstCode))
   return {
+    body: stream,
     write: (piece) => stream.write(piece),
     end: (trailers = {}) => {
       sentTrailers = trailers
       stream.end()
     },
-    cancel: () => stream.close(8),
+    cancel: () => stream.close(constants.NGHTTP2_CANCEL),
   }
 }

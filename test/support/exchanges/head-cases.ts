@@ -1,11 +1,31 @@
 import { METHODS } from 'node:http'
 import { expect } from 'vitest'
 import { lineNames, lineValue } from '../wire.ts'
-import { EMPTY, OK, responds, type ExchangeCases } from './exchange-case.ts'
+import { EMPTY, OK, ok, responds, type ExchangeCase, type ExchangeCases } from './exchange-case.ts'
 
-/** Methods, targets, statuses and fields. */
+const HEAD_BYTES_MAX = 65_536
+
+const numbered = (count: number) => Array.from({ length: count }, (_, i) => `x-${i}`)
+const fieldsOf = (count: number) => Object.fromEntries(numbered(count).map((name) => [name, 'y']))
+const responseWith = (count: number) => `${OK}${numbered(count).join(': y\r\n')}: y\r\n\r\n`
+
+/** The case that the service sees these X-Forwarded-For, -Host and -Proto. */
+export function forwardsAs(...values: readonly string[]): ExchangeCase {
+  return async ({ open }) => {
+    const claims = {
+      'x-forwarded-for': '1.2.3.4',
+      'x-forwarded-host': 'shop.example',
+      'x-forwarded-proto': 'https',
+    }
+    const opened = await open('GET', claims)
+    expect(Object.keys(claims).map((name) => lineValue(opened.lines, name))).toEqual(values)
+    expect((await responds(opened, EMPTY)).status).toBe(200)
+  }
+}
+
+/** Methods, statuses, fields and their limits. */
 export const HEAD_CASES: ExchangeCases = {
-  'every method reaches the service as it is': async (open) => {
+  'every method reaches the service as it is': async ({ open }) => {
     for (const method of METHODS.filter((name) => name !== 'CONNECT')) {
       const opened = await open(method)
       expect(opened.start).toBe(`${method} / HTTP/1.1`)
@@ -13,22 +33,28 @@ export const HEAD_CASES: ExchangeCases = {
     }
   },
 
-  'a target reaches the service as it is': async (open) => {
-    for (const target of ['*', '//a/../b%2F?c=%zz&&']) {
-      const opened = await open('OPTIONS', {}, target)
-      expect(opened.start).toBe(`OPTIONS ${target} HTTP/1.1`)
-      await responds(opened, EMPTY)
-    }
+  'a request and its response pass with their fields': async ({ open }) => {
+    const opened = await open('GET', { cookie: ['x=1', 'y=2'] }, '/a?b=c')
+    expect(opened.start).toBe('GET /a?b=c HTTP/1.1')
+    const names = ['host', 'cookie', 'x-forwarded-proto', 'x-forwarded-for']
+    const values = names.map((name) => lineValue(opened.lines, name))
+    expect(values).toEqual(['a.example', 'x=1; y=2', 'http', '127.0.0.1'])
+    const fields = 'X-One: a\r\nSet-Cookie: a=1\r\nSet-Cookie: b=2\r\nContent-Length: 2\r\n'
+    expect(await responds(opened, `HTTP/1.1 201 Created\r\n${fields}\r\nhi`)).toMatchObject({
+      status: 201,
+      headers: { 'x-one': 'a', 'set-cookie': ['a=1', 'b=2'] },
+      body: 'hi',
+    })
   },
 
-  'every final status reaches the client': async (open) => {
+  'every final status reaches the client': async ({ open }) => {
     for (const status of [205, 299, 308, 418, 599]) {
       const response = `HTTP/1.1 ${status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`
       expect(await responds(await open('GET'), response)).toMatchObject({ status, ending: 'whole' })
     }
   },
 
-  'a status above 599 is an error with its body': async (open) => {
+  'a status above 599 is an error with its body': async ({ open }) => {
     for (const status of [600, 999]) {
       const seen = await responds(await open('GET'), `HTTP/1.1 ${status} X\r\n\r\nhi`)
       expect(seen).toMatchObject({ ending: 'whole', body: 'hi' })
@@ -36,79 +62,94 @@ export const HEAD_CASES: ExchangeCases = {
     }
   },
 
-  'fields for Piko, and claims about the client, do not reach the service': async (open) => {
+  'fields for Piko and for proxies do not reach the service': async ({ open }) => {
     const opened = await open('GET', {
+      'X-Piko-Forward': 'true',
       'x-piko-authorization': 'Bearer t',
-      'x-forwarded-for': '1.2.3.4',
-      'x-forwarded-host': 'shop.example',
+      'X-PIKO-TENANT-ID': 't',
+      'proxy-authorization': 'x',
       authorization: 'Basic own',
+      te: 'trailers',
     })
-    const names = ['x-forwarded-for', 'x-forwarded-host', 'authorization']
-    const values = names.map((name) => lineValue(opened.lines, name))
-    expect(values).toEqual(['127.0.0.1', 'a.example', 'Basic own'])
-    expect(lineNames(opened.lines)).not.toContain('x-piko-authorization')
-    await responds(opened, EMPTY)
+    const names = lineNames(opened.lines)
+    expect(names.filter((name) => /^(x-piko|proxy)/.test(name))).toEqual(['x-piko-endpoint'])
+    expect(lineValue(opened.lines, 'authorization')).toBe('Basic own')
+    expect(lineValue(opened.lines, 'te')).toBe('trailers')
+    expect((await responds(opened, EMPTY)).status).toBe(200)
   },
 
-  'a response loses the fields of its connection': async (open) => {
+  'claims of a client about itself are replaced': forwardsAs('127.0.0.1', 'a.example', 'http'),
+
+  'a response loses the fields of its connection': async ({ open }) => {
     const fields = 'Connection: x-own\r\nX-Own: 1\r\nKeep-Alive: timeout=1\r\nX-Stays: 1\r\n'
     const { headers } = await responds(await open('GET'), `${OK}${fields}\r\n`)
     expect([headers['x-own'], headers['x-stays']]).toEqual([undefined, '1'])
     expect(headers['keep-alive']).not.toBe('timeout=1')
   },
 
-  'bytes above ASCII in a field of a response pass': async (open) => {
+  'bytes above ASCII in fields pass both ways': async ({ open }) => {
     const value = 'caf\xe9 \x80\xff'
-    const { headers } = await responds(await open('GET'), `${OK}X-Text: ${value}\r\n\r\n`)
+    const opened = await open('GET', { 'x-text': value })
+    expect(lineValue(opened.lines, 'x-text')).toBe(value)
+    const { headers } = await responds(opened, `${OK}X-Text: ${value}\r\n\r\n`)
     expect(headers['x-text']).toBe(value)
   },
 
-  'large heads pass both ways, and a response above the limit is a 502': async (open) => {
-    const large = 'v'.repeat(60_000)
+  'a request head up to the limit passes': async ({ open, protocol }) => {
+    // HTTP/2 counts 32 more bytes for each field (RFC 9113 §6.5.2).
+    const large = 'v'.repeat(HEAD_BYTES_MAX - (protocol === 'HTTP/2' ? 300 : 100))
     const opened = await open('GET', { x: large })
     expect(lineValue(opened.lines, 'x')).toBe(large)
-    expect((await responds(opened, `${OK}X: ${large}\r\n\r\n`)).headers['x']).toBe(large)
-    const refused = await responds(await open('GET'), `${OK}X: ${large}${large}\r\n\r\n`)
-    expect(refused.status).toBe(502)
+    expect((await responds(opened, EMPTY)).status).toBe(200)
   },
 
-  'informational responses pass in front of the response': async (open) => {
+  'a request with one field more than the limit is a 431': async ({ get, service, protocol }) => {
+    // The client adds the host and the endpoint, and in HTTP/1.1 Connection.
+    const { status } = await get(fieldsOf(991 - (protocol === 'HTTP/2' ? 2 : 3)))
+    expect([status, service.accepted]).toEqual([431, 0])
+  },
+
+  'a request with too large a head or too many fields is refused': async (scene) => {
+    const large = 'v'.repeat(HEAD_BYTES_MAX / 2)
+    for (const headers of [{ x: large, y: large }, fieldsOf(2_000)]) {
+      const client = scene.send('GET', headers)
+      // node:http2 resets the stream before Piko sees it.
+      if (scene.protocol === 'HTTP/2') expect((await client.rest()).ending).toBe('cut')
+      else expect((await client.response()).status).toBe(431)
+    }
+    expect(scene.service.accepted).toBe(0)
+  },
+
+  'a response head up to the limit passes, and one above it is a 502': async ({ open }) => {
+    const large = 'v'.repeat(HEAD_BYTES_MAX - 200)
+    const { status, headers } = await responds(await open('GET'), `${OK}X: ${large}\r\n\r\n`)
+    expect([status, headers['x']]).toEqual([200, large])
+    const tooLarge = `${OK}X: ${'v'.repeat(HEAD_BYTES_MAX + 100)}\r\n\r\n`
+    expect((await responds(await open('GET'), tooLarge)).status).toBe(502)
+  },
+
+  'informational responses pass in front of the response': async ({ open }) => {
     const { client, peer } = await open('GET')
     peer.send('HTTP/1.1 102 Processing\r\n\r\n')
     expect((await client.head()).status).toBe(102)
     peer.send('HTTP/1.1 103 Early Hints\r\nLink: </a>\r\nContent-Length: 5\r\n\r\n')
     const { status, headers } = await client.head()
     expect([status, headers['link'], headers['content-length']]).toEqual([103, '</a>', undefined])
-    peer.send(EMPTY)
-    expect((await client.head()).status).toBe(200)
+    peer.send(ok('hi'))
+    expect(await client.response()).toMatchObject({ status: 200, body: 'hi' })
   },
 
-  'a service without a valid head is a 502': async (open) => {
-    const heads = [
-      '',
-      'HTTP/1.1 200 OK\r\nContent-Le',
-      'SSH-2.0-OpenSSH\r\n\r\n',
-      'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n',
-      'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n',
-      'HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n',
-    ]
-    for (const head of heads) {
-      const { status, body } = await responds(await open('POST'), head)
-      expect([head, status, JSON.parse(body)]).toEqual([
-        head,
-        502,
-        { error: 'upstream unreachable' },
-      ])
-    }
-  },
-
-  'hundreds of fields pass both ways': async (open) => {
-    const names = Array.from({ length: 900 }, (_, i) => `x-${i}`)
-    const opened = await open('GET', Object.fromEntries(names.map((name) => [name, 'y'])))
-    const isOurs = (name: string) => /^x-\d+$/.test(name)
+  'hundreds of fields pass both ways': async ({ open }) => {
+    const opened = await open('GET', fieldsOf(900))
     expect(opened.lines.filter((line) => /^x-\d+: y$/i.test(line))).toHaveLength(900)
-    const lines = names.map((name) => `${name}: y\r\n`).join('')
-    const { headers } = await responds(opened, `${OK}${lines}Content-Length: 0\r\n\r\n`)
-    expect(Object.keys(headers).filter(isOurs)).toHaveLength(900)
+    const { status, headers } = await responds(opened, responseWith(2_100))
+    expect(status).toBe(200)
+    expect(numbered(2_100).filter((name) => headers[name] !== 'y')).toEqual([])
+  },
+
+  'a response with too many fields is a 502, and the agent logs why': async (scene) => {
+    const { log } = await scene.serve(scene.service)
+    expect((await responds(await scene.open('GET'), responseWith(10_001))).status).toBe(502)
+    expect((await log.entry('service failed', () => true))['reason']).toMatch(/fields/)
   },
 }

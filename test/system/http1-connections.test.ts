@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ENDPOINT, pikoWithRawService } from '../support/piko.ts'
 import { lineValue } from '../support/wire.ts'
 
-/** Connections of clients and to services: kept, shared out in order, and given up in time. */
+/** Only in HTTP/1: pipelining, clients of HTTP/1.0, and the last request of a connection. */
 
 const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const get = (path: string, version = '1.1') => `GET ${path} HTTP/${version}\r\n${TO}\r\n`
@@ -133,111 +133,13 @@ test('an HTTP/1.0 client may ask to keep its connection', async () => {
   expect((await client.message()).body.toString()).toBe('two')
 })
 
-test('one connection to the service serves request after request', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  client.send(get('/0'))
-  const peer = await service.connection()
-  for (let i = 0; i < 20; i++) {
-    expect((await peer.head()).start).toBe(`GET /${i} HTTP/1.1`)
-    peer.send(ok('x'))
-    await client.message()
-    client.send(get(`/${i + 1}`))
-  }
-  await peer.head()
-  expect(service.accepted).toBe(1)
-})
-
-test.each([
-  [
-    'that closes when it is done',
-    'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n',
-  ],
-  ['of HTTP/1.0', 'HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n'],
-])('a service %s gets a new connection for the next request', async (_name, answer) => {
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  for (let i = 0; i < 2; i++) {
-    client.send(get('/'))
-    const peer = await service.connection()
-    await peer.head()
-    peer.send(answer)
-    await client.message()
-  }
-  expect(service.accepted).toBe(2)
-})
-
-test('bytes after a response never become the response to another request', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  client.send(get('/'))
-  const peer = await service.connection()
-  await peer.head()
-  peer.send(ok('mine') + ok('planted'))
-  expect((await client.message()).body.toString()).toBe('mine')
-  client.send(get('/'))
-  const next = await service.connection()
-  await next.head()
-  next.send(ok('right'))
-  expect((await client.message()).body.toString()).toBe('right')
-})
-
-/** A kept connection on which the service hangs up just as a request arrives. */
-async function raced(leave: 'finish' | 'reset', request: string) {
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  client.send(get('/'))
-  const peer = await service.connection()
-  await peer.head()
-  peer.send(ok('x'))
-  await client.message()
-  client.send(request)
-  await peer.head()
-  peer[leave]()
-  return { client, service, peer }
-}
-
-test.each(['finish', 'reset'] as const)(
-  'a GET that met a connection on its end (%s) is sent again on a new one',
-  async (leave) => {
-    const { client, service, peer } = await raced(leave, get('/again'))
-    const next = await service.connection()
-    expect((await next.head()).start).toBe('GET /again HTTP/1.1')
-    // The old connection is abandoned; its errors do not affect other requests.
-    await peer.ending()
-    next.send(ok('yes'))
-    expect((await client.message()).body.toString()).toBe('yes')
-    client.send(get('/more'))
-    await next.head()
-    next.send(ok('more'))
-    expect((await client.message()).body.toString()).toBe('more')
-    expect(service.accepted).toBe(2)
-  },
-)
-
-test.each(['POST', 'PATCH'])('a %s is never sent twice', async (method) => {
-  const request = `${method} / HTTP/1.1\r\n${TO}Content-Length: 0\r\n\r\n`
-  const { client, service } = await raced('finish', request)
-  expect((await client.message()).status).toBe(502)
-  expect(service.accepted).toBe(1)
-})
-
-test('a client that stops in the middle of its body gets a 408', async () => {
-  const serverFlags = ['--proxy.http.read-timeout', '100ms']
-  const { piko, service } = await pikoWithRawService({ serverFlags })
-  const client = await piko.dial()
-  client.send(`POST / HTTP/1.1\r\n${TO}Content-Length: 10\r\n\r\nhalf`)
-  await service.connection()
-  expect((await client.message()).start).toBe('HTTP/1.1 408 Request Timeout')
-})
-
 test('behind a 408 for a slow body nothing is carried out', async () => {
   const serverFlags = ['--proxy.http.read-timeout', '100ms']
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const client = await piko.dial()
   client.send(`POST / HTTP/1.1\r\n${TO}Content-Length: 10\r\n\r\nhalf`)
   const peer = await service.connection()
-  expect((await client.message()).status).toBe(408)
+  expect((await client.message()).start).toBe('HTTP/1.1 408 Request Timeout')
   client.send(`a half${get('/behind')}`)
   expect(await client.rest()).toBe('')
   expect(await peer.rest()).not.toContain('behind')

@@ -6,7 +6,7 @@ import type { RawService } from '../support/raw-service.ts'
 import { lineNames, lineValue } from '../support/wire.ts'
 import type { Wire } from '../support/wire.ts'
 
-/** What the edge lets in, what it makes of it, and what it refuses before any service sees it. */
+/** Only in HTTP/1: the syntax of requests, and the bytes that the edge refuses. */
 
 const HOST = 'Host: a.example\r\n'
 const TO = `${HOST}x-piko-endpoint: ${ENDPOINT}\r\n`
@@ -170,111 +170,13 @@ test('fields of the connection end here, but not those that Piko needs', async (
   expect(seen.body.toString()).toBe('b')
 })
 
-test('what is between clients and Piko never reaches a service', async () => {
+test.each([
+  ['too large a head', `X: ${'v'.repeat(165_536)}\r\n`],
+  ['too many fields', 'X: y\r\n'.repeat(2_000)],
+])('the connection ends in order behind the 431 for %s', async (_name, fields) => {
   const { piko, service } = await pikoWithRawService()
-  const { seen } = await passage(
-    piko,
-    service,
-    `GET / HTTP/1.1\r\n${TO}X-Piko-Forward: true\r\nx-piko-authorization: Bearer t\r\n` +
-      'X-PIKO-TENANT-ID: t\r\nAuthorization: Basic own\r\n\r\n',
-  )
-  expect(lineNames(seen.lines).filter((name) => name.startsWith('x-piko'))).toEqual([
-    'x-piko-endpoint',
-  ])
-  // The service's own credentials are not Piko's.
-  expect(lineValue(seen.lines, 'authorization')).toBe('Basic own')
-})
-
-test('trailers cannot carry what the head may not', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const { seen } = await passage(
-    piko,
-    service,
-    `POST / HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n` +
-      '1\r\na\r\n0\r\nX-Piko-Authorization: t\r\nX-Piko-Forward: true\r\nX-Sum: 1\r\n\r\n',
-  )
-  expect(seen.trailers).toEqual(['X-Sum: 1'])
-})
-
-test('a trailer that belongs into the head is dropped', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const head = `POST / HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n`
-  const trailers = 'Host: b\r\nTrailer: c\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n'
-  const { seen } = await passage(piko, service, `${head}${trailers}\r\n`)
-  expect([seen.body.toString(), seen.trailers]).toEqual(['a', []])
-})
-
-test("a stranger's word on itself is replaced, a trusted proxy's stands", async () => {
-  const request =
-    `GET / HTTP/1.1\r\n${TO}X-Forwarded-Host: shop.example\r\n` +
-    'X-Forwarded-Proto: https\r\nX-Forwarded-For: 1.2.3.4\r\n\r\n'
-  const forwarded = ['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto']
-  const rows = [
-    [[], ['127.0.0.1', 'a.example', 'http']],
-    [
-      ['--proxy.forwarded', 'append'],
-      ['1.2.3.4, 127.0.0.1', 'a.example', 'http'],
-    ],
-    [
-      ['--proxy.trusted-proxies', '127.0.0.0/8'],
-      ['1.2.3.4, 127.0.0.1', 'shop.example', 'https'],
-    ],
-  ] as const
-  for (const [serverFlags, values] of rows) {
-    const { piko, service } = await pikoWithRawService({ serverFlags })
-    const { seen } = await passage(piko, service, request)
-    expect(forwarded.map((name) => lineValue(seen.lines, name))).toEqual(values)
-  }
-})
-
-test('bytes above ASCII in field values survive both ways', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const value = 'caf\xe9 \x80\xff'
-  const client = await piko.dial()
-  client.send(`GET / HTTP/1.1\r\n${TO}X-Text: ${value}\r\n\r\n`)
-  const peer = await service.connection()
-  const seen = await peer.message()
-  expect(lineValue(seen.lines, 'x-text')).toBe(value)
-  peer.send(`HTTP/1.1 200 \xe9\r\nX-Text: ${value}\r\nContent-Length: 0\r\n\r\n`)
-  const answer = await client.message()
-  expect([answer.start, lineValue(answer.lines, 'x-text')]).toEqual(['HTTP/1.1 200 \xe9', value])
-})
-
-const LIMIT = 65_536
-
-test('a request head up to the limit passes, one above it gets a 431', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const fits = 'v'.repeat(LIMIT - 100)
-  const { seen } = await passage(piko, service, `GET / HTTP/1.1\r\n${TO}X: ${fits}\r\n\r\n`)
-  expect(lineValue(seen.lines, 'x')).toBe(fits)
-  const client = await piko.dial()
-  client.send(`GET / HTTP/1.1\r\n${TO}X: ${'v'.repeat(LIMIT + 100_000)}\r\n\r\n`)
-  expect((await client.message()).status).toBe(431)
-  expect(await client.ending()).toBe('end')
-})
-
-test('more fields than the tunnel carries get a 431', async () => {
-  const { piko, service } = await pikoWithRawService()
-  const fields = Array.from({ length: 2_000 }, (_, i) => `X-${i}: ${i}\r\n`).join('')
-  const { status } = await refusal(piko, service, `GET / HTTP/1.1\r\n${TO}${fields}\r\n`)
-  expect(status).toBe(431)
-})
-
-test('an answer head up to the limit passes, one above it is a 502', async () => {
-  const { piko, service } = await pikoWithRawService()
-  for (const [length, status] of [
-    [LIMIT - 200, 200],
-    [LIMIT + 100, 502],
-  ] as const) {
-    const client = await piko.dial()
-    client.send(`GET / HTTP/1.1\r\n${TO}\r\n`)
-    const peer = await service.connection()
-    await peer.head()
-    peer.send(`HTTP/1.1 200 OK\r\nX: ${'v'.repeat(length)}\r\nConnection: close\r\n\r\n`)
-    peer.finish()
-    const answer = await client.message()
-    expect(answer.status).toBe(status)
-  }
+  const bytes = `GET / HTTP/1.1\r\n${TO}${fields}\r\n`
+  expect(await refusal(piko, service, bytes)).toMatchObject({ status: 431, end: 'end' })
 })
 
 /** Pieces that bring a parser into all its states, and a few that lead nowhere. */

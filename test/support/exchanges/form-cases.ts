@@ -1,0 +1,202 @@
+import { expect } from 'vitest'
+import {
+  chunk,
+  CHUNKED,
+  EMPTY,
+  ok,
+  responds,
+  UNREACHABLE,
+  type ExchangeCases,
+} from './exchange-case.ts'
+import { WEBSOCKET } from './exchange-client.ts'
+import { SWITCH, SWITCHED } from './websocket-cases.ts'
+
+/** Any token is a method (RFC 9110 §9.1), and bytes from 0x80 on pass in a target as they are. */
+const LINES = [
+  'QUERY /a',
+  'M-SEARCH /a',
+  'GET /?q=%C3%A4',
+  'FOO /a',
+  'VERSION-CONTROL /a',
+  'patch /a',
+  "x!#$%&'*+-.^_`|~9 /a",
+  'GET /?q=\xc3\xa4',
+  'GET /\xc3\xa4/b',
+  'GET /?q=\xe4',
+  'OPTIONS *',
+  'OPTIONS //a/../b%2F?c=%zz&&',
+]
+
+/** Old forms of responses that have one reading. Bodies say `hi`. */
+const MENDED: readonly (readonly [string, string])[] = [
+  ['lines that end with LF', 'HTTP/1.1 200 OK\nX-Old: a b\nContent-Length: 2\n\nhi'],
+  ['LF among CRLF', 'HTTP/1.1 200 OK\r\nX-Old: a b\nContent-Length: 2\r\n\nhi'],
+  ['equal lengths', `HTTP/1.1 200 OK\r\nX-Old: a b\r\n${'Content-Length: 2\r\n'.repeat(3)}\r\nhi`],
+  ['a folded field', 'HTTP/1.1 200 OK\r\nX-Old: a\r\n\t b\r\nContent-Length: 2\r\n\r\nhi'],
+  ['blanks before a colon', 'HTTP/1.1 200 OK\r\nX-Old \t: a b\r\nContent-Length: 2\r\n\r\nhi'],
+  [
+    'padded chunk sizes',
+    'HTTP/1.1 200 OK\r\nX-Old: a b\r\nTransfer-Encoding: chunked\r\n\r\n2   \r\nhi\r\n0\t\r\n\r\n',
+  ],
+  [
+    'chunks in HTTP/1.0',
+    'HTTP/1.0 200 OK\r\nX-Old: a b\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n',
+  ],
+  [
+    'interim lines that end with LF',
+    'HTTP/1.1 100 Continue\n\nHTTP/1.1 200 OK\nX-Old: a b\nContent-Length: 2\n\nhi',
+  ],
+  ['a body up to the end behind LF', 'HTTP/1.0 200 OK\nX-Old: a b\n\nhi'],
+]
+
+const REFUSED: readonly (readonly [string, string])[] = [
+  ['lengths that differ', 'HTTP/1.1 200 OK\nContent-Length: 2\nContent-Length: 3\n\nhi'],
+  ['a list of lengths', 'HTTP/1.1 200 OK\r\nContent-Length: 2, 2\r\n\r\nhi'],
+  ['a folded length', 'HTTP/1.1 200 OK\r\nContent-Length:\r\n 2\r\n\r\nhi'],
+  ['a blank behind Content-Length', 'HTTP/1.1 200 OK\r\nContent-Length : 2\r\n\r\nhi'],
+  ['a folded coding', 'HTTP/1.1 200 OK\nTransfer-Encoding:\n chunked\n\n0\r\n\r\n'],
+  ['a blank behind Transfer-Encoding', 'HTTP/1.1 200 OK\nTransfer-Encoding : chunked\n\n'],
+  [
+    'both framings in HTTP/1.0',
+    'HTTP/1.0 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\nhi',
+  ],
+  ['CR alone', 'HTTP/1.1 200 OK\rContent-Length: 2\r\n\r\nhi'],
+  ['a NUL', 'HTTP/1.1 200 OK\nA: \0\nContent-Length: 2\n\nhi'],
+  ['no HTTP at all', 'SSH-2.0-OpenSSH\r\n\r\n'],
+  ['both framings', 'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n'],
+  ['two lengths', 'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n'],
+  ['a 101 without a requested upgrade', 'HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n'],
+]
+
+/** Fields that belong into a head. An HTTP/2 request with one of them as a trailer is malformed. */
+const FRAMING_FIELDS = {
+  'Content-Length': '3',
+  'Transfer-Encoding': 'chunked',
+  Connection: 'close',
+}
+
+/** Other fields that belong into a head. */
+const HEAD_FIELDS = {
+  Host: 'b',
+  Trailer: 'X-Sum',
+  Authorization: 'Basic b',
+  'Set-Cookie': 'a=b',
+  'Content-Type': 'text/html',
+  'Content-Encoding': 'gzip',
+  'Cache-Control': 'public',
+  'WWW-Authenticate': 'Basic',
+}
+
+/**
+ * Unusual forms of messages. A form with one reading passes, in the form of RFC 9112. A form that
+ * a reader behind Piko could take for another message does not.
+ */
+export const FORM_CASES: ExchangeCases = {
+  'any method and target reach the service as they are': async ({ open, service }) => {
+    for (const line of LINES) {
+      const [method, target] = line.split(' ') as [string, string]
+      const opened = await open(method, {}, target)
+      expect(opened.start).toBe(`${line} HTTP/1.1`)
+      expect((await responds(opened, EMPTY)).status).toBe(200)
+    }
+    expect(service.accepted).toBe(LINES.length)
+  },
+
+  'a response with one reading is mended': async ({ open, sockets }) => {
+    for (const [name, response] of MENDED) {
+      const opened = await open('GET')
+      const seen = await responds(opened, response)
+      const { status, headers } = seen.status === 100 ? await opened.client.head() : seen
+      expect([name, status, headers['x-old'], seen.body]).toEqual([name, 200, 'a b', 'hi'])
+      const length = response.includes('Length') ? '2' : undefined
+      expect([name, seen.ending, headers['content-length']]).toEqual([name, 'whole', length])
+    }
+    expect(sockets).toHaveLength(1)
+  },
+
+  'a response with two readings, or with none, is a 502': async ({ open, sockets }) => {
+    for (const [name, response] of REFUSED) {
+      const { client, peer } = await open('GET')
+      peer.send(response)
+      expect([name, await client.response()]).toMatchObject([name, UNREACHABLE])
+      await peer.ending()
+    }
+    expect(sockets).toHaveLength(1)
+  },
+
+  'a 304 and a 101 may have lines that end with LF': async ({ open, protocol }) => {
+    const cached = await open('GET')
+    cached.peer.send('HTTP/1.1 304 Not Modified\nContent-Length: 2\nContent-Length: 2\n\n')
+    const { status, headers } = await cached.client.response()
+    expect([status, headers['content-length']]).toEqual([304, '2'])
+    const { client, peer } = await open(WEBSOCKET)
+    peer.send('HTTP/1.1 101 Yes\nConnection: Upgrade\nUpgrade: websocket\n\n\r\n\r\nhi')
+    expect((await client.head()).status).toBe(SWITCHED[protocol])
+    expect(await client.take(6)).toBe('\r\n\r\nhi')
+  },
+
+  'trailers of a response that belong into the head are dropped': async ({ open, sockets }) => {
+    const start = `${CHUNKED}${chunk('a')}0\r\n`
+    const dropped = Object.entries({ ...FRAMING_FIELDS, ...HEAD_FIELDS })
+      .map(([name, value]) => `${name}: ${value}\r\n`)
+      .join('')
+    const seen = await responds(
+      await open('GET'),
+      `${start}X-Sum: 1\r\n${dropped}ETag: "e"\r\n\r\n`,
+    )
+    expect([seen.body, ...Object.entries(seen.trailers)]).toEqual([
+      'a',
+      ['x-sum', '1'],
+      ['etag', '"e"'],
+    ])
+    const next = await responds(await open('GET'), `${start}content-length: none\r\n\r\n`)
+    expect([next.ending, next.body, Object.keys(next.trailers)]).toEqual(['whole', 'a', []])
+    expect(sockets).toHaveLength(1)
+  },
+
+  'trailers of a request that belong into the head, or to Piko, are dropped': async (scene) => {
+    const client = scene.send('POST')
+    client.sender.write('a')
+    client.sender.end({
+      ...(scene.protocol === 'HTTP/1.1' && FRAMING_FIELDS),
+      ...HEAD_FIELDS,
+      Cookie: 'a=b',
+      Range: 'bytes=0-1',
+      'If-Match': '"e"',
+      'X-Piko-Authorization': 't',
+      'X-Piko-Forward': 'true',
+      'x-sum': '1',
+    })
+    const peer = await scene.service.connection()
+    const { body, trailers } = await peer.message()
+    expect([body.toString(), trailers]).toEqual(['a', ['x-sum: 1']])
+    expect((await responds({ client, peer }, EMPTY)).status).toBe(200)
+  },
+
+  'a 204 loses Content-Length': async ({ open, sockets }) => {
+    for (const length of [0, 5]) {
+      const response = `HTTP/1.1 204 No Content\r\nContent-Length: ${length}\r\nX: y\r\n\r\n`
+      const { status, headers } = await responds(await open('GET'), response)
+      expect([status, headers['x'], headers['content-length']]).toEqual([204, 'y', undefined])
+    }
+    expect((await responds(await open('GET'), ok('next'))).body).toBe('next')
+    expect(sockets).toHaveLength(1)
+  },
+
+  'an informational response loses Content-Length, and a 304 keeps it': async ({ open }) => {
+    const { client, peer } = await open('GET')
+    const hints = 'HTTP/1.1 103 Early Hints\r\nContent-Length: 5\r\nLink: x\r\n\r\n'
+    peer.send(`${hints}HTTP/1.1 304 Not Modified\r\nContent-Length: 5\r\n\r\n`)
+    const fields = Object.entries((await client.head()).headers)
+    expect(fields.filter(([name]) => name !== ':status')).toEqual([['link', 'x']])
+    expect((await client.response()).headers['content-length']).toBe('5')
+  },
+
+  'a 101 loses Content-Length': async ({ open, protocol }) => {
+    const { client, peer } = await open(WEBSOCKET)
+    peer.send(`${SWITCH}Content-Length: 5\r\n\r\nhi`)
+    const { status, headers } = await client.head()
+    expect([status, headers['content-length']]).toEqual([SWITCHED[protocol], undefined])
+    expect(await client.take(2)).toBe('hi')
+  },
+}

@@ -1,0 +1,139 @@
+import { randomUUID } from 'node:crypto'
+import { expect, onTestFinished } from 'vitest'
+import { listen } from '../../../src/client/index.ts'
+import { ERROR_RESPONSES } from '../../../src/net/http/error-response.ts'
+import { knowsEndpoint } from '../cluster.ts'
+import { NtlmService, ntlmMessage } from '../ntlm-service.ts'
+import { startAgent, startTcpAgent } from '../piko.ts'
+import { ManyTunnels } from '../tunnels.ts'
+import { errorResponse, type ExchangeCase, type ExchangeCases } from './exchange-case.ts'
+import { WEBSOCKET, type SentFields } from './exchange-client.ts'
+import type { Scene, SceneClient } from './scene.ts'
+
+const LOGGED_OUT = '401 NTLM'
+export const VIA = { via: '1.1 proxy' }
+
+const step = (type: 1 | 3, user = '', scheme = 'NTLM') => ({
+  authorization: `${scheme} ${ntlmMessage(type, user)}`,
+})
+
+/** The response that a client gets: `200 user=alice`, `401 NTLM`, … */
+async function ask({ get }: SceneClient, fields: SentFields = {}): Promise<string> {
+  const { status, body, headers } = await get(fields)
+  return `${status} ${body || headers['www-authenticate']}`
+}
+
+/** The whole handshake over one connection. Returns the last response. */
+async function logIn(client: SceneClient, user: string, fields: SentFields = {}, scheme = 'NTLM') {
+  expect(await ask(client, fields)).toBe(LOGGED_OUT)
+  expect(await ask(client, { ...fields, ...step(1, '', scheme) })).toMatch(/^401/)
+  const last = await ask(client, { ...fields, ...step(3, user, scheme) })
+  return last.replace(scheme, 'NTLM')
+}
+
+/** The response behind a login. An HTTP/2 connection may carry several users, and keeps none. */
+const loggedIn = ({ protocol }: Scene, user: string) =>
+  protocol === 'HTTP/2' ? LOGGED_OUT : `200 user=${user}`
+
+type Binding = 'bound' | 'unbound'
+
+/** A client logs in, and no other client gets its login. */
+async function tryLogin(scene: Scene, binding: Binding, fields: SentFields = {}, scheme = 'NTLM') {
+  const own = binding === 'bound' ? loggedIn(scene, 'alice') : LOGGED_OUT
+  const alice = await scene.connect()
+  expect([await logIn(alice, 'alice', fields, scheme), await ask(alice, fields)]).toEqual([
+    own,
+    own,
+  ])
+  const others = Array.from({ length: 4 }, async () => ask(await scene.connect(), fields))
+  expect(new Set(await Promise.all(others))).toEqual(new Set([LOGGED_OUT]))
+}
+
+/** The case that a login with each set of fields is bound to its connection, or is not. */
+export function loginIs(binding: Binding, ...sets: readonly SentFields[]): ExchangeCase {
+  return async (scene) => {
+    const service = await NtlmService.start()
+    await scene.serve(service)
+    for (const fields of sets) await tryLogin(scene, binding, fields)
+    expect(service.fields.join()).not.toMatch(/x-piko-connection/i)
+  }
+}
+
+/** Logins that belong to a TCP connection, NTLM's and Negotiate's, never reach another client. */
+export const LOGIN_CASES: ExchangeCases = {
+  'a login serves no other connection than its own': async (scene) => {
+    const service = await NtlmService.start()
+    // Two agents, so that pinning to the node alone would not do.
+    const agents = [await scene.serve(service), await scene.serve(service)]
+    for (const scheme of ['NTLM', 'Negotiate', 'NTLM', 'NTLM'])
+      await tryLogin(scene, 'bound', {}, scheme)
+    const logs = [...agents, scene.owner, scene.other].map(({ log }) => log.everything())
+    expect(JSON.stringify([service.fields, logs])).not.toMatch(/x-piko-connection/i)
+  },
+
+  'clients that log in at once through several agents and nodes are kept apart': async (scene) => {
+    const service = await NtlmService.start()
+    for (let i = 0; i < 2; i++) await scene.serve(service)
+    const users = Array.from({ length: 40 }, async (_, i) => {
+      const client = await scene.connect(i % 2 === 0 ? scene.owner : scene.node)
+      const isAnonymous = i % 4 === 0
+      const seen = new Set(isAnonymous ? [] : [await logIn(client, `user-${i}`)])
+      for (let asked = 0; asked < 10; asked++) seen.add(await ask(client))
+      expect([...seen]).toEqual([isAnonymous ? LOGGED_OUT : loggedIn(scene, `user-${i}`)])
+    })
+    await Promise.all(users)
+  },
+
+  'a client gets nothing of a login that is kept for a client of HTTP/1.1': async (scene) => {
+    await scene.serve(await NtlmService.start())
+    const alice = await scene.connect(scene.node, 'HTTP/1.1')
+    expect(await logIn(alice, 'alice')).toBe('200 user=alice')
+    const bob = loggedIn(scene, 'bob')
+    expect([await logIn(scene, 'bob'), await ask(scene)]).toEqual([bob, bob])
+    expect(await ask(alice)).toBe('200 user=alice')
+  },
+
+  'a login through another proxy is not kept': loginIs(
+    'unbound',
+    VIA,
+    { 'x-forwarded-for': '192.0.2.1' },
+    { forwarded: 'for=192.0.2.1' },
+  ),
+
+  'a client cannot name the connection of another': loginIs('bound', {
+    'x-piko-connection-id': '0'.repeat(32),
+  }),
+
+  'a TCP agent and an SDK listener have a connection for each request': async (scene) => {
+    const { owner, other } = scene
+    const service = await NtlmService.start()
+    const endpointId = randomUUID()
+    const url = `http://127.0.0.1:${owner.addresses.upstream.port}`
+    const listener = await listen(endpointId, { url, tunnels: 1 })
+    onTestFinished(async () => listener.shutdown())
+    listener.forwardTo(service.port)
+    await scene.serve(service, [], startTcpAgent)
+    await tryLogin(scene, 'unbound')
+    await knowsEndpoint(other, owner.id, { endpointId })
+    await tryLogin(scene, 'unbound', { 'x-piko-endpoint': endpointId })
+    expect(service.fields.join()).not.toMatch(/x-piko-connection/i)
+  },
+
+  'an agent that does not keep logins apart gets none': async ({ owner, other, get, send }) => {
+    const prefix = randomUUID()
+    const endpointId = `${prefix}0`
+    // It announces nothing, like agents of the deployed Piko.
+    await ManyTunnels.open(owner.addresses.upstream, 1, 1, prefix)
+    await knowsEndpoint(other, owner.id, { endpointId })
+    expect(await get({ 'x-piko-endpoint': endpointId })).toMatchObject({ status: 200, body: 'ok' })
+    const login = { 'x-piko-endpoint': endpointId, ...step(1) }
+    const refused = errorResponse(502, ERROR_RESPONSES.sharedLogin.error)
+    expect(await get(login)).toMatchObject(refused)
+    expect(await get({ ...login, ...VIA })).toMatchObject(refused)
+    expect(await send(WEBSOCKET, login).response()).toMatchObject(refused)
+    // With an agent that does, logins go there and nowhere else.
+    await startAgent(owner.addresses.upstream, await NtlmService.start(), { endpointId })
+    await knowsEndpoint(other, owner.id, { endpointId, upstreams: 2 })
+    for (let i = 0; i < 4; i++) expect((await get(login)).status).toBe(401)
+  },
+}

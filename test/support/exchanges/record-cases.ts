@@ -1,0 +1,119 @@
+import { randomUUID } from 'node:crypto'
+import { expect } from 'vitest'
+import { adminPage, metricOf } from '../cluster.ts'
+import type { LogWatch } from '../log-watch.ts'
+import { EMPTY, responds, type ExchangeCases } from './exchange-case.ts'
+import { WEBSOCKET } from './exchange-client.ts'
+import { idle, type Scene } from './scene.ts'
+
+/** A path by which a request is found in logs that other cases share. */
+const newPath = () => `/${randomUUID()}`
+
+/** Waits for the one line of the access log with this path. */
+async function lineOf({ log }: { log: LogWatch }, path: string) {
+  const fits = ({ request }: { request?: unknown }) => (request as { path: string }).path === path
+  const line = await log.entry('request', fits)
+  expect(log.fieldsOf('request').filter(fits)).toHaveLength(1)
+  return line
+}
+
+const logged = (status: number, reason: string | RegExp) => ({
+  request: { status, reason: typeof reason === 'string' ? reason : expect.stringMatching(reason) },
+})
+
+/** The values of the client's node by metric line, when no request is in flight. */
+async function metricsOf(scene: Scene): Promise<(line: string) => number> {
+  await idle(scene)
+  const lines = (await adminPage(scene.node, '/metrics')).text.split('\n')
+  return (name) =>
+    Number(
+      lines
+        .find((line) => line.startsWith(name))
+        ?.split(' ')
+        .at(-1) ?? 0,
+    )
+}
+
+const PROTOS = { 'HTTP/1.1': 'HTTP/1.1', 'HTTP/2': 'HTTP/2.0' } as const
+
+/** The access log and the metrics of requests. */
+export const RECORD_CASES: ExchangeCases = {
+  'the access log has a line per request, without secrets': async (scene) => {
+    const path = newPath()
+    await responds(await scene.open('GET', { cookie: 's3cret' }, `${path}?token=s3cret`), EMPTY)
+    for (const program of [scene.node, scene.agent]) {
+      const line = await lineOf(program, path)
+      expect(line).toMatchObject({ request: { method: 'GET', status: 200 } })
+      expect(JSON.stringify(line)).not.toContain('s3cret')
+    }
+    expect(JSON.stringify(await lineOf(scene.node, path))).toContain(PROTOS[scene.protocol])
+  },
+
+  'the metrics count a request': async (scene) => {
+    const before = await metricsOf(scene)
+    const opened = await scene.open('GET')
+    expect(await metricOf(scene.node, 'piko_proxy_requests_in_flight')).toBe(1)
+    await responds(opened, 'HTTP/1.1 201 Created\r\nContent-Length: 3\r\n\r\nabc')
+    const after = await metricsOf(scene)
+    for (const [line, growth] of [
+      ['piko_proxy_requests_total{status="201",method="GET"}', 1],
+      [`piko_proxy_protocol_requests_total{proto="${PROTOS[scene.protocol]}"}`, 1],
+      ['piko_proxy_request_latency_seconds_count{status="201",method="GET"}', 1],
+      ['piko_proxy_request_size_bytes_count', 1],
+      ['piko_proxy_response_size_bytes_sum', 3],
+      ['piko_upstreams_upstream_requests_total', scene.place === 'relayed' ? 0 : 1],
+    ] as const) {
+      expect([line, after(line) - before(line)]).toEqual([line, growth])
+    }
+  },
+
+  'a client that leaves before its response begins is counted as 499': async (scene) => {
+    const [path, before] = [newPath(), await metricsOf(scene)]
+    const { client } = await scene.open('GET', {}, path)
+    client.sender.cancel()
+    for (const program of [scene.node, scene.agent]) {
+      expect(await lineOf(program, path)).toMatchObject(logged(499, 'client closed'))
+    }
+    const line = 'piko_proxy_requests_total{status="499",method="GET"}'
+    expect((await metricsOf(scene))(line)).toBe(before(line) + 1)
+  },
+
+  'a client that leaves before its WebSocket is open is logged as 499': async (scene) => {
+    const path = newPath()
+    const { client, peer } = await scene.open(WEBSOCKET, {}, path)
+    client.sender.cancel()
+    expect(await peer.rest()).toBe('')
+    expect(await lineOf(scene.node, path)).toMatchObject(logged(499, 'client closed'))
+    await idle(scene)
+  },
+
+  'a client that leaves during its response is logged with its status': async ({ open, node }) => {
+    const path = newPath()
+    const { client, peer } = await open('GET', {}, path)
+    peer.send('HTTP/1.1 201 Created\r\nContent-Length: 10\r\n\r\nabc')
+    await client.text('abc')
+    client.sender.cancel()
+    expect(await lineOf(node, path)).toMatchObject(logged(201, 'client closed'))
+  },
+
+  'the log says why a response was refused': async ({ open, node, agent }) => {
+    const path = newPath()
+    await responds(await open('GET', {}, path), 'no HTTP\r\n\r\n')
+    const reason = /^upstream unreachable: response of .* refused: the HTTP version/
+    expect(await lineOf(node, path)).toMatchObject(logged(502, reason))
+    expect(await lineOf(agent, path)).toMatchObject(logged(502, /the HTTP version/))
+  },
+
+  'the log says why a response broke off': async ({ open, node, place }) => {
+    const path = newPath()
+    const { client, peer } = await open('GET', {}, path)
+    peer.send('HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nabc')
+    await client.text('abc')
+    peer.reset()
+    const reason =
+      place === 'relayed'
+        ? /^upstream broke off: node n1: /
+        : /^upstream broke off: read tcp .*: connection reset by peer$/
+    expect(await lineOf(node, path)).toMatchObject(logged(200, reason))
+  },
+}

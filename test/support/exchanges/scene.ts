@@ -1,0 +1,136 @@
+import { randomUUID } from 'node:crypto'
+import { expect, vi, type TestContext } from 'vitest'
+import { listen } from '../../../src/client/index.ts'
+import type { LogFields } from '../../../src/log/logger.ts'
+import { cleanUp } from '../clean-up.ts'
+import { knowsEndpoint, metricOf, startCluster, type ClusterMember } from '../cluster.ts'
+import { ENDPOINT, startAgent, type RunningAgent } from '../piko.ts'
+import { RawService } from '../raw-service.ts'
+import { connectClient } from './exchange-client.ts'
+import type { ExchangeClient, Protocol, SentFields } from './exchange-client.ts'
+
+/**
+ * The way of a request to the service:
+ *
+ *     own node      client ──────────▶ owner ─▶ agent ────▶ service
+ *     relayed       client ─▶ other ─▶ owner ─▶ agent ────▶ service
+ *     SDK listener  client ──────────▶ owner ─▶ listener ─▶ service
+ */
+export type Place = 'own node' | 'relayed' | 'SDK listener'
+
+const SDK_ENDPOINT = 'sdk'
+
+export interface SiteOptions {
+  /** The flags of both nodes. */
+  readonly flags?: readonly string[]
+  /** More endpoints that lead to the service. */
+  readonly endpointIds?: readonly string[]
+}
+
+/** The programs that the cases of a group share. */
+export interface Site {
+  readonly owner: ClusterMember
+  readonly other: ClusterMember
+  readonly agent: RunningAgent
+  readonly service: RawService
+}
+
+export async function startSite({ flags = [], endpointIds = [] }: SiteOptions): Promise<Site> {
+  const service = await RawService.start()
+  cleanUp(async () => service.close())
+  const [owner, other] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
+  const { upstream } = owner.addresses
+  const agent = await startAgent(upstream, service)
+  for (const endpointId of endpointIds) await startAgent(upstream, service, { endpointId })
+  const listener = await listen(SDK_ENDPOINT, { url: `http://127.0.0.1:${upstream.port}` })
+  cleanUp(async () => listener.shutdown())
+  listener.forwardTo(service.port)
+  for (const endpointId of [ENDPOINT, ...endpointIds]) {
+    await knowsEndpoint(other, owner.id, { endpointId })
+  }
+  await owner.log.entry('upstream connected', (fields) => fields['endpoint-id'] === SDK_ENDPOINT)
+  return { owner, other, agent, service }
+}
+
+/** Waits until a metric of a node has a value. */
+export async function reaches(node: ClusterMember, line: string, value: number): Promise<void> {
+  const check = async () => expect([line, await metricOf(node, line)]).toEqual([line, value])
+  await vi.waitFor(check, { timeout: 30_000, interval: 10 })
+}
+
+/** Waits until no node has a request in flight. */
+export async function idle({ owner, other }: Site): Promise<void> {
+  for (const node of [owner, other]) await reaches(node, 'piko_proxy_requests_in_flight', 0)
+}
+
+/** All that one run of a case works with: the site, and a client of its protocol at its place. */
+export type Scene = Awaited<ReturnType<typeof startScene>>
+export type SceneClient = ReturnType<typeof sceneClient>
+
+export async function startScene(
+  site: Site,
+  protocol: Protocol,
+  place: Place,
+  { onTestFinished }: TestContext,
+) {
+  const { owner, other, service } = site
+  const node = place === 'relayed' ? other : owner
+  const own = { endpointId: randomUUID(), upstreams: 0 }
+  let endpointId = place === 'SDK listener' ? SDK_ENDPOINT : ENDPOINT
+
+  /** Connects another client. */
+  const connect = async (to = node, speaking = protocol): Promise<SceneClient> => {
+    const client = await connectClient(speaking, to.addresses.proxy)
+    const connected = sceneClient(client, service, () => endpointId)
+    onTestFinished(connected.kill)
+    return connected
+  }
+
+  /** Adds an agent to an endpoint of this case alone, which its requests go to from then on. */
+  const serve = async (
+    target: { readonly port: number },
+    flags: readonly string[] = [],
+    start = startAgent,
+  ) => {
+    endpointId = own.endpointId
+    own.upstreams += 1
+    const agent = await start(owner.addresses.upstream, target, { endpointId, flags })
+    const isOwn = (fields: LogFields) => fields['endpoint-id'] === endpointId
+    const connected = () => owner.log.fieldsOf('upstream connected').filter(isOwn).length
+    await owner.log.entry(
+      'upstream connected',
+      (fields) => isOwn(fields) && connected() === own.upstreams,
+    )
+    if (place === 'relayed') await knowsEndpoint(other, owner.id, own)
+    return agent
+  }
+
+  return { ...site, ...(await connect()), protocol, place, node, connect, serve }
+}
+
+function sceneClient(client: ExchangeClient, service: RawService, endpointId: () => string) {
+  /** Sends the head of a request. */
+  const send = (method: string, fields: SentFields = {}, path = '/') => {
+    const headers = { host: 'a.example', 'x-piko-endpoint': endpointId(), ...fields }
+    return client.send({ method, path, headers })
+  }
+  return {
+    sockets: client.sockets,
+    send,
+    /** Sends a GET, and waits for its response. */
+    get: async (fields?: SentFields) => send('GET', fields).response(),
+    /** Sends the head of a request, and waits until the service has it on a new connection. */
+    open: async (method: string, fields?: SentFields, path?: string) => {
+      const exchange = send(method, fields, path)
+      const peer = await service.connection()
+      return { client: exchange, peer, ...(await peer.head()) }
+    },
+    /** Resets its connections. */
+    kill: (): void => {
+      for (const socket of client.sockets) {
+        if (socket.writable) socket.resetAndDestroy()
+        else socket.destroy()
+      }
+    },
+  }
+}
