@@ -86,6 +86,17 @@ test.each([
   expect(streams).toEqual([])
 })
 
+test('Http2Connection: requests end with the socket, although their bodies are unread', async () => {
+  const { socket, connection, streams, send } = connected()
+  send([frames.head(1, http2Head('POST', '/')), frames.data(1, 'unread')])
+  await expect.poll(() => streams).toHaveLength(1)
+  socket.stopReading()
+  streams[0]?.write('unsent')
+  await expect.poll(() => socket.writableLength).toBeGreaterThan(0)
+  socket.destroy()
+  await expect.poll(() => connection.requestCount).toBe(0)
+})
+
 test('Http2Connection: a client that reads nothing is read only so far', async () => {
   const { socket, send } = connected({ isRead: false })
   await expect.poll(() => socket.writableLength).toBeGreaterThan(0)

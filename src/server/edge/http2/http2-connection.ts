@@ -164,6 +164,8 @@ export class Http2Connection implements Ticking {
       },
     )
     this.session.on('error', (error) => this.failed(error))
+    // Node 20.19 keeps the streams of a socket that closes during a write.
+    socket.once('close', () => this.session.destroy())
   }
 
   get requestCount(): number {
