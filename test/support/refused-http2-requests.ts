@@ -26,8 +26,8 @@ const TO: Http2Field = ['x-piko-endpoint', ENDPOINT]
 const INSIDE = 'GET /inside HTTP/1.1\r\nHost: a.example\r\n\r\n'
 const PROTOCOL_ERROR = 'reset 1'
 
-/** The nghttp2 of Node.js 24 is stricter than that of Node.js 20; RFC 9113 allows both. */
-const IS_STRICTER = Number(process.versions.node.split('.')[0]) >= 24
+/** The nghttp2 of later versions of Node.js is stricter than that of Node.js 20; RFC 9113 allows both. */
+const IS_STRICTER = Number(process.versions['nghttp2']?.split('.')[1]) >= 69
 
 const post = (...more: readonly Http2Field[]) => [METHOD, SCHEME, PATH, AUTHORITY, TO, ...more]
 const to = (path: string) => [METHOD, SCHEME, [':path', path], AUTHORITY, TO] as const
@@ -99,7 +99,7 @@ const TOO_LONG: Body = {
 
 /** Bodies with their heads and trailers. */
 const BODIES: readonly Body[] = [
-  // Node.js 24 ends the whole connection for it, with all other requests.
+  // The stricter one ends the whole connection for it, with all other requests.
   ...(IS_STRICTER ? [] : [TOO_LONG]),
   {
     name: 'a body that is shorter than its length',
