@@ -26,7 +26,7 @@ const TO: Http2Field = ['x-piko-endpoint', ENDPOINT]
 const INSIDE = 'GET /inside HTTP/1.1\r\nHost: a.example\r\n\r\n'
 const PROTOCOL_ERROR = 'reset 1'
 
-/** The nghttp2 of later versions of Node.js is stricter than that of Node.js 20; RFC 9113 allows both. */
+/** A later nghttp2 is stricter than that of Node.js 20; RFC 9113 allows both. */
 const IS_STRICTER = Number(process.versions['nghttp2']?.split('.')[1]) >= 69
 
 const post = (...more: readonly Http2Field[]) => [METHOD, SCHEME, PATH, AUTHORITY, TO, ...more]

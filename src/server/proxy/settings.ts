@@ -160,7 +160,7 @@ export const proxySection = section(
         default: 65_536,
         min: 1_024,
         reload: 'workers',
-        help: 'Largest head of a request or a response; a larger request gets a 431, or in HTTP/2 a reset.',
+        help: 'Largest head of a request or a response; a larger request gets a 431 or a reset.',
       }),
       maxHeaders: integer({
         default: RECEIVED_FIELDS_MAX,

@@ -1,5 +1,4 @@
 import type { ServerHttp2Stream } from 'node:http2'
-import { setImmediate as nextTick } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeSocket } from '../../../../test/support/fake-socket.ts'
 import { frames, PREFACE } from '../../../../test/support/http2-frames.ts'
@@ -17,6 +16,7 @@ const LIMITS = {
   takesWebSockets: false,
 }
 
+const nextTick = async () => new Promise((resolve) => setImmediate(resolve))
 const get = (id: number) => frames.head(id, http2Head('GET', '/'), { end: true })
 const reset = (id: number) => frames.reset(id, 8)
 
@@ -65,7 +65,7 @@ test('Http2Connection: responses raise the requests per tick, and resets lower t
   expect(await burst(10)).toBe(1)
 })
 
-test('Http2Connection: a client may cancel as many requests as allowed, and none begins', async () => {
+test('Http2Connection: cancelled requests up to the limit are no flood', async () => {
   const { streams, flooded, send, newIds, burst } = connected()
   for (const ids of [newIds(250), newIds(250)]) send([...ids.map(get), ...ids.map(reset)])
   await burst(1)
@@ -86,7 +86,7 @@ test.each([
   expect(streams).toEqual([])
 })
 
-test('Http2Connection: requests end with the socket, although their bodies are unread', async () => {
+test('Http2Connection: requests end when the socket closes during a write', async () => {
   const { socket, connection, streams, send } = connected()
   send([frames.head(1, http2Head('POST', '/')), frames.data(1, 'unread')])
   await expect.poll(() => streams).toHaveLength(1)

@@ -117,6 +117,8 @@ interface Progress {
  * `leaving`: the client was asked to open another connection, and requests that are on their way
  * are served. `closing`: streams in flight end, and later ones are refused, which clients may
  * repeat.
+ *
+ * The file is long because each limit of node:http2 stands beside the code that relies on it.
  */
 export class Http2Connection implements Ticking {
   readonly socket: Socket

@@ -11,7 +11,7 @@ export interface ReceivedStream {
   trailers: Fields
 }
 
-/** Keeps the trailers of a new stream for whoever reads its body. */
+/** Keeps the trailers of a new stream until its body is read. */
 export function receiveStream(
   stream: ServerHttp2Stream,
   fields: Readonly<Fields>,
