@@ -128,7 +128,11 @@ export async function adminPage(
 
 /** The value of the first metric line that begins with `line`; 0 without one. */
 export async function metricOf(node: RunningServer, line: string): Promise<number> {
-  const { text } = await adminPage(node, '/metrics')
+  return metricIn((await adminPage(node, '/metrics')).text, line)
+}
+
+/** The same in a page of metrics that was read before. */
+export function metricIn(text: string, line: string): number {
   const found = text.split('\n').find((candidate) => candidate.startsWith(line))
   return Number(found?.split(' ').at(-1) ?? 0)
 }

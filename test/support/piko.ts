@@ -267,3 +267,12 @@ export function lastWins(argv: readonly string[]): string[] {
   }
   return [...flags.values()].flat()
 }
+
+/** Sends a request on a new connection, and waits until the service has its head. */
+export async function opened(piko: Piko, service: RawService, request: string) {
+  const client = await piko.dial()
+  client.send(request)
+  const peer = await service.connection()
+  await peer.head()
+  return { client, peer }
+}

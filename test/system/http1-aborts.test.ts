@@ -1,21 +1,11 @@
 import { expect, test } from 'vitest'
-import { ENDPOINT, pikoWithRawService } from '../support/piko.ts'
-import type { Piko } from '../support/piko.ts'
-import type { RawService } from '../support/raw-service.ts'
+import { opened, ENDPOINT, pikoWithRawService } from '../support/piko.ts'
 
 /** Only in HTTP/1: the state of a connection behind a response that is early or breaks off. */
 
 const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const GET = `GET / HTTP/1.1\r\n${TO}\r\n`
 const UNREACHABLE = '{"error":"upstream unreachable"}\n'
-
-async function opened(piko: Piko, service: RawService, request = GET) {
-  const client = await piko.dial()
-  client.send(request)
-  const peer = await service.connection()
-  await peer.head()
-  return { client, peer }
-}
 
 test('a cut answer to HTTP/1.0 is a reset: a plain end would call it complete', async () => {
   const { piko, service } = await pikoWithRawService()

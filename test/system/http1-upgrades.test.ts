@@ -2,13 +2,13 @@ import { expect, onTestFinished, test } from 'vitest'
 import { knowsEndpoint, startCluster } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
 import {
+  opened,
   dialPort,
   ENDPOINT,
   pikoWithHttpService,
   pikoWithRawService,
   startAgent,
 } from '../support/piko.ts'
-import type { Piko } from '../support/piko.ts'
 import { RawService } from '../support/raw-service.ts'
 import { lineNames, lineValue } from '../support/wire.ts'
 
@@ -18,18 +18,10 @@ const TO = `Host: a.example\r\nx-piko-endpoint: ${ENDPOINT}\r\n`
 const ASK = `GET /chat HTTP/1.1\r\n${TO}Connection: keep-alive, Upgrade\r\nUpgrade: chat\r\n`
 const SWITCH = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n'
 
-async function asked(piko: Piko, service: RawService, request = `${ASK}\r\n`) {
-  const client = await piko.dial()
-  client.send(request)
-  const peer = await service.connection()
-  await peer.head()
-  return { client, peer }
-}
-
 test('bytes behind an upgrade that the service ignores end the connection', async () => {
   const { piko, service } = await pikoWithRawService()
   const early = `GET /smuggled HTTP/1.1\r\n${TO}\r\n`
-  const { client, peer } = await asked(piko, service, `${ASK}\r\n${early}`)
+  const { client, peer } = await opened(piko, service, `${ASK}\r\n${early}`)
   peer.send('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nno')
   expect((await client.message()).body.toString()).toBe('no')
   expect(await client.ending()).toBe('end')
@@ -38,7 +30,7 @@ test('bytes behind an upgrade that the service ignores end the connection', asyn
 
 test('a service may end its direction and go on reading', async () => {
   const { piko, service } = await pikoWithRawService()
-  const { client, peer } = await asked(piko, service)
+  const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
   peer.send(SWITCH)
   await client.head()
   peer.send('last of the service')
@@ -50,11 +42,11 @@ test('a service may end its direction and go on reading', async () => {
 
 test('a FIN in place of the switch ends the upgrade, before a refusal and behind it', async () => {
   const { piko, service } = await pikoWithRawService()
-  const waiting = await asked(piko, service)
+  const waiting = await opened(piko, service, `${ASK}\r\n`)
   waiting.client.finish()
   expect(await waiting.peer.rest()).toBe('')
   for (const rest of ['Content-Length: 0\r\n', 'Transfer-Encoding: chunked\r\n\r\n0\r\n', '']) {
-    const { client, peer } = await asked(piko, service)
+    const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
     peer.send(`HTTP/1.1 401 Unauthorized\r\n${rest}\r\n`)
     peer.finish()
     await client.message()
@@ -174,7 +166,7 @@ test('an upgrade to nowhere is a 502, and its connection closes', async () => {
 
 test('an upgrade behind an unanswered request waits for its turn', async () => {
   const { piko, service } = await pikoWithRawService()
-  const { client, peer } = await asked(piko, service, `GET / HTTP/1.1\r\n${TO}\r\n`)
+  const { client, peer } = await opened(piko, service, `GET / HTTP/1.1\r\n${TO}\r\n`)
   client.send(`${ASK}\r\nearly`)
   client.send(' bytes')
   const large = Buffer.alloc(8_000_000, 'x')
@@ -192,7 +184,7 @@ test('an upgrade behind an unanswered request waits for its turn', async () => {
 
 test('an upgrade with a body waits for its turn, too', async () => {
   const { piko, service } = await pikoWithRawService()
-  const { client, peer } = await asked(piko, service, `GET / HTTP/1.1\r\n${TO}\r\n`)
+  const { client, peer } = await opened(piko, service, `GET / HTTP/1.1\r\n${TO}\r\n`)
   client.send(`${ASK.replace('GET', 'POST')}Content-Length: 4\r\n\r\nbody`)
   client.send(`GET /next HTTP/1.1\r\n${TO}\r\n`)
   const answer = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi'
@@ -209,7 +201,7 @@ test('an upgrade with a body waits for its turn, too', async () => {
 test('an upgrade whose body waits for a 100 is an ordinary request', async () => {
   const { piko, service } = await pikoWithRawService()
   const expecting = `${ASK.replace('GET', 'POST')}Content-Length: 4\r\nExpect: 100-continue\r\n\r\n`
-  const { client, peer } = await asked(piko, service, expecting)
+  const { client, peer } = await opened(piko, service, expecting)
   peer.send('HTTP/1.1 100 Continue\r\n\r\n')
   expect((await client.head()).start).toBe('HTTP/1.1 100 Continue')
   client.send('body')

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { expect } from 'vitest'
-import { adminPage, metricOf } from '../cluster.ts'
+import { adminPage, metricIn, metricOf } from '../cluster.ts'
 import type { LogWatch } from '../log-watch.ts'
 import { EMPTY, responds, type ExchangeCases } from './exchange-case.ts'
 import { WEBSOCKET } from './exchange-client.ts'
@@ -24,14 +24,8 @@ const logged = (status: number, reason: string | RegExp) => ({
 /** The values of the client's node by metric line, when no request is in flight. */
 async function metricsOf(scene: Scene): Promise<(line: string) => number> {
   await idle(scene)
-  const lines = (await adminPage(scene.node, '/metrics')).text.split('\n')
-  return (name) =>
-    Number(
-      lines
-        .find((line) => line.startsWith(name))
-        ?.split(' ')
-        .at(-1) ?? 0,
-    )
+  const { text } = await adminPage(scene.node, '/metrics')
+  return (line) => metricIn(text, line)
 }
 
 const PROTOS = { 'HTTP/1.1': 'HTTP/1.1', 'HTTP/2': 'HTTP/2.0' } as const
