@@ -5,6 +5,9 @@ import { Siege, type SiegeReport } from './siege.ts'
 const RSS_GROWTH_MAX = 128 * 1024 * 1024
 const RECOVERY_MAX_MS = 5_000
 
+/** Until V8 has compiled a request's path, the quiet p99 is high enough to hide an attack. */
+const WARM_UP_REQUESTS = 12_000
+
 export const ATTACK: CampaignCommand = {
   name: 'attack',
   summary: 'Attacks a node with default limits while healthy clients use it.',
@@ -29,8 +32,9 @@ async function run(flags: Flags): Promise<boolean> {
     patienceMs: 2 * RECOVERY_MAX_MS,
     pinned: true,
   })
-  // The first seconds of a process are its slowest.
-  await siege.listen(5_000)
+  const warmUpSeconds = Math.ceil(WARM_UP_REQUESTS / flags.number('rate'))
+  console.log(`warming up for ${warmUpSeconds} s`)
+  await siege.listen(warmUpSeconds * 1_000)
   console.log(row(['attack', 'requests', 'failed', 'quiet p99', 'p50', 'p99', 'RSS', 'recovery']))
   const misses: string[] = []
   for (const attack of ATTACKS.filter(({ name }) => names.includes(name))) {
