@@ -13,8 +13,11 @@ export interface Http2Flood {
   readonly isSlow?: boolean
 }
 
-/** The frames of one write, which is about the size of one read of a node. */
+/** The frames or streams of one write, which is about the size of one read of a node. */
 const FRAMES = 2_000
+const STREAMS = 200
+
+const STREAM_ID_OFFSET = 5
 
 function fields(method: string, endpoint: string): readonly Http2Field[] {
   return [
@@ -24,6 +27,22 @@ function fields(method: string, endpoint: string): readonly Http2Field[] {
     [':authority', 'a.example'],
     ['x-piko-endpoint', endpoint],
   ]
+}
+
+/** Repeats frames with new stream ids. Encoding each anew would be slower than a node reads. */
+function onNewStreams(request: readonly Uint8Array[]): Http2Flood['next'] {
+  const one = Buffer.concat(request)
+  return (index) => {
+    const chunk = Buffer.alloc(STREAMS * one.length, one)
+    let at = 0
+    for (let id = 2 * index * STREAMS + 1; at < chunk.length; id += 2) {
+      for (const { length } of request) {
+        chunk.writeUInt32BE(id, at + STREAM_ID_OFFSET)
+        at += length
+      }
+    }
+    return chunk
+  }
 }
 
 /** Everything that a client sends before its first request. */
@@ -39,31 +58,25 @@ export function http2Floods(endpoint = ENDPOINT): readonly Http2Flood[] {
     const chunk = Buffer.concat(Array.from({ length: FRAMES }, () => one))
     return () => chunk
   }
-  const requests = (count: number, request: (id: number) => readonly Uint8Array[]) => {
-    return (index: number) =>
-      Buffer.concat(
-        Array.from({ length: count }, (_, i) => request(2 * (index * count + i) + 1)).flat(),
-      )
-  }
   const none = Buffer.of()
   return [
     {
       name: 'rapid reset',
       first: none,
-      next: requests(200, (id) => [frames.head(id, post), frames.reset(id, 8)]),
+      next: onNewStreams([open, frames.reset(1, 8)]),
     },
     {
       name: 'MadeYouReset',
       first: none,
-      next: requests(200, (id) => [
-        frames.head(id, [...post, ['content-length', '1']]),
-        frames.data(id, 'too long'),
+      next: onNewStreams([
+        frames.head(1, [...post, ['content-length', '1']]),
+        frames.data(1, 'too long'),
       ]),
     },
     {
       name: 'too many streams',
       first: none,
-      next: requests(200, (id) => [frames.head(id, post)]),
+      next: onNewStreams([open]),
     },
     {
       name: 'CONTINUATION',
