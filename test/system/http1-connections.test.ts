@@ -164,3 +164,17 @@ test('a leaving node carries out one more request of each connection', async () 
   expect(await client.rest()).toBe('')
   expect([service.accepted, peer.pending]).toEqual([1, ''])
 })
+
+test('a leaving node closes a connection that becomes idle late', { timeout: 20_000 }, async () => {
+  const { piko, service } = await pikoWithRawService({ serverFlags: ['--grace-period', '1m'] })
+  const [idle, client] = [await piko.dial(), await piko.dial()]
+  client.send(get('/slow'))
+  const peer = await service.connection()
+  await peer.head()
+  const stopped = piko.node.stop()
+  await idle.ending()
+  peer.send(ok('late'))
+  expect((await client.message()).body.toString()).toBe('late')
+  expect(await client.ending()).toBe('end')
+  await stopped
+})

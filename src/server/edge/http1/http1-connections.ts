@@ -42,17 +42,18 @@ export class Http1Connections implements Ticking {
    * `closeSilent` is called to close the connections that have sent nothing yet.
    */
   async drain(server: Server, closeSilent: () => void): Promise<void> {
-    await new Promise<void>((resolve) => {
-      server.close(() => resolve())
-      // A request may be on its way on an idle connection. Closing at once would lose it.
-      const closeIdle = setTimeout(() => {
-        closeSilent()
-        for (const connection of this.connections.values()) {
-          if (!connection.isBusy) connection.close()
-        }
-      }, IDLE_MS)
-      closeIdle.unref()
-    })
+    setTimeout(closeSilent, IDLE_MS).unref()
+    this.closeWhenIdle()
+    await new Promise((resolve) => server.close(resolve))
+  }
+
+  /** A request may be on its way on an idle connection. Closing at once would lose it. */
+  private closeWhenIdle(): void {
+    const idle = [...this.connections.values()].filter(({ isBusy }) => !isBusy)
+    setTimeout(() => {
+      for (const connection of idle) if (!connection.isBusy) connection.close()
+      if (this.connections.size > 0) this.closeWhenIdle()
+    }, IDLE_MS).unref()
   }
 
   destroy(): void {
