@@ -34,6 +34,7 @@ function connected(isLeaving = false) {
   return {
     client,
     connection,
+    requests,
     gone,
     paths: () => requests.map(({ head }) => head.target),
     /** The client sends something, and it is read. */
@@ -201,4 +202,15 @@ test('Http1Connection: a client that sends far ahead is not read on', async () =
   expect(client.isPaused()).toBe(true)
   await respond()
   expect(paths()).toEqual(['/1'])
+})
+
+test('Http1Connection: reading a complete body does not lift the limit of bytes ahead', async () => {
+  const { client, receive, requests } = connected()
+  await receive('POST / HTTP/1.1\r\nHost: e\r\nContent-Length: 1\r\n\r\nx'.repeat(2_000))
+  const { body } = requests[0] as Http1Request
+  body.read({ data: () => {}, end: () => {} })
+  body.pause()
+  body.resume()
+  body.discard()
+  expect(client.isPaused()).toBe(true)
 })

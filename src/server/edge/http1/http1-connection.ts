@@ -23,7 +23,7 @@ export interface Http1Port {
   readonly headMs: () => number
   /** How long a connection may wait for its next request, in milliseconds; 0 is no limit. */
   readonly idleMs: () => number
-  /** Whether the node leaves: each response then closes its connection. */
+  /** Whether the node leaves: each new request is then the last of its connection. */
   readonly isLeaving: () => boolean
   readonly tick: TickFlush
   /** The connections that wait for the end of a head. */
@@ -56,7 +56,7 @@ export interface MalformedRequest {
  * - readingHead: waits for the end of a head, or for the first byte of a new connection
  * - inFlight: a head was received; its body has not arrived whole, or its response is not sent
  * - detached: the socket belongs to the exchange that asks for another protocol, and carries it
- * - closing: the last response is on its way; bytes of the client are dropped
+ * - closing: what was written is on its way, with a FIN behind it; bytes of the client are dropped
  */
 type State =
   | { readonly kind: 'idle' | 'readingHead' | 'closing' | 'closed' }
@@ -74,18 +74,20 @@ const PROBE_MS = 15_000
 /**
  * A client's HTTP/1.1 connection. It serves one request at a time:
  *
- *     accept ─▶ readingHead ──head──▶ inFlight ──upgrade asked for──▶ detached
+ *     accept ─▶ readingHead ──head──▶ inFlight ──upgrade forwarded──▶ detached
  *                    ▲                 ▲    │                            │
  *             part of a head   whole head   body read, response sent     not granted
  *                    │                 │    ▼                            │
  *                    └───────────────── idle ◀───────────────────────────┘
  *
- *     idle, readingHead, inFlight ──refusal, timeout or last response──▶ closing
+ *     idle, readingHead, inFlight ──refusal, timeout, drain or last response──▶ closing
  *     every state ──the socket closes──▶ closed
  *
  * Bytes behind a request stay unread until its response was sent. A connection that is `closing`
- * never interprets another byte (RFC 9112 §9.6). After a half-close by the client, the requests
- * that have arrived whole get their responses before `closing`.
+ * never interprets another byte (RFC 9112 §9.6). After a half-close by the client, the ordinary
+ * requests that have arrived whole get their responses before `closing`. An upgrade that is not
+ * granted returns to `idle` if the service's response leaves the connection usable; else its
+ * exchange closes the socket.
  *
  * The file is long because every event of the socket and of the request depends on this one state.
  */
@@ -202,7 +204,6 @@ export class Http1Connection implements RequestHandler, Timed {
   head(head: RequestHead, framing: BodyFraming): void {
     this.stopHeadDeadline()
     const request = new Http1Request(this, head, framing)
-    // A response that was begun before the node left has promised to take another request.
     this.isLast = !request.keepsConnection || this.port.isLeaving()
     this.setState({ kind: 'inFlight', request })
     if (!request.asksForUpgrade) return this.port.handler.request(request)

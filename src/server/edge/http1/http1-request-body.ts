@@ -6,7 +6,10 @@ import type { RequestBody } from '../client-request.ts'
 /** How long a client may continue to send a body after it has received its whole response. */
 const LINGER_MS = 5_000
 
-/** The body of a request on an HTTP/1.1 connection. A pause stops reading from the socket. */
+/**
+ * The body of a request on an HTTP/1.1 connection. It pauses and resumes the socket until it is
+ * complete. After that only the connection does, which limits the bytes of later requests.
+ */
 export class Http1RequestBody implements RequestBody, BodyHandler {
   private readonly socket: Socket
   private handler: BodyHandler | undefined
@@ -27,8 +30,9 @@ export class Http1RequestBody implements RequestBody, BodyHandler {
     const { held, trailers } = this
     this.held = []
     this.resume()
-    for (const bytes of held) handler.data(bytes)
-    if (trailers !== undefined) handler.end(trailers)
+    // In one piece, because the handler may pass the body on to another one with `unread`.
+    if (held.length > 0) handler.data(Buffer.concat(held))
+    if (trailers !== undefined && this.handler === handler) handler.end(trailers)
   }
 
   /** Makes `bytes`, which were read, the start of the body again for the next handler. */
@@ -39,13 +43,12 @@ export class Http1RequestBody implements RequestBody, BodyHandler {
 
   pause(): void {
     this.isPaused = true
-    // Behind the body the socket is read on, to notice that the client is gone.
     if (!this.isComplete) this.socket.pause()
   }
 
   resume(): void {
     this.isPaused = false
-    this.socket.resume()
+    if (!this.isComplete) this.socket.resume()
   }
 
   discard(): void {

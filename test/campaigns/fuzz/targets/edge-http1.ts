@@ -53,6 +53,13 @@ const SERVED: readonly Kind[] = [
       body: text,
     }),
   (path) => served(`GET ${path} HTTP/1.0\r\n${TO}Connection: keep-alive\r\n\r\n`, path),
+  // An upgrade with so large a body is an ordinary request.
+  (path, text) => {
+    const head = `POST ${path} ${fields(`${CHAT}Transfer-Encoding: chunked\r\n`)}`
+    const piece = text.padEnd(0x20_00, 'x')
+    const chunks = `2000\r\n${piece}\r\n`.repeat(10)
+    return served(head + chunks + chunk(''), path, { body: piece.repeat(10) })
+  },
 ]
 
 const LAST: readonly Kind[] = [
