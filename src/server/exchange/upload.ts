@@ -28,6 +28,8 @@ export class Upload implements BodyHandler {
   /** All that was written so far; undefined when that became too much, or is no longer needed. */
   private kept: Uint8Array[] | undefined = []
   private keptBytes = 0
+  /** Between two streams. The end of a paused body may still arrive, and must be kept. */
+  private isRewound = false
 
   /** `progress` is called with the bytes of the body as they arrive. */
   constructor(
@@ -48,6 +50,7 @@ export class Upload implements BodyHandler {
    */
   rewind(): boolean {
     if (this.kept === undefined) return false
+    this.isRewound = true
     this.body.pause()
     return true
   }
@@ -55,6 +58,7 @@ export class Upload implements BodyHandler {
   /** Continues with another stream, from the body's first byte. */
   redirect(stream: Stream): void {
     assert(this.kept !== undefined, 'all that was written is kept')
+    this.isRewound = false
     this.stream = stream
     let writable = true
     for (const piece of this.kept) writable = stream.write(piece)
@@ -90,7 +94,7 @@ export class Upload implements BodyHandler {
 
   private write(piece: Uint8Array): boolean {
     this.keptBytes += piece.length
-    if (this.keptBytes > KEPT_BYTES_MAX) this.kept = undefined
+    if (this.keptBytes > KEPT_BYTES_MAX && !this.isRewound) this.kept = undefined
     this.kept?.push(piece)
     return this.stream.write(piece)
   }

@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest'
+import type { Stream } from '../../yamux/session.ts'
+import type { RequestBody } from '../edge/client-request.ts'
+import { Upload } from './upload.ts'
+
+const BODY: RequestBody = {
+  isComplete: false,
+  isPaused: false,
+  read: () => {},
+  pause: () => {},
+  resume: () => {},
+  discard: () => {},
+}
+
+const streamInto = (pieces: Uint8Array[]) =>
+  ({ write: (piece: Uint8Array) => pieces.push(piece) > 0 }) as Stream
+
+test('Upload: an end that arrives between two upstreams is kept, also above the limit', () => {
+  const upload = new Upload(BODY, streamInto([]), { framing: 'chunked', progress: () => {} })
+  upload.data(new Uint8Array(65_526))
+  expect(upload.rewind()).toBe(true)
+  upload.end([])
+  const pieces: Uint8Array[] = []
+  upload.redirect(streamInto(pieces))
+  expect(Buffer.concat(pieces).toString()).toMatch(/^fff6\r\n.{65526}\r\n0\r\n\r\n$/)
+})
