@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { constants } from 'node:http2'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { metricOf } from '../support/cluster.ts'
 import { askHttp2, connectHttp2, openStream } from '../support/http2-client.ts'
 import { frames } from '../support/http2-frames.ts'
@@ -55,6 +55,18 @@ test('HTTP/2: an empty body that ends before it is read passes', async () => {
   const client = await dialHttp2(node.addresses.proxy, 5000)
   client.send(frames.head(1, http2Head('POST', '/')), frames.data(1, '', { end: true }))
   expect(await client.responseTo(1)).toMatchObject({ outcome: '200' })
+})
+
+test.each([0, 5, 200_000])('HTTP/2: an early response of %d bytes has trailers', async (size) => {
+  const { session } = await started((_request, response) => {
+    response.writeHead(200).addTrailers({ 'grpc-status': '3' })
+    response.end(Buffer.alloc(size))
+  })
+  const stream = openStream(session, { ':method': 'POST' })
+  stream.write('not the end')
+  const trailers = vi.fn<(fields: object) => void>()
+  await once(stream.on('trailers', trailers).resume(), 'close')
+  expect(trailers.mock.lastCall?.[0]).toMatchObject({ 'grpc-status': '3' })
 })
 
 test.each(RESET_CODES)('HTTP/2: a body that is reset with %d breaks off', async (code) => {

@@ -126,6 +126,7 @@ function service(seen: Map<string, string[]>): HttpServer {
     const url = note(request)
     response.setHeader('x-seen', url)
     if (request.method === 'HEAD') response.setHeader('x-bodiless', '1')
+    if (url.endsWith('/chunked/early')) response.flushHeaders()
     if (url.endsWith('/early')) {
       response.end('early')
       request.resume()

@@ -11,13 +11,13 @@ export class FloodMeter {
     this.max = max
   }
 
-  /** Counts an event; whether it is one too many. */
-  isFlood(nowMs: number): boolean {
+  /** Counts events; whether they are too many. */
+  isFlood(nowMs: number, count = 1): boolean {
     if (nowMs - this.windowStartMs >= WINDOW_MS) {
       this.windowStartMs = nowMs
       this.count = 0
     }
-    this.count += 1
+    this.count += count
     return this.count > this.max
   }
 }

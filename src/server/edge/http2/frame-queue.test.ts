@@ -6,7 +6,10 @@ import { FrameQueue } from './frame-queue.ts'
 const head = (id: number) => frames.head(id, [[':path', '/']])
 
 function queueOf(sent: readonly Uint8Array[], chunkBytes = Infinity) {
-  const handler = { cancelled: vi.fn<() => void>(), controlFrame: vi.fn<() => void>() }
+  const handler = {
+    cancelled: vi.fn<() => void>(),
+    controlFrames: vi.fn<(count: number) => void>(),
+  }
   const queue = new FrameQueue(handler)
   const bytes = Buffer.concat(sent)
   for (let at = 0; at < bytes.length; at += chunkBytes)
@@ -22,9 +25,9 @@ test.each([1, 7, Infinity])('FrameQueue: groups are the same in chunks of %d byt
     [head(3), ...Array.from({ length: 63 }, () => frames.priority(3, 1))],
     [frames.ping()],
   ]
-  const { queue, controlFrame } = queueOf(groups.flat(), size)
+  const { queue, controlFrames } = queueOf(groups.flat(), size)
   expect(queue.streamCount).toBe(2)
-  expect(controlFrame).toHaveBeenCalledTimes(2)
+  expect(controlFrames.mock.calls.flat()).toEqual(size === Infinity ? [2] : [1, 1])
   for (const group of groups) expect(Buffer.concat(queue.take(1))).toEqual(Buffer.concat(group))
   expect([queue.isEmpty, queue.streamCount]).toEqual([true, 0])
 })

@@ -25,8 +25,8 @@ interface FrameGroup {
 export interface FrameQueueHandler {
   /** The client has reset a stream whose head is still in the queue. */
   cancelled(): void
-  /** A PING or a SETTINGS frame has arrived. */
-  controlFrame(): void
+  /** So many PING and SETTINGS frames have arrived in one chunk. */
+  controlFrames(count: number): void
 }
 
 /**
@@ -40,6 +40,7 @@ export class FrameQueue {
   private readonly openedIds = new Set<number>()
   private cancelledIds: number[] = []
   private lastOpenedId = 0
+  private controlFrameCount = 0
   private pushedBytes = 0
   private takenBytes = 0
   /** Where the next frame begins, and the part of its header that has arrived. */
@@ -76,6 +77,8 @@ export class FrameQueue {
       this.headerBytes += 1
       if (this.headerBytes === HEADER_BYTES) this.readHeader()
     }
+    if (this.controlFrameCount > 0) this.handler.controlFrames(this.controlFrameCount)
+    this.controlFrameCount = 0
   }
 
   /** Removes the bytes of the first groups, one at least. The last frame may be incomplete. */
@@ -109,7 +112,7 @@ export class FrameQueue {
     else this.addFrame()
     this.frameOffset += HEADER_BYTES + payloadBytes
     this.headerBytes = 0
-    if (type === PING || type === SETTINGS) this.handler.controlFrame()
+    if (type === PING || type === SETTINGS) this.controlFrameCount += 1
     if (type === RST_STREAM && this.openedIds.delete(streamId)) this.handler.cancelled()
   }
 

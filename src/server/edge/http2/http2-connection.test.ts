@@ -1,10 +1,12 @@
-import type { ServerHttp2Stream } from 'node:http2'
+import { constants, type ServerHttp2Stream } from 'node:http2'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { FakeSocket } from '../../../../test/support/fake-socket.ts'
+import { FakeSocket, settled } from '../../../../test/support/fake-socket.ts'
 import { frames, PREFACE } from '../../../../test/support/http2-frames.ts'
 import { http2Head } from '../../../../test/support/refused-http2-requests.ts'
 import { TickFlush } from '../../../net/loop/tick-flush.ts'
 import { Http2Connection } from './http2-connection.ts'
+import { Http2RequestBody } from './http2-request-body.ts'
+import { receiveStream } from './received-stream.ts'
 
 const LIMITS = {
   maxConcurrentStreams: 250,
@@ -76,7 +78,7 @@ test('Http2Connection: cancelled requests up to the limit are no flood', async (
 test.each([
   ['resets', 501, (id: number) => [get(id), reset(id)]],
   ['streams', 351, (id: number) => [get(id)]],
-  ['PINGs', 10_000, () => [frames.ping()]],
+  ['PINGs', 1_001, () => [frames.ping()]],
 ])('Http2Connection: a flood of %s ends before its first request', async (_name, count, one) => {
   const { socket, streams, flooded, send, newIds } = connected()
   send(newIds(count).flatMap(one))
@@ -84,6 +86,13 @@ test.each([
   expect(flooded).toHaveBeenCalledTimes(1)
   await expect.poll(() => socket.destroyed).toBe(true)
   expect(streams).toEqual([])
+})
+
+test('Http2Connection: PINGs of several reads add up to a flood', async () => {
+  const { flooded, send } = connected()
+  await settled()
+  for (let i = 0; i < 11; i++) send(Array.from({ length: 1_000 }, frames.ping))
+  await expect.poll(() => flooded).toHaveBeenCalledTimes(1)
 })
 
 test('Http2Connection: requests end when the socket closes during a write', async () => {
@@ -110,4 +119,56 @@ test('Http2Connection: a flooding client that does not read its GOAWAY is closed
   await expect.poll(() => flooded).toHaveBeenCalled()
   connection.tick(0)
   expect(socket.destroyed).toBe(true)
+})
+
+test('Http2Connection: a client that sent GOAWAY and reads nothing is closed in time', async () => {
+  const { socket, connection, send, burst } = connected()
+  connection.configure({ ...LIMITS, writeMs: 10_000 })
+  await burst(1)
+  socket.stopReading()
+  send([frames.goAway(0, 0), reset(1)])
+  await settled()
+  send(Array.from({ length: 10_001 }, frames.ping))
+  await expect.poll(() => connection.requestCount).toBe(0)
+  connection.tick(performance.now() + 10_000)
+  expect(socket.destroyed).toBe(true)
+})
+
+test('Http2Connection: a quiet request goes on while the connection is closing', async () => {
+  const { socket, connection, burst } = connected()
+  await burst(1)
+  connection.close()
+  for (let second = 0; second < 100; second++) {
+    await settled()
+    connection.tick(performance.now())
+  }
+  expect([socket.destroyed, connection.requestCount]).toEqual([false, 1])
+})
+
+test('Http2Connection: blocked responses that are reset with NO_ERROR are freed', async () => {
+  const { connection, streams, send, burst } = connected()
+  send([frames.settings([[constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0]])])
+  for (let round = 0; round < 3; round++) {
+    await burst(200)
+    for (const stream of streams) stream.end('blocked')
+    await settled()
+    expect(connection.requestCount).toBeLessThanOrEqual(LIMITS.maxConcurrentStreams)
+    send(streams.map(({ id }) => frames.reset(id as number, 0)))
+    await expect.poll(() => streams.every(({ closed }) => closed)).toBe(true)
+    streams.length = 0
+  }
+  connection.tick(performance.now())
+  await expect.poll(() => connection.requestCount).toBe(0)
+})
+
+test('Http2Connection: a small piece of a body does not keep its whole read in memory', async () => {
+  const { connection, streams, send } = connected()
+  send([frames.head(1, http2Head('POST', '/')), frames.head(3, http2Head('POST', '/'))])
+  await expect.poll(() => streams).toHaveLength(2)
+  const received = receiveStream(streams[0] as ServerHttp2Stream, [], true)
+  const sizes: number[] = []
+  const data = ({ buffer }: Uint8Array): void => void sizes.push(buffer.byteLength)
+  new Http2RequestBody(connection, received, true).read({ data, end: () => {} })
+  send([frames.data(1, 'a'), frames.data(3, 'b'.repeat(16_000))])
+  await expect.poll(() => sizes).toEqual([1])
 })

@@ -49,6 +49,8 @@ const EXCESS_STREAMS_MAX = 100
 
 /** PING and SETTINGS frames within a second. Clients that measure the bandwidth send many PINGs. */
 const CONTROL_FRAMES_MAX = 10_000
+/** The same in one read. Such clients wait for each acknowledgement. */
+const CONTROL_FRAMES_AT_ONCE_MAX = 1_000
 
 /** Bytes of a body that a client may send before the service has taken them. */
 const STREAM_WINDOW_BYTES = 256 * 1024
@@ -138,8 +140,8 @@ export class Http2Connection implements Ticking {
     this.handler = handler
     this.resets = new FloodMeter(limits.maxResets)
     this.paced = new PacedSocket(socket, tick, {
-      cancelled: () => this.count(this.resets),
-      controlFrame: () => this.count(this.controlFrames),
+      cancelled: () => this.countReset(),
+      controlFrames: (count) => this.countControlFrames(count),
       queued: (streamCount) => {
         if (streamCount > limits.maxConcurrentStreams + EXCESS_STREAMS_MAX) this.flooded()
       },
@@ -216,9 +218,14 @@ export class Http2Connection implements Ticking {
   }
 
   tick(nowMs: number): void {
-    const { idleMs } = this.limits
-    // After an error node:http2 waits until the client has read everything, which it may never do.
-    if (this.session.destroyed) return this.session.closed ? undefined : this.destroy()
+    const { idleMs, writeMs } = this.limits
+    // node:http2 waits until the client has read everything, which it may never do.
+    if (this.session.closed && this.requests.size === 0) {
+      if (writeMs > 0 && nowMs - this.idleSinceMs >= writeMs) this.destroy()
+      return
+    }
+    if (this.session.destroyed) return this.destroy()
+    this.freeResetStreams()
     const fault = this.watch.tick(this.heldBytes())
     if (fault !== undefined) this.faulty(fault)
     else if (this.requests.size > 0) this.checkReaders(nowMs)
@@ -246,6 +253,7 @@ export class Http2Connection implements Ticking {
       this.paced.slowDown()
       return void stream.destroy()
     }
+    if (this.requests.size >= this.limits.maxConcurrentStreams) this.freeResetStreams()
     this.requests.set(stream, {
       inFlight: undefined,
       waitingBytes: 0,
@@ -266,7 +274,14 @@ export class Http2Connection implements Ticking {
     const isReset = stream.aborted && progress?.isAborted === false
     if (!isReset) return this.paced.speedUp()
     this.paced.slowDown()
-    this.count(this.resets)
+    this.countReset()
+  }
+
+  /** node:http2 keeps a blocked stream for ever if its client resets it with NO_ERROR. */
+  private freeResetStreams(): void {
+    for (const stream of this.requests.keys()) {
+      if (stream.closed && (stream.aborted || !stream.writableFinished)) stream.destroy()
+    }
   }
 
   /** Ends requests whose client does not read the response. */
@@ -287,8 +302,13 @@ export class Http2Connection implements Ticking {
     }
   }
 
-  private count(meter: FloodMeter): void {
-    if (meter.isFlood(performance.now())) this.flooded()
+  private countReset(): void {
+    if (this.resets.isFlood(performance.now())) this.flooded()
+  }
+
+  private countControlFrames(count: number): void {
+    const isBurst = count > CONTROL_FRAMES_AT_ONCE_MAX
+    if (isBurst || this.controlFrames.isFlood(performance.now(), count)) this.flooded()
   }
 
   private failed(error: Error & { readonly errno?: number }): void {

@@ -3,6 +3,9 @@ import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
 import type { RequestBody } from '../client-request.ts'
 import type { ReceivedStream } from './received-stream.ts'
 
+/** Pieces that are a smaller share of their read are copied. */
+const VIEW_SHARE_MIN = 1 / 8
+
 /** The connection that a body arrives on. */
 interface BodyConnection {
   receivedBody(byteCount: number): void
@@ -40,7 +43,7 @@ export class Http2RequestBody implements RequestBody {
   read(handler: BodyHandler): void {
     this.stream.on('data', (bytes: Buffer) => {
       this.connection.receivedBody(bytes.length)
-      if (!this.isDiscarded) handler.data(bytes)
+      if (!this.isDiscarded) handler.data(compacted(bytes))
     })
     // node:http2 also ends the body of a stream that the client resets with NO_ERROR.
     const ended = (): void => {
@@ -64,8 +67,15 @@ export class Http2RequestBody implements RequestBody {
     const { stream } = this
     this.isDiscarded = true
     stream.resume()
-    const stop = (): void => stream.close(constants.NGHTTP2_NO_ERROR)
-    if (stream.writableFinished) stop()
+    // node:http2 asks for trailers after `finish`, and sends them in a `setImmediate`.
+    const stop = (): void => void setImmediate(() => stream.close(constants.NGHTTP2_NO_ERROR))
+    if (stream.listenerCount('wantTrailers') > 0) stream.once('wantTrailers', stop)
+    else if (stream.writableFinished) stop()
     else stream.once('finish', stop)
   }
+}
+
+/** A piece of a body is a view of its whole read, which stays in memory as long as the piece. */
+function compacted(bytes: Uint8Array): Uint8Array {
+  return bytes.length < VIEW_SHARE_MIN * bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
 }

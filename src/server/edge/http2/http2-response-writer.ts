@@ -60,7 +60,7 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   }
 
   data(bytes: Uint8Array): boolean {
-    if (!this.isOpen) return true
+    if (!this.isOpen) return false
     if (this.waitingHead !== undefined) this.sendHead({ waitForTrailers: true })
     this.flushSoon()
     return this.stream.write(bytes)

@@ -51,6 +51,11 @@ const SERVED: readonly Kind[] = [
     const sent = [head(id, 'POST', `${path}/early`), frames.data(id, text, { end: true })]
     return served(`${path}/early`, sent, 'early')
   },
+  // The request is still open when its response ends.
+  ...['early', 'chunked/early'].map((ending): Kind => (id, start, text) => {
+    const path = `${start}/${ending}`
+    return served(path, [head(id, 'POST', path), frames.data(id, text)], 'early')
+  }),
   (id, path) => {
     const fields = http2Head('GET', path)
     const begin = frames.head(id, fields.slice(0, 2), { end: true, continues: true })
