@@ -143,7 +143,10 @@ export class GrpcService {
 
   private chat(call: ServerDuplexStream<Bytes, Bytes>): void {
     this.seen(call)
-    call.on('data', (message: Bytes) => call.write(message))
+    call.on('data', (message: Bytes) => {
+      if (message.equals(Buffer.from('bye'))) call.end()
+      else call.write(message)
+    })
     call.on('end', () => call.end())
   }
 

@@ -19,6 +19,7 @@ export class Http2Peer {
   /** The codes of the client's RST_STREAM frames. */
   readonly resets: number[] = []
   private connectionCount = 0
+  private acknowledged: (() => void) | undefined
   private readonly respond: (request: Http2Request) => readonly Buffer[]
 
   private constructor(respond: (request: Http2Request) => readonly Buffer[]) {
@@ -39,6 +40,14 @@ export class Http2Peer {
     })
     peer.port = (server.address() as AddressInfo).port
     return peer
+  }
+
+  /** Resolves when the client has read all that was sent on the last request's connection. */
+  async ping(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.acknowledged = resolve
+      this.requests.at(-1)?.socket.write(frames.ping())
+    })
   }
 
   private accept(socket: Socket): void {
@@ -63,6 +72,7 @@ export class Http2Peer {
     from: Pick<Http2Request, 'connection' | 'socket'>,
   ): void {
     if (type === FrameType.reset) this.resets.push(payload.readUInt32BE())
+    if (type === FrameType.ping) this.acknowledged?.()
     if (type !== FrameType.headers) return
     const request = { id, ...from }
     this.requests.push(request)

@@ -100,6 +100,15 @@ describe.each([
     expect(await chat.end().ending()).toMatchObject({ code: 0 })
   })
 
+  test('a bidirectional stream that the service ends first has its status', async () => {
+    const { client } = await start()
+    for (let i = 0; i < 20; i++) {
+      const chat = client.call('Chat')
+      expect(await chat.send('hello').text()).toBe('hello')
+      expect(await chat.send('bye').ending()).toMatchObject({ code: 0 })
+    }
+  })
+
   test('a message of 64 MiB passes both ways', LONG, async () => {
     const { client } = await start()
     const message = randomBytes(64 * 1024 * 1024)

@@ -11,11 +11,14 @@ import { ServiceExchange } from './service-exchange.ts'
 
 /** Requests of a tunnel at an HTTP/2 service that sends its frames as written here. */
 
-const { NGHTTP2_CANCEL, NGHTTP2_NO_ERROR, NGHTTP2_REFUSED_STREAM } = constants
+const { NGHTTP2_CANCEL, NGHTTP2_HTTP_1_1_REQUIRED, NGHTTP2_NO_ERROR, NGHTTP2_REFUSED_STREAM } =
+  constants
 
 const GET = 'GET / HTTP/1.1\r\nHost: a\r\n\r\n'
 const HEAD = GET.replace('GET', 'HEAD')
 const POST = 'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nbody'
+const LARGE_POST = POST.replace('4', '100004') + 'a'.repeat(100_000)
+const EMPTY_POST = GET.replace('GET', 'POST')
 const OK = [':status', '200'] as const
 const TRUNCATED = ({ id }: Http2Request) => [frames.head(id, [OK]), frames.data(id, 'part')]
 const WHOLE = ({ id }: Http2Request) => [
@@ -113,6 +116,18 @@ test.each(['000', '099'])('the status %s is a 502', async (status) => {
 
 test.each([
   ['a reset', (request: Http2Request) => [...TRUNCATED(request), frames.reset(request.id, 2)]],
+  [
+    'a reset without an error',
+    (request: Http2Request) => [...TRUNCATED(request), frames.reset(request.id, 0)],
+  ],
+  [
+    'a reset before its length',
+    ({ id }: Http2Request) => [
+      frames.head(id, [OK, ['content-length', '9']]),
+      frames.data(id, 'part'),
+      frames.reset(id, 0),
+    ],
+  ],
   ['a cancel', (request: Http2Request) => [...TRUNCATED(request), frames.reset(request.id, 8)]],
   [
     'the end of the connection',
@@ -201,4 +216,108 @@ test('a full tunnel stops the response until it drains', async () => {
   exchange.drain()
   await done
   expect(stream.calls.join('')).toContain('two')
+})
+
+test('a response that a leaving service truncates never ends cleanly', async () => {
+  const { request, service } = await start((sent) => [
+    ...TRUNCATED(sent),
+    frames.goAway(sent.id, NGHTTP2_NO_ERROR),
+  ])
+  const { stream, done } = request(GET)
+  await vi.waitFor(() => expect(stream.calls.join('')).toContain('part'))
+  service.requests[0]?.socket.resetAndDestroy()
+  await done
+  expect(stream.calls.at(-1)).toBe('reset')
+})
+
+test('a response that is reset behind its whole length ends cleanly', async () => {
+  const { request } = await start(({ id }) => [
+    frames.head(id, [OK, ['content-length', '2']]),
+    frames.data(id, 'hi'),
+    frames.reset(id, NGHTTP2_NO_ERROR),
+  ])
+  const { stream, done } = request(GET)
+  await done
+  expect(stream.calls.slice(1)).toEqual(['hi', 'end'])
+})
+
+/** A whole response waits for a full tunnel, at a service that takes one request at a time. */
+async function startPaused() {
+  const { request, service } = await start(({ id }) => [
+    frames.settings([[constants.NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, 1]]),
+    frames.head(id, [OK]),
+    frames.data(id, 'one'),
+    frames.data(id, 'two'),
+    frames.head(id, [['x-sum', '7']], { end: true }),
+  ])
+  const paused = request(GET)
+  paused.stream.takes = false
+  await vi.waitFor(() => expect(paused.stream.calls.join('')).toContain('one'))
+  return { request, service, ...paused }
+}
+
+test('a whole response that is cancelled while it waits frees its stream', async () => {
+  const { request, service, exchange } = await startPaused()
+  exchange.reset()
+  await service.ping()
+  await request(GET).done
+  expect(service.requests.map(({ connection }) => connection)).toEqual([0, 0])
+})
+
+test.each(['end', 'resetAndDestroy'] as const)(
+  'a whole response that waits outlasts its connection: %s',
+  async (close) => {
+    const { service, stream, done } = await startPaused()
+    service.requests[0]?.socket[close]()
+    await done
+    expect(stream.calls.join('')).toMatch(/one\r\n3\r\ntwo\r\n0\r\nx-sum: 7\r\n\r\nend$/)
+  },
+)
+
+test('a truncated response breaks off although the upload is stuck', async () => {
+  const { request } = await start((sent) => [...TRUNCATED(sent), frames.reset(sent.id, 0)])
+  const { stream, done } = request(LARGE_POST)
+  await done
+  expect(stream.calls.at(-1)).toBe('reset')
+})
+
+test('an early response frees its stream although the upload is stuck', async () => {
+  const { request, service } = await start((sent) => [
+    frames.settings([[constants.NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, 1]]),
+    ...TRUNCATED(sent),
+    frames.data(sent.id, 'rest', { end: true }),
+    frames.reset(sent.id, NGHTTP2_NO_ERROR),
+  ])
+  const { stream, exchange, done } = request(LARGE_POST)
+  stream.takes = false
+  await vi.waitFor(() => expect(stream.calls.join('')).toContain('part'))
+  stream.takes = true
+  exchange.drain()
+  await done
+  await service.ping()
+  await request(GET).done
+  expect(stream.calls.at(-1)).toBe('end')
+  expect(service.requests.map(({ connection }) => connection)).toEqual([0, 0])
+})
+
+test.each([
+  [NGHTTP2_REFUSED_STREAM, 1, false],
+  [NGHTTP2_HTTP_1_1_REQUIRED, 1, false],
+  [NGHTTP2_REFUSED_STREAM, 0, true],
+])('GOAWAY with code %i and last stream %i resends a POST: %s', async (code, lastId, isResent) => {
+  const { request } = await start(() => [frames.goAway(lastId, code)])
+  const { exchange, done } = request(EMPTY_POST)
+  const resend = vi.spyOn(exchange, 'resend').mockReturnValue(false)
+  await done
+  expect(resend.mock.calls.length > 0).toBe(isResent)
+})
+
+test('a request that is refused during its response is not sent again', async () => {
+  const { request, service } = await start((sent) => [
+    ...TRUNCATED(sent),
+    frames.reset(sent.id, NGHTTP2_REFUSED_STREAM),
+  ])
+  const { stream, done } = request(EMPTY_POST)
+  await done
+  expect([stream.calls.at(-1), service.requests.length]).toEqual(['reset', 1])
 })

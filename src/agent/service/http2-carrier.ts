@@ -9,22 +9,11 @@ import {
   sendFields,
   sendRequestHead,
 } from '../../net/http/http2-fields.ts'
+import { Http2ResponseBody } from '../../net/http/http2-response-body.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import type { ServiceRequest } from './service-request.ts'
 
-const {
-  NGHTTP2_CANCEL,
-  NGHTTP2_FLAG_END_STREAM,
-  NGHTTP2_HTTP_1_1_REQUIRED,
-  NGHTTP2_NO_ERROR,
-  NGHTTP2_REFUSED_STREAM,
-} = constants
-
-/** The service has certainly not processed a request that ends so (RFC 9113 §8.7). */
-const UNPROCESSED: ReadonlySet<number> = new Set([
-  NGHTTP2_REFUSED_STREAM,
-  NGHTTP2_HTTP_1_1_REQUIRED,
-])
+const { NGHTTP2_FLAG_END_STREAM } = constants
 
 const NO_TRAILERS: Fields = []
 
@@ -38,8 +27,9 @@ export class Http2Carrier implements ServiceCarrier {
   private readonly method: string
   private readonly connection: Http2Connection
   private readonly stream: ClientHttp2Stream
+  private readonly body: Http2ResponseBody
   private requestTrailers: Fields = NO_TRAILERS
-  private responseTrailers: Fields | undefined
+  private responseTrailers: Fields = NO_TRAILERS
   private error: Error | undefined
   private isOver = false
 
@@ -61,6 +51,7 @@ export class Http2Carrier implements ServiceCarrier {
       connection.request(headers, options),
     )
     this.stream = stream
+    this.body = new Http2ResponseBody(stream)
     stream.on('wantTrailers', () => this.sendTrailers())
     stream.on('headers', (_headers: unknown, _flags: unknown, lines: Fields) =>
       this.informational(lines),
@@ -96,18 +87,17 @@ export class Http2Carrier implements ServiceCarrier {
   }
 
   resume(): void {
-    // Before there is a response, this would discard its first bytes.
-    if (this.stream.listenerCount('data') > 0) this.stream.resume()
+    this.body.resume()
   }
 
   release(isRequestComplete: boolean): void {
     this.isOver = true
-    if (!isRequestComplete) this.stream.close(NGHTTP2_CANCEL)
+    if (!isRequestComplete) this.body.cancel()
   }
 
   cancel(): void {
     this.isOver = true
-    this.stream.close(NGHTTP2_CANCEL)
+    this.body.cancel()
   }
 
   private sendTrailers(): void {
@@ -122,43 +112,31 @@ export class Http2Carrier implements ServiceCarrier {
 
   private responded(flags: number, lines: Fields): void {
     if (this.isOver) return
-    const { handler, stream } = this
+    const { handler } = this
     const { response } = handler
     const isEmpty = (flags & NGHTTP2_FLAG_END_STREAM) !== 0
     const framed = framedResponse(responseHead(lines), this.method, isEmpty)
     if (framed instanceof HttpViolation) return handler.refusedResponse(framed)
     response.head(framed.head, framed.framing)
     response.flush()
-    stream.on('data', (bytes: Buffer) => this.received(bytes))
-    stream.on('end', () => this.ended())
-  }
-
-  private received(bytes: Uint8Array): void {
     if (this.isOver) return
-    const { response } = this.handler
-    response.data(bytes)
-    if (!response.writable) this.stream.pause()
-  }
-
-  /**
-   * The body is over. Node also says so when the service or the connection ended the stream early:
-   * `close` follows, and reports the failure.
-   */
-  private ended(): void {
-    const { stream, responseTrailers } = this
-    const isWhole = responseTrailers !== undefined || (stream.rstCode ?? 0) === NGHTTP2_NO_ERROR
-    if (!this.isOver && isWhole) this.handler.response.end(responseTrailers ?? NO_TRAILERS)
+    this.body.read(framed.framing, {
+      data: (bytes) => {
+        response.data(bytes)
+        return response.writable
+      },
+      end: () => response.end(this.responseTrailers),
+    })
   }
 
   private closed(): void {
     if (this.isOver) return
     this.isOver = true
     const { handler, connection, stream } = this
-    const isUnprocessed = UNPROCESSED.has(stream.rstCode)
     const hasResponse = handler.response.status !== 0
     // The service may have closed a connection that was idle before the request arrived.
-    const mayBeUnread = connection.hasServed && !hasResponse && handler.isReplayable
-    if ((isUnprocessed || mayBeUnread) && handler.resend()) return
+    const mayBeUnread = connection.hasServed && handler.isReplayable
+    if (!hasResponse && (connection.hasRefused(stream) || mayBeUnread) && handler.resend()) return
     handler.lost(this.error)
   }
 }

@@ -5,8 +5,9 @@ import { withoutHopByHop } from '../../http1/hop-by-hop.ts'
 import { type Fields, withoutField } from '../../http1/head/fields.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import { framedResponse, responseHead, sendFields, sendRequestHead } from './http2-fields.ts'
+import { Http2ResponseBody } from './http2-response-body.ts'
 
-const { NGHTTP2_CANCEL, NGHTTP2_FLAG_END_STREAM, NGHTTP2_NO_ERROR } = constants
+const { NGHTTP2_FLAG_END_STREAM } = constants
 
 /**
  * An HTTP/1.1 server that passes its requests to an HTTP/2 server of the same program, over one
@@ -19,7 +20,10 @@ export function createHttp2Bridge(accept: (connection: Duplex) => void): Server 
   const openSession = (): ClientHttp2Session => {
     const connection = new MemoryConnection()
     accept(connection.peer)
-    return connect('http://localhost', { createConnection: () => connection }).on('error', () => {})
+    const opened = connect('http://localhost', { createConnection: () => connection })
+    // Node 20.19 keeps a session without a connection as long as it has streams.
+    connection.once('close', () => opened.destroy())
+    return opened.on('error', () => {})
   }
   return createServer({ requestTimeout: 0 }, (request, response) => {
     if (session === undefined || session.closed || session.destroyed) session = openSession()
@@ -81,7 +85,9 @@ function forward(
 }
 
 function passResponse(stream: ClientHttp2Stream, method: string, response: ServerResponse): void {
+  const body = new Http2ResponseBody(stream)
   stream.on('response', (_headers: unknown, flags: number, lines: Fields) => {
+    if (response.destroyed) return
     const isEmpty = (flags & NGHTTP2_FLAG_END_STREAM) !== 0
     const framed = framedResponse(responseHead(lines), method, isEmpty)
     if (framed instanceof HttpViolation) {
@@ -93,22 +99,18 @@ function passResponse(stream: ClientHttp2Stream, method: string, response: Serve
     const isChunked = framed.framing.kind === 'chunked'
     response.writeHead(status, isChunked ? fields : withoutField(fields, 'trailer'))
     if (!isEmpty) response.flushHeaders()
-    stream.pipe(response, { end: false })
+    body.read(framed.framing, { data: (bytes) => response.write(bytes), end: () => response.end() })
   })
   stream.on('trailers', (_trailers: unknown, _flags: unknown, lines: Fields) => {
     response.addTrailers(pairsOf(lines))
   })
-  // A truncated response must not end cleanly.
-  stream.on('end', () => {
-    if ((stream.rstCode ?? 0) === NGHTTP2_NO_ERROR) response.end()
-  })
   stream.on('error', () => {})
+  // A missing or truncated response must not end cleanly.
   stream.on('close', () => {
     if (!response.writableEnded) response.destroy()
   })
-  response.on('close', () => {
-    if (!stream.closed) stream.close(NGHTTP2_CANCEL)
-  })
+  response.on('drain', () => body.resume())
+  response.on('close', () => body.cancel())
 }
 
 function pairsOf(lines: Fields): [string, string][] {

@@ -37,6 +37,17 @@ const CANCELLED_MAX = 500
 /** A cancelled request that waited for so long without a byte from the service is a bad sign. */
 const SILENCE_MS = 1_000
 
+/** A service begins with its SETTINGS (RFC 9113 §3.4). */
+const SETTINGS_TIMEOUT_MS = 10_000
+
+/** How long a service has to close its side of a finished connection. Node would wait for ever. */
+const LINGER_MS = 2_000
+
+const REFUSALS: ReadonlySet<number> = new Set([
+  constants.NGHTTP2_REFUSED_STREAM,
+  constants.NGHTTP2_HTTP_1_1_REQUIRED,
+])
+
 export interface Http2ConnectionOptions {
   /** Such as `https://service:8443`. */
   readonly origin: string
@@ -49,6 +60,8 @@ export interface Http2ConnectionOptions {
   readonly requiresHttp1: () => void
   /** The service has said how many requests it takes at once. */
   readonly settled: () => void
+  /** It has not said so in time. `closed` follows. */
+  readonly timedOut: () => void
   readonly closed: () => void
 }
 
@@ -60,6 +73,8 @@ export class Http2Connection {
   private streamCount = 0
   private cancelledCount = 0
   private isRetired = false
+  private goAway: { readonly code: number; readonly lastStreamId: number } | undefined
+  private linger: NodeJS.Timeout | undefined
   /** Whether the service has said how many requests it takes at once. Until then they are 100. */
   isSettled = false
   /** Whether it has completed a request, so that the service may have closed it meanwhile. */
@@ -84,13 +99,25 @@ export class Http2Connection {
     this.session.setTimeout(options.idleTimeoutMs, () => {
       if (this.streamCount === 0) this.retire()
     })
+    const deadline = setTimeout(() => this.timedOut(), SETTINGS_TIMEOUT_MS).unref()
     this.session.once('remoteSettings', () => {
+      clearTimeout(deadline)
       this.isSettled = true
       options.settled()
     })
+    this.session.on('goaway', (code: number, lastStreamId: number) => {
+      this.goAway = { code, lastStreamId }
+      this.retire()
+    })
+    // Node 20.19 keeps a session without a socket as long as it has streams.
+    socket.once('close', () => this.session.destroy())
     // Each request gets the error, too.
     this.session.on('error', () => {})
-    this.session.on('close', options.closed)
+    this.session.on('close', () => {
+      clearTimeout(deadline)
+      clearTimeout(this.linger)
+      options.closed()
+    })
   }
 
   /** Whether it takes another request now. */
@@ -116,9 +143,22 @@ export class Http2Connection {
       // The service may be unreachable by now, and a dead connection must not get every request.
       const isSilent = this.socket.bytesRead === bytesRead
       if (isSilent && performance.now() - sentAtMs > SILENCE_MS) this.retire()
-      if (this.isRetired && this.streamCount === 0) this.session.close()
+      if (this.isRetired || this.session.destroyed) this.closeIfIdle()
     })
     return stream
+  }
+
+  /** Whether the service has certainly not processed a closed stream (RFC 9113 §8.7). */
+  hasRefused({ id = 0, rstCode }: ClientHttp2Stream): boolean {
+    const { goAway } = this
+    // Node copies the code of a GOAWAY to all streams, also to those that the service has taken.
+    const mayBeTaken = goAway?.code === rstCode && id <= goAway.lastStreamId
+    return REFUSALS.has(rstCode) && !mayBeTaken
+  }
+
+  private timedOut(): void {
+    this.destroy(new Error('no HTTP/2 settings received in time'))
+    this.options.timedOut()
   }
 
   private cancelled(): void {
@@ -132,10 +172,21 @@ export class Http2Connection {
    */
   retire(): void {
     this.isRetired = true
-    if (this.streamCount === 0) this.session.close()
+    this.closeIfIdle()
   }
 
-  destroy(): void {
-    this.session.destroy()
+  private closeIfIdle(): void {
+    if (this.streamCount > 0 || this.socket.destroyed) return
+    this.session.close()
+    this.destroySocketLater()
+  }
+
+  private destroySocketLater(): void {
+    this.linger ??= setTimeout(() => this.socket.destroy(), LINGER_MS).unref()
+  }
+
+  destroy(error?: Error): void {
+    this.session.destroy(error)
+    this.destroySocketLater()
   }
 }

@@ -1,12 +1,13 @@
 import { once } from 'node:events'
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { frames } from '../../../test/support/http2-frames.ts'
 import { Http2Connection } from './http2-connection.ts'
 import { Http2Pool, type Http2PoolOptions } from './http2-pool.ts'
 
 beforeEach(() => {
-  vi.useFakeTimers({ toFake: ['performance'] })
+  vi.useFakeTimers({ toFake: ['performance', 'setTimeout', 'clearTimeout'] })
 })
 
 afterEach(() => {
@@ -126,4 +127,46 @@ test('after 500 cancelled requests a connection only completes those in progress
   streams[0]?.respond({}, { endStream: true })
   await once(pending.resume(), 'close')
   await vi.waitFor(() => expect(session?.closed).toBe(true))
+})
+
+/** A connection to a service that sends nothing by itself and never closes. */
+async function startMute() {
+  const server = createTcpServer({ allowHalfOpen: true }, (socket) => {
+    socket.on('error', () => {}).resume()
+    onTestFinished(() => void socket.destroy())
+  })
+  onTestFinished(() => void server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { port } = server.address() as AddressInfo
+  const { pool } = await start({ address: { host: '127.0.0.1', port } })
+  const [first, accepted] = await Promise.all([obtain(pool), once(server, 'connection')])
+  return { pool, first, socket: accepted[0] as Socket }
+}
+
+test('without SETTINGS in time the requests fail, and the next one dials again', async () => {
+  const { pool, first } = await startMute()
+  const pending = request(first)
+  first.retire()
+  const waiting = obtain(pool)
+  vi.advanceTimersByTime(10_000)
+  await expect(waiting).rejects.toThrow('ETIMEDOUT')
+  expect(pending.destroyed).toBe(true)
+  expect((await obtain(pool)) === first).toBe(false)
+})
+
+test.each(['client', 'service'])('a session that the %s ends releases its socket', async (side) => {
+  const { first, socket } = await startMute()
+  socket.write(frames.settings())
+  await vi.waitFor(() => expect(first.isSettled).toBe(true))
+  vi.advanceTimersByTime(10_000)
+  expect(first.hasRoom).toBe(true)
+  if (side === 'client') first.retire()
+  else socket.write(frames.goAway(0, constants.NGHTTP2_NO_ERROR))
+  await once(socket, 'end')
+  vi.advanceTimersByTime(10_000)
+  // Only a closed socket responds with a reset.
+  await vi.waitFor(() => {
+    socket.write(frames.ping())
+    expect(socket.destroyed).toBe(true)
+  })
 })

@@ -147,6 +147,7 @@ export class Http2Pool {
       retireAtMs: ageMaxMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + ageMs,
       requiresHttp1: () => this.useHttp1(),
       settled: () => this.share(connection),
+      timedOut: () => this.tellWaiting(DIAL_TIMED_OUT),
       closed: () => {
         this.connections.delete(connection)
         this.dialIfFull()
