@@ -123,14 +123,13 @@ test('Http2Connection: a flooding client that does not read its GOAWAY is closed
 
 test('Http2Connection: a client that sent GOAWAY and reads nothing is closed in time', async () => {
   const { socket, connection, send, burst } = connected()
-  connection.configure({ ...LIMITS, writeMs: 10_000 })
   await burst(1)
   socket.stopReading()
   send([frames.goAway(0, 0), reset(1)])
   await settled()
   send(Array.from({ length: 10_001 }, frames.ping))
   await expect.poll(() => connection.requestCount).toBe(0)
-  connection.tick(performance.now() + 10_000)
+  connection.tick(performance.now() + 5 * 60_000)
   expect(socket.destroyed).toBe(true)
 })
 
@@ -161,7 +160,7 @@ test('Http2Connection: blocked responses that are reset with NO_ERROR are freed'
   await expect.poll(() => connection.requestCount).toBe(0)
 })
 
-test('Http2Connection: a small piece of a body does not keep its whole read in memory', async () => {
+test('Http2Connection: a small piece of a body does not keep its whole read', async () => {
   const { connection, streams, send } = connected()
   send([frames.head(1, http2Head('POST', '/')), frames.head(3, http2Head('POST', '/'))])
   await expect.poll(() => streams).toHaveLength(2)
@@ -171,4 +170,15 @@ test('Http2Connection: a small piece of a body does not keep its whole read in m
   new Http2RequestBody(connection, received, true).read({ data, end: () => {} })
   send([frames.data(1, 'a'), frames.data(3, 'b'.repeat(16_000))])
   await expect.poll(() => sizes).toEqual([1])
+})
+
+test('Http2Connection: a request behind a frame that ends the session is dropped', async () => {
+  const { socket, connection, streams, send, burst } = connected()
+  await burst(1)
+  streams.pop()?.respond({}, { endStream: true })
+  await expect.poll(() => connection.requestCount).toBe(0)
+  const post = [frames.head(3, http2Head('POST', '/')), frames.data(3, 'a', { end: true })]
+  send([frames.goAway(0, constants.NGHTTP2_INTERNAL_ERROR), ...post])
+  await expect.poll(() => socket.destroyed).toBe(true)
+  expect(streams).toEqual([])
 })

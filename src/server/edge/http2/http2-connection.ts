@@ -52,6 +52,9 @@ const CONTROL_FRAMES_MAX = 10_000
 /** The same in one read. Such clients wait for each acknowledgement. */
 const CONTROL_FRAMES_AT_ONCE_MAX = 1_000
 
+/** How long the client of a closing connection may take to read the end of its last response. */
+const LAST_BYTES_MS = 5 * 60_000
+
 /** Bytes of a body that a client may send before the service has taken them. */
 const STREAM_WINDOW_BYTES = 256 * 1024
 
@@ -133,6 +136,8 @@ export class Http2Connection implements Ticking {
   private readonly resets: FloodMeter
   private readonly controlFrames = new FloodMeter(CONTROL_FRAMES_MAX)
   private idleSinceMs = performance.now()
+  /** The session is destroyed, or will be behind this read. */
+  private isEnded = false
 
   constructor(socket: Socket, limits: Http2Limits, { tick, handler }: Http2ConnectionOptions) {
     this.socket = socket
@@ -159,6 +164,7 @@ export class Http2Connection implements Ticking {
         enableConnectProtocol: limits.takesWebSockets,
       },
     })
+    this.deferDestroy()
     this.session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     this.watch = new SessionWatch(this.session, socket)
     this.session.on(
@@ -218,10 +224,10 @@ export class Http2Connection implements Ticking {
   }
 
   tick(nowMs: number): void {
-    const { idleMs, writeMs } = this.limits
+    const { idleMs } = this.limits
     // node:http2 waits until the client has read everything, which it may never do.
     if (this.session.closed && this.requests.size === 0) {
-      if (writeMs > 0 && nowMs - this.idleSinceMs >= writeMs) this.destroy()
+      if (nowMs - this.idleSinceMs >= LAST_BYTES_MS) this.destroy()
       return
     }
     if (this.session.destroyed) return this.destroy()
@@ -230,6 +236,20 @@ export class Http2Connection implements Ticking {
     if (fault !== undefined) this.faulty(fault)
     else if (this.requests.size > 0) this.checkReaders(nowMs)
     else if (idleMs > 0 && nowMs - this.idleSinceMs >= idleMs) this.close()
+  }
+
+  /**
+   * node:http2 destroys a session in the middle of a read, for example at a GOAWAY with an error.
+   * Node 22.24 aborts the process if a new stream follows in that read.
+   */
+  private deferDestroy(): void {
+    const destroy = this.session.destroy.bind(this.session)
+    this.session.destroy = (...reason) => {
+      if (this.isEnded) return
+      this.isEnded = true
+      this.paced.pause()
+      process.nextTick(destroy, ...reason)
+    }
   }
 
   private faulty(fault: SessionFault): void {
@@ -248,6 +268,7 @@ export class Http2Connection implements Ticking {
   private received(stream: ServerHttp2Stream, fields: Fields, endsStream: boolean): void {
     this.watch.useful(this.limits.headBytesMax)
     stream.on('error', () => {})
+    if (this.isEnded) return
     // Such a request (rapid reset, CVE-2023-44487) costs no agent and no service anything.
     if (this.paced.isCancelled(stream.id as number)) {
       this.paced.slowDown()
@@ -318,7 +339,7 @@ export class Http2Connection implements Ticking {
   }
 
   private flooded(): void {
-    if (this.session.destroyed) return
+    if (this.isEnded) return
     this.handler.flooded(this.socket)
     this.session.destroy(FLOODED, constants.NGHTTP2_ENHANCE_YOUR_CALM)
   }
