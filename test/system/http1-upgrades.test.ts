@@ -209,3 +209,25 @@ test('an upgrade whose body waits for a 100 is an ordinary request', async () =>
   peer.send('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi')
   expect((await client.message()).body.toString()).toBe('hi')
 })
+
+test('a client that does not read the response to a declined upgrade is closed', async () => {
+  const serverFlags = ['--proxy.http.write-timeout', '100ms']
+  const { piko, service } = await pikoWithRawService({ serverFlags })
+  const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
+  client.socket.pause()
+  peer.send('HTTP/1.1 200 OK\r\nContent-Length: 40000000\r\n\r\n')
+  peer.send(Buffer.alloc(40_000_000))
+  const exceeded = 'piko_limits_exceeded_total{limit="proxy.http.write_timeout"}'
+  await expect.poll(async () => piko.metric(exceeded), { timeout: 20_000 }).toBe(1)
+})
+
+test('a connection on which the service refused an upgrade serves no other client', async () => {
+  const { piko, service } = await pikoWithRawService()
+  const { client, peer } = await opened(piko, service, `${ASK}\r\n`)
+  peer.send('HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n')
+  await client.message()
+  const other = await piko.dial()
+  other.send(`GET /other HTTP/1.1\r\n${TO}\r\n`)
+  await expect.poll(() => service.accepted).toBe(2)
+  expect(await peer.rest()).toBe('')
+})

@@ -72,7 +72,9 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     const { service, reader, handler } = this
     // Early bytes of an upgrade that the service did not accept were never sent to it.
     const mayServeAgain = handler.response.keepsAlive && isRequestComplete && !reader.bodyMayFollow
-    if (!mayServeAgain) return service.destroy()
+    // A service that has refused an upgrade may have stopped reading HTTP, as node:http does.
+    const isRefusedUpgrade = this.request.upgrade !== undefined && handler.response.status >= 300
+    if (!mayServeAgain || isRefusedUpgrade) return service.destroy()
     if (offersBoundLogin(handler.response.fields)) this.service.bind(this.request.connectionId)
     this.options.pool.release(service)
   }

@@ -144,7 +144,7 @@ export class SocketPool {
     this.earlyCloseUntilMs = nowMs + EARLY_CLOSE_MEMORY_MS
   }
 
-  /** A new connection that can be detached, and so cannot be taken again. */
+  /** A new connection that can be detached for another protocol. */
   dialDetachable(user: PooledSocketHandler): PooledSocket {
     const pooled = new PooledSocket(user, this.options.tick)
     this.connect(pooled, undefined)

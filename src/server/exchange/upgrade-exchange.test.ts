@@ -50,6 +50,7 @@ function asked(
     release: () => {},
     body: Buffer.from(body),
     early: Buffer.from(early),
+    declined: () => {},
     mayKeep: () => mayKeep,
     kept: (bytes) => kept.push(bytes.toString()),
     upgrade: 'chat',
@@ -304,4 +305,14 @@ test('UpgradeExchange: a request that was refused is over', async () => {
   expect(client.sent).toContain('HTTP/1.1 400')
   expect(client.sent).not.toContain('101')
   expect(upstream.stream.consumedBytes).toBe(0)
+})
+
+test('UpgradeExchange: the next request waits until a declining response was sent', async () => {
+  const { client, kept, send } = asked()
+  client.stopReading()
+  await send('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nno')
+  expect(kept).toEqual([])
+  client.readOn()
+  await settled()
+  expect(kept).toEqual([''])
 })

@@ -31,6 +31,8 @@ export interface UpgradeExchangeOptions extends AttemptsOptions {
   readonly body: Uint8Array
   /** Bytes that the client sent right behind its request. */
   readonly early: Buffer
+  /** The service has begun a response other than 101. */
+  readonly declined: () => void
   /** Whether the client's connection may serve another request if this one is not granted. */
   readonly mayKeep: () => boolean
   /** It may: `early` are the bytes that came of the next one. Called once. */
@@ -207,6 +209,7 @@ export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
       const switching = ['Connection', 'Upgrade', 'Upgrade', protocol]
       return this.writeHead(head, [...this.responseFields, ...switching])
     }
+    this.options.declined()
     const isChunked = framing.kind === 'chunked'
     const keepsClient = framing.kind !== 'until-close' && this.waiting.isQuiet && mayKeep()
     const connection = ['Connection', keepsClient ? 'keep-alive' : 'close']
@@ -227,8 +230,12 @@ export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
     }
     this.setState({ kind: 'kept' })
     socket.off('drain', this.repay)
-    attempts.close()
-    this.options.kept(this.waiting.release())
+    // Else the responses for a client that reads nothing would pile up.
+    socket.write('', () => {
+      if (socket.destroyed) return
+      attempts.close()
+      this.options.kept(this.waiting.release())
+    })
   }
 
   private writeHead(head: ResponseHead, fields: Fields): void {

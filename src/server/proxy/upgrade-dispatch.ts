@@ -87,6 +87,7 @@ export class UpgradeDispatch {
       early: client.detach(),
       headBytesMax: config().http.maxHeaderBytes,
       connections: tcp.connections,
+      declined: () => void (client.isUpgradeDeclined = true),
       mayKeep: () => !isLeaving() && client.keepsConnection,
       kept: (early) => client.reattach(early),
     })

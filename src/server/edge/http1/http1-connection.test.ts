@@ -204,7 +204,7 @@ test('Http1Connection: a client that sends far ahead is not read on', async () =
   expect(paths()).toEqual(['/1'])
 })
 
-test('Http1Connection: reading a complete body does not lift the limit of bytes ahead', async () => {
+test('Http1Connection: reading a complete body keeps the limit of bytes ahead', async () => {
   const { client, receive, requests } = connected()
   await receive('POST / HTTP/1.1\r\nHost: e\r\nContent-Length: 1\r\n\r\nx'.repeat(2_000))
   const { body } = requests[0] as Http1Request

@@ -123,9 +123,11 @@ export class Http1Connection implements RequestHandler, Timed {
     return this.state.kind === 'inFlight' || this.state.kind === 'detached'
   }
 
-  /** Whether a request is in flight, and the socket is not detached. */
+  /** Whether the client may be waiting for bytes of an HTTP response. */
   get isResponding(): boolean {
-    return this.state.kind === 'inFlight'
+    const { state } = this
+    if (state.kind === 'detached') return state.request.isUpgradeDeclined
+    return state.kind === 'inFlight' || state.kind === 'closing'
   }
 
   /** Whether the connection closes behind the response to the request in flight. */

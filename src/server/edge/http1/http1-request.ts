@@ -32,6 +32,8 @@ export class Http1Request implements ClientRequest {
   readonly response: Http1ResponseWriter
   /** Whether the whole response was sent. */
   isResponded = false
+  /** Whether the detached socket carries an ordinary response, and no other protocol. */
+  isUpgradeDeclined = false
 
   constructor(connection: RequestConnection, head: RequestHead, framing: BodyFraming) {
     this.connection = connection
