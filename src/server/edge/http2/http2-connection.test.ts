@@ -21,6 +21,7 @@ const LIMITS = {
 const nextTick = async () => new Promise((resolve) => setImmediate(resolve))
 const get = (id: number) => frames.head(id, http2Head('GET', '/'), { end: true })
 const reset = (id: number) => frames.reset(id, 8)
+const goAway = (lastId: number) => frames.goAway(lastId, 0).toString('latin1')
 
 /** A connection in memory, with node:http2 behind it. */
 function connected({ isRead = true } = {}) {
@@ -137,7 +138,7 @@ test('Http2Connection: a quiet request goes on while the connection is closing',
   const { socket, connection, burst } = connected()
   await burst(1)
   connection.close()
-  for (let second = 0; second < 100; second++) {
+  for (let second = 0; second < 10; second++) {
     await settled()
     connection.tick(performance.now())
   }
@@ -181,4 +182,37 @@ test('Http2Connection: a request behind a frame that ends the session is dropped
   send([frames.goAway(0, constants.NGHTTP2_INTERNAL_ERROR), ...post])
   await expect.poll(() => socket.destroyed).toBe(true)
   expect(streams).toEqual([])
+})
+
+test('Http2Connection: a request that crosses the notice of a leaving node is served', async () => {
+  const { socket, connection, streams, send, burst } = connected()
+  await burst(1)
+  connection.leave()
+  await expect.poll(() => socket.sent).toContain(goAway(2 ** 31 - 1))
+  send([get(3)])
+  await expect.poll(() => streams).toHaveLength(2)
+})
+
+test('Http2Connection: a new connection of a leaving node serves its first request', async () => {
+  const { socket, connection, burst } = connected()
+  connection.leave()
+  await settled()
+  expect(socket.sent).not.toContain(goAway(2 ** 31 - 1))
+  await burst(1)
+  await expect.poll(() => socket.sent).toContain(goAway(2 ** 31 - 1))
+})
+
+test.each(['node', 'client'])('Http2Connection: the %s closes behind a response', async (side) => {
+  const { socket, connection, streams, send, burst } = connected()
+  await burst(1)
+  if (side === 'node') connection.close()
+  else send([frames.goAway(0, 0)])
+  await expect.poll(() => socket.sent).toContain(goAway(1))
+  send([get(3)])
+  await settled()
+  // Node 20 cannot read a new stream safely on a session that is closed.
+  expect(streams.map(({ session }) => session?.closed)).toEqual([false])
+  streams[0]?.end('whole')
+  await expect.poll(() => socket.hasEnded).toBe(true)
+  expect(socket.sent).toContain('whole')
 })

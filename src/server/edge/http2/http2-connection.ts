@@ -10,6 +10,7 @@ import { queuedBytesOf } from '../../../net/socket/queued-bytes.ts'
 import { FloodMeter } from './flood-meter.ts'
 import { PacedSocket } from './paced-socket.ts'
 import { receiveStream, type ReceivedStream } from './received-stream.ts'
+import { SessionShutdown } from './session-shutdown.ts'
 import { SessionWatch } from './session-watch.ts'
 import type { SessionFault } from './session-watch.ts'
 
@@ -117,12 +118,6 @@ interface Progress {
 /**
  * A client's HTTP/2 connection (RFC 9113). node:http2 reads the frames; each stream is a request.
  *
- *     open ──leave()──▶ leaving ──close()──▶ closing ──▶ closed
- *
- * `leaving`: the client was asked to open another connection, and requests that are on their way
- * are served. `closing`: streams in flight end, and later ones are refused, which clients may
- * repeat.
- *
  * The file is long because each limit of node:http2 stands beside the code that relies on it.
  */
 export class Http2Connection implements Ticking {
@@ -132,12 +127,11 @@ export class Http2Connection implements Ticking {
   private limits: Http2Limits
   private readonly requests = new Map<ServerHttp2Stream, Progress>()
   private readonly paced: PacedSocket
+  private readonly shutdown: SessionShutdown
   private readonly watch: SessionWatch
   private readonly resets: FloodMeter
   private readonly controlFrames = new FloodMeter(CONTROL_FRAMES_MAX)
   private idleSinceMs = performance.now()
-  /** The session is destroyed, or will be behind this read. */
-  private isEnded = false
 
   constructor(socket: Socket, limits: Http2Limits, { tick, handler }: Http2ConnectionOptions) {
     this.socket = socket
@@ -164,7 +158,7 @@ export class Http2Connection implements Ticking {
         enableConnectProtocol: limits.takesWebSockets,
       },
     })
-    this.deferDestroy()
+    this.shutdown = new SessionShutdown(this.session, this.paced)
     this.session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     this.watch = new SessionWatch(this.session, socket)
     this.session.on(
@@ -206,17 +200,18 @@ export class Http2Connection implements Ticking {
   abort(stream: ServerHttp2Stream): void {
     const progress = this.requests.get(stream)
     if (progress !== undefined) progress.isAborted = true
-    stream.destroy(BROKE_OFF)
+    // A reset in the middle of a read makes Node 20 use freed memory.
+    process.nextTick(() => stream.destroy(BROKE_OFF))
   }
 
   /** Asks the client to use another connection from now on (RFC 9113 §6.8). */
   leave(): void {
-    if (!this.session.destroyed) this.session.goaway(constants.NGHTTP2_NO_ERROR, 2 ** 31 - 1)
+    this.shutdown.leave()
   }
 
   /** Closes the connection when the requests in flight have their responses. */
   close(): void {
-    if (!this.session.destroyed) this.session.close()
+    this.shutdown.close()
   }
 
   destroy(): void {
@@ -226,7 +221,7 @@ export class Http2Connection implements Ticking {
   tick(nowMs: number): void {
     const { idleMs } = this.limits
     // node:http2 waits until the client has read everything, which it may never do.
-    if (this.session.closed && this.requests.size === 0) {
+    if (this.session.closed) {
       if (nowMs - this.idleSinceMs >= LAST_BYTES_MS) this.destroy()
       return
     }
@@ -236,20 +231,6 @@ export class Http2Connection implements Ticking {
     if (fault !== undefined) this.faulty(fault)
     else if (this.requests.size > 0) this.checkReaders(nowMs)
     else if (idleMs > 0 && nowMs - this.idleSinceMs >= idleMs) this.close()
-  }
-
-  /**
-   * node:http2 destroys a session in the middle of a read, for example at a GOAWAY with an error.
-   * Node 22.24 aborts the process if a new stream follows in that read.
-   */
-  private deferDestroy(): void {
-    const destroy = this.session.destroy.bind(this.session)
-    this.session.destroy = (...reason) => {
-      if (this.isEnded) return
-      this.isEnded = true
-      this.paced.pause()
-      process.nextTick(destroy, ...reason)
-    }
   }
 
   private faulty(fault: SessionFault): void {
@@ -268,7 +249,7 @@ export class Http2Connection implements Ticking {
   private received(stream: ServerHttp2Stream, fields: Fields, endsStream: boolean): void {
     this.watch.useful(this.limits.headBytesMax)
     stream.on('error', () => {})
-    if (this.isEnded) return
+    if (!this.shutdown.takesRequests) return
     // Such a request (rapid reset, CVE-2023-44487) costs no agent and no service anything.
     if (this.paced.isCancelled(stream.id as number)) {
       this.paced.slowDown()
@@ -281,6 +262,7 @@ export class Http2Connection implements Ticking {
       sinceMs: performance.now(),
       isAborted: false,
     })
+    this.shutdown.requestBegan()
     stream.once('close', () => this.closed(stream))
     // node:http2 may keep a stream that was reset until its bytes are read.
     if (stream.closed) stream.destroy()
@@ -290,6 +272,7 @@ export class Http2Connection implements Ticking {
   private closed(stream: ServerHttp2Stream): void {
     const progress = this.requests.get(stream)
     this.requests.delete(stream)
+    this.shutdown.requestEnded()
     this.idleSinceMs = performance.now()
     progress?.inFlight?.clientGone()
     const isReset = stream.aborted && progress?.isAborted === false
@@ -339,7 +322,7 @@ export class Http2Connection implements Ticking {
   }
 
   private flooded(): void {
-    if (this.isEnded) return
+    if (this.shutdown.isEnded) return
     this.handler.flooded(this.socket)
     this.session.destroy(FLOODED, constants.NGHTTP2_ENHANCE_YOUR_CALM)
   }

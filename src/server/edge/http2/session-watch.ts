@@ -90,8 +90,6 @@ export class SessionWatch {
   }
 
   private ping(): void {
-    // After `close` node:http2 sends no PING, although requests go on.
-    if (this.session.closed) return
     this.pingTicks = 0
     this.writtenBytesBeforePing = this.socket.bytesWritten
     this.session.ping((error) => {
