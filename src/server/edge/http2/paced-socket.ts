@@ -26,6 +26,7 @@ export class PacedSocket extends Duplex implements Flushable {
   private readonly queue: FrameQueue
   private groupsPerTick = 1
   private isDue = false
+  private isStopped = false
 
   constructor(socket: Socket, tick: TickFlush, handler: PacedSocketHandler) {
     super()
@@ -54,8 +55,15 @@ export class PacedSocket extends Duplex implements Flushable {
     this.groupsPerTick = Math.max(this.groupsPerTick - 1, 1)
   }
 
+  /** node:http2 gets no more bytes, not even those that wait in this stream. It may still write. */
+  stopReading(): void {
+    this.isStopped = true
+    this.removeAllListeners('data')
+    this.socket.pause()
+  }
+
   private received(chunk: Buffer): void {
-    if (!this.writable) return
+    if (this.isStopped) return
     this.queue.push(chunk)
     this.handler.queued(this.queue.streamCount)
     if (this.queue.isFull) this.socket.pause()
@@ -70,7 +78,7 @@ export class PacedSocket extends Duplex implements Flushable {
 
   flushTick(): void {
     this.isDue = false
-    if (!this.writable || this.isPaused()) return
+    if (this.isStopped || this.isPaused()) return
     for (const piece of this.queue.take(this.groupsPerTick)) this.push(piece)
     if (!this.queue.isFull) this.socket.resume()
     this.passSoon()

@@ -1,5 +1,5 @@
 import type { ServerHttp2Session } from 'node:http2'
-import type { Duplex } from 'node:stream'
+import type { PacedSocket } from './paced-socket.ts'
 
 /**
  * A GOAWAY with NO_ERROR and the highest stream id (RFC 9113 §6.8). nghttp2 would ignore all
@@ -27,14 +27,13 @@ type State = 'open' | 'leaving' | 'closing' | 'ended'
  */
 export class SessionShutdown {
   private readonly session: ServerHttp2Session
-  private readonly socket: Duplex
+  private readonly socket: PacedSocket
   private readonly closeSession: () => void
   private state: State = 'open'
   private requestCount = 0
   private hasServed = false
 
-  /** `socket` is the one that the session reads and writes. */
-  constructor(session: ServerHttp2Session, socket: Duplex) {
+  constructor(session: ServerHttp2Session, socket: PacedSocket) {
     this.session = session
     this.socket = socket
     this.closeSession = session.close.bind(session)
@@ -43,7 +42,7 @@ export class SessionShutdown {
     session.destroy = (...reason) => {
       if (this.isEnded) return
       this.state = 'ended'
-      socket.pause()
+      socket.stopReading()
       process.nextTick(destroy, ...reason)
     }
   }
@@ -85,10 +84,10 @@ export class SessionShutdown {
     if (this.socket.writable) this.socket.write(NOTICE)
   }
 
+  /** node:http2 sends its last frames, and keeps the socket until the client has read them. */
   private endIfIdle(): void {
     if (this.requestCount > 0) return
-    // The socket of a closed session stays until its client has read everything.
+    this.socket.stopReading()
     this.closeSession()
-    this.session.destroy()
   }
 }
