@@ -69,13 +69,13 @@ export class FrameQueue {
   /** Adds bytes, which must not change until they are taken. */
   push(chunk: Uint8Array): void {
     const chunkOffset = this.pushedBytes
+    const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length)
     this.chunks.push(chunk)
     this.pushedBytes += chunk.length
     while (this.frameOffset + this.headerBytes < this.pushedBytes) {
-      const byte = chunk[this.frameOffset + this.headerBytes - chunkOffset] as number
-      this.header.setUint8(this.headerBytes, byte)
-      this.headerBytes += 1
-      if (this.headerBytes === HEADER_BYTES) this.readHeader()
+      const at = this.frameOffset + this.headerBytes - chunkOffset
+      if (this.headerBytes === 0 && at + HEADER_BYTES <= chunk.length) this.readHeader(view, at)
+      else this.addHeaderByte(view.getUint8(at))
     }
     if (this.controlFrameCount > 0) this.handler.controlFrames(this.controlFrameCount)
     this.controlFrameCount = 0
@@ -104,10 +104,17 @@ export class FrameQueue {
     return this.cancelledIds.includes(streamId)
   }
 
-  private readHeader(): void {
-    const payloadBytes = this.header.getUint32(0) >>> 8
-    const type = this.header.getUint8(3)
-    const streamId = this.header.getUint32(5) & 0x7f_ff_ff_ff
+  /** For a header that is split between chunks. */
+  private addHeaderByte(byte: number): void {
+    this.header.setUint8(this.headerBytes, byte)
+    this.headerBytes += 1
+    if (this.headerBytes === HEADER_BYTES) this.readHeader(this.header, 0)
+  }
+
+  private readHeader(view: DataView, at: number): void {
+    const payloadBytes = view.getUint32(at) >>> 8
+    const type = view.getUint8(at + 3)
+    const streamId = view.getUint32(at + 5) & 0x7f_ff_ff_ff
     if (type === HEADERS && streamId > this.lastOpenedId) this.addStream(streamId)
     else this.addFrame()
     this.frameOffset += HEADER_BYTES + payloadBytes
