@@ -1,4 +1,6 @@
 import { constants, type ServerHttp2Stream } from 'node:http2'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeSocket, settled } from '../../../../test/support/fake-socket.ts'
 import { frames, PREFACE } from '../../../../test/support/http2-frames.ts'
@@ -231,4 +233,41 @@ test('Http2Connection: the last frames of a closing connection are sent', async 
   await expect.poll(() => socket.hasEnded).toBe(true)
   expect(socket.sent).toContain(goAway(1))
   expect(socket.sent).toContain(frames.reset(1, 2).toString('latin1'))
+})
+
+/** Loses a client within its trailers and within a write. Nothing else refers to the socket. */
+async function lostInTrailers(isAborted: boolean): Promise<WeakRef<FakeSocket>> {
+  const socket = new FakeSocket()
+  const post = frames.head(1, http2Head('POST', '/'))
+  const trailers = frames.head(1, [['x-part', 'one']], { end: true, continues: true })
+  socket.push(Buffer.concat([PREFACE, frames.settings(), post, trailers]))
+  const streams: ServerHttp2Stream[] = []
+  void new Http2Connection(socket.asSocket, LIMITS, {
+    tick: new TickFlush(),
+    handler: {
+      request: (_connection, { stream }) => void streams.push(stream),
+      flooded: () => {},
+      malformed: () => {},
+      stalled: () => {},
+    },
+  })
+  while (streams.length === 0) await nextTick()
+  const stream = streams.pop() as ServerHttp2Stream
+  socket.stopReading()
+  stream.write('unsent')
+  while (socket.writableLength === 0) await nextTick()
+  if (isAborted) stream.destroy()
+  await settled()
+  return new WeakRef(socket.destroy())
+}
+
+test.each([false, true])('Http2Connection: a lost session is collected (%s)', async (isAborted) => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  const socket = await lostInTrailers(isAborted)
+  const isCollected = (): boolean => {
+    collect()
+    return socket.deref() === undefined
+  }
+  await expect.poll(isCollected, { timeout: 20_000 }).toBe(true)
 })

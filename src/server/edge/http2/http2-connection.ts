@@ -10,6 +10,7 @@ import { queuedBytesOf } from '../../../net/socket/queued-bytes.ts'
 import { FloodMeter } from './flood-meter.ts'
 import { PacedSocket } from './paced-socket.ts'
 import { receiveStream, type ReceivedStream } from './received-stream.ts'
+import { SessionKeeper } from './session-keeper.ts'
 import { SessionShutdown } from './session-shutdown.ts'
 import { SessionWatch } from './session-watch.ts'
 import type { SessionFault } from './session-watch.ts'
@@ -127,6 +128,7 @@ export class Http2Connection implements Ticking {
   private limits: Http2Limits
   private readonly requests = new Map<ServerHttp2Stream, Progress>()
   private readonly paced: PacedSocket
+  private readonly keeper: SessionKeeper
   private readonly shutdown: SessionShutdown
   private readonly watch: SessionWatch
   private readonly resets: FloodMeter
@@ -158,6 +160,7 @@ export class Http2Connection implements Ticking {
         enableConnectProtocol: limits.takesWebSockets,
       },
     })
+    this.keeper = new SessionKeeper(this.session, socket)
     this.shutdown = new SessionShutdown(this.session, this.paced)
     this.session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
     this.watch = new SessionWatch(this.session, socket)
@@ -168,7 +171,6 @@ export class Http2Connection implements Ticking {
       },
     )
     this.session.on('error', (error) => this.failed(error))
-    // Node 20.19 keeps the streams of a socket that closes during a write.
     socket.once('close', () => this.session.destroy())
   }
 
@@ -248,6 +250,7 @@ export class Http2Connection implements Ticking {
 
   private received(stream: ServerHttp2Stream, fields: Fields, endsStream: boolean): void {
     this.watch.useful(this.limits.headBytesMax)
+    this.keeper.keepFor(stream)
     stream.on('error', () => {})
     if (!this.shutdown.takesRequests) return
     // Such a request (rapid reset, CVE-2023-44487) costs no agent and no service anything.

@@ -27,6 +27,7 @@ export class PacedSocket extends Duplex implements Flushable {
   private groupsPerTick = 1
   private isDue = false
   private isStopped = false
+  private writeDone: Done | undefined
 
   constructor(socket: Socket, tick: TickFlush, handler: PacedSocketHandler) {
     super()
@@ -35,7 +36,7 @@ export class PacedSocket extends Duplex implements Flushable {
     this.handler = handler
     this.queue = new FrameQueue(handler)
     socket.on('data', (chunk: Buffer) => this.received(chunk)).resume()
-    socket.once('close', () => this.destroy())
+    socket.once('close', () => this.socketClosed())
     // node:http2 pauses while one of its writes is in flight.
     this.on('resume', () => this.passSoon())
   }
@@ -84,17 +85,37 @@ export class PacedSocket extends Duplex implements Flushable {
     this.passSoon()
   }
 
+  /**
+   * Every write succeeds, and this stream lasts until node:http2 has ended it. A session that loses
+   * its socket during a write keeps the streams of that write beyond its own end.
+   */
+  private socketClosed(): void {
+    if (this.writableFinished) this.destroy()
+    else this.once('finish', () => this.destroy())
+    this.written()
+  }
+
+  private readonly written = (): void => {
+    const done = this.writeDone
+    this.writeDone = undefined
+    done?.()
+  }
+
   override _read(): void {}
 
   override _writev(pieces: readonly { chunk: Buffer }[], done: Done): void {
     const last = pieces.at(-1)
+    this.writeDone = done
     this.socket.cork()
-    for (const piece of pieces) this.socket.write(piece.chunk, piece === last ? done : undefined)
+    for (const piece of pieces) {
+      this.socket.write(piece.chunk, piece === last ? this.written : undefined)
+    }
     this.socket.uncork()
   }
 
   override _final(done: Done): void {
-    this.socket.end(done)
+    this.writeDone = done
+    this.socket.end(this.written)
   }
 
   override _destroy(error: Error | null, done: Done): void {
