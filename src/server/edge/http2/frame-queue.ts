@@ -1,10 +1,12 @@
 /** The layout of a connection and of its frames (RFC 9113 §3.4, §4.1, §6). */
 const PREFACE_BYTES = 24
 const HEADER_BYTES = 9
+const DATA = 0
 const HEADERS = 1
 const RST_STREAM = 3
 const SETTINGS = 4
 const PING = 6
+const END_STREAM = 1
 
 /** So many frames cost node:http2 about as much as one new stream. */
 const GROUP_FRAMES_MAX = 64
@@ -25,7 +27,7 @@ interface FrameGroup {
 export interface FrameQueueHandler {
   /** The client has reset a stream whose head is still in the queue. */
   cancelled(): void
-  /** So many PING and SETTINGS frames have arrived in one chunk. */
+  /** So many PING, SETTINGS and empty DATA frames have arrived in one chunk. */
   controlFrames(count: number): void
 }
 
@@ -119,7 +121,9 @@ export class FrameQueue {
     else this.addFrame()
     this.frameOffset += HEADER_BYTES + payloadBytes
     this.headerBytes = 0
-    if (type === PING || type === SETTINGS) this.controlFrameCount += 1
+    const endsStream = (view.getUint8(at + 4) & END_STREAM) !== 0
+    const isEmptyData = type === DATA && payloadBytes === 0 && !endsStream
+    if (type === PING || type === SETTINGS || isEmptyData) this.controlFrameCount += 1
     if (type === RST_STREAM && this.openedIds.delete(streamId)) this.handler.cancelled()
   }
 

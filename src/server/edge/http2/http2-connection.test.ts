@@ -81,6 +81,7 @@ test('Http2Connection: cancelled requests up to the limit are no flood', async (
 test.each([
   ['resets', 501, (id: number) => [get(id), reset(id)]],
   ['streams', 351, (id: number) => [get(id)]],
+  ['empty DATA', 1_001, () => [frames.data(1, '')]],
   ['PINGs', 1_001, () => [frames.ping()]],
 ])('Http2Connection: a flood of %s ends before its first request', async (_name, count, one) => {
   const { socket, streams, flooded, send, newIds } = connected()

@@ -49,7 +49,7 @@ export interface Http2ConnectionOptions {
 /** Streams above the limit that a client may open before it knows the limit, as in node:http2. */
 const EXCESS_STREAMS_MAX = 100
 
-/** PING and SETTINGS frames within a second. Clients that measure the bandwidth send many PINGs. */
+/** PING, SETTINGS and empty DATA per second. Clients that measure the bandwidth send many PINGs. */
 const CONTROL_FRAMES_MAX = 10_000
 /** The same in one read. Such clients wait for each acknowledgement. */
 const CONTROL_FRAMES_AT_ONCE_MAX = 1_000
