@@ -141,8 +141,14 @@ test('Http2Connection: a quiet request goes on while the connection is closing',
   const { socket, connection, burst } = connected()
   await burst(1)
   connection.close()
-  for (let second = 0; second < 10; second++) {
+  for (let second = 0; second < 100; second++) {
+    socket.sent = ''
     await settled()
+    // The client acknowledges PINGs: the same frame with the flag ACK.
+    if (socket.sent.startsWith('\0\0\x08\x06')) {
+      socket.receive(`\0\0\x08\x06\x01${socket.sent.slice(5)}`)
+      await settled()
+    }
     connection.tick(performance.now())
   }
   expect([socket.destroyed, connection.requestCount]).toEqual([false, 1])
