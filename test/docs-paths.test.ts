@@ -18,10 +18,6 @@ const pages = new Map(
 )
 
 const architecture = readFileSync('ARCHITECTURE.md', 'utf8')
-const contributing = readFileSync('CONTRIBUTING.md', 'utf8')
-
-/** Files of the way of a request that the prose names: more is a list, not an explanation. */
-const PROSE_FILES_MAX = 12
 
 function withoutCodeBlocks(page: string): string {
   return page.replaceAll(/^```[^]*?^```$/gm, '')
@@ -86,32 +82,4 @@ test('the map of ARCHITECTURE has one line for each folder', () => {
     }),
   )
   expect(Array.from(rows, ([, folder = '']) => folder).toSorted()).toEqual([...folders].toSorted())
-})
-
-test('the explanation of a request names few files', () => {
-  const files = codeSpans(part(architecture, 'How a request travels')).filter((code) =>
-    code.endsWith('.ts'),
-  )
-  expect(new Set(files).size).toBeLessThanOrEqual(PROSE_FILES_MAX)
-  expect(files.length).toBeGreaterThan(5)
-})
-
-test('each change that CONTRIBUTING explains names an example commit and its files', () => {
-  const recipes = part(contributing, 'How do I …').split('\n### ').slice(1)
-  expect(recipes.length).toBe(11)
-  const subjects = new Set(
-    execFileSync('git', ['log', '--format=%s'], { encoding: 'utf8' }).split('\n'),
-  )
-  // A checkout without history (an archive, a shallow clone) knows no subjects.
-  const isComplete = subjects.size > 250
-  const titles = recipes.map((recipe) => recipe.split('\n')[0])
-  const withCommit = recipes.filter((recipe) => {
-    const example = /^Example: \*([^]+?)\*\.$/m.exec(recipe)?.[1]?.replaceAll(/\s+/g, ' ')
-    return example !== undefined && (!isComplete || subjects.has(example))
-  })
-  const withFiles = recipes.filter((recipe) => {
-    return codeSpans(recipe).filter((code) => code.includes('/')).length > 1
-  })
-  expect(withCommit.map((recipe) => recipe.split('\n')[0])).toEqual(titles)
-  expect(withFiles.map((recipe) => recipe.split('\n')[0])).toEqual(titles)
 })

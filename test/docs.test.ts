@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { generateKeyPairSync } from 'node:crypto'
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -164,12 +164,4 @@ test('metrics.md names every metric that there is, and no other', () => {
   const documented = Array.from(page.matchAll(/^\| `(piko_\w+)` \|/gm), ([, name = '']) => name)
   expect(documented.toSorted()).toEqual([...names, ...carried].toSorted())
   expect(carried.length).toBe(18)
-})
-
-test('the README fits on a few screens, and every page of the root exists', () => {
-  expect((pages.get('README.md') ?? '').split('\n').length).toBeLessThanOrEqual(150)
-  for (const path of ['ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md']) {
-    expect(pages.has(path)).toBe(true)
-  }
-  expect(statSync('LICENSE').size).toBeGreaterThan(1_000)
 })

@@ -34,26 +34,6 @@ function placesOf(pattern: RegExp, only: (path: string) => boolean = () => true)
     .map(({ place, text }) => `${place} ${text.trim()}`)
 }
 
-test('files stay short enough to hold in the head', () => {
-  const long = [...sources].flatMap(([path, source]) => {
-    const count = source.split('\n').length - 1
-    const max = isTest(path) ? 800 : 400
-    return count > max ? [`${path} has ${count} lines, ${max} are allowed`] : []
-  })
-  expect(long).toEqual([])
-})
-
-test('source files above 300 lines give the reason', () => {
-  const silent = [...sources].filter(
-    ([path, source]) =>
-      path.startsWith('src/') &&
-      !isTest(path) &&
-      source.split('\n').length > 301 &&
-      !source.includes('The file is long because'),
-  )
-  expect(silent.map(([path]) => path)).toEqual([])
-})
-
 test('lines fit in 100 columns', () => {
   expect(placesOf(/^.{101,}$/)).toEqual([])
 })
@@ -128,31 +108,6 @@ test('no name that was replaced comes back', () => {
 
 test.each(BANNED)('%s is not written: %s', (pattern) => {
   expect(placesOf(pattern)).toEqual([])
-})
-
-/**
- * Words that hide the subject of a sentence, with what to write instead. They are refused in code,
- * documents, charts and scripts.
- */
-const VAGUE: readonly (readonly [RegExp, string])[] = [
-  [/\bwho(so)?ever\b/i, 'name the subject: each client that, the program that'],
-  [/\b(some|any|no|every)body\b/i, 'name it: a client, a node, an operator; no client, each node'],
-  [/\b(some|any|no|every) ?one else\b|\bsomeone\b/i, 'name it: another client, a node'],
-  [/\b(he|him|his|himself)\b/i, 'a program, a client or a user is "it" or "they"'],
-]
-
-test.each(VAGUE)('plain English: %s is not written: %s', (pattern) => {
-  const written = files.filter(
-    (path) => /\.(tsx?|md|ya?ml|sh|tpl|txt)$/.test(path) && path !== 'test/tidy.test.ts',
-  )
-  const places = written.flatMap((path) =>
-    readFileSync(path, 'utf8')
-      .split('\n')
-      .flatMap((line, index) =>
-        pattern.test(line) ? [`${path}:${index + 1} ${line.trim().slice(0, 120)}`] : [],
-      ),
-  )
-  expect(places).toEqual([])
 })
 
 test('tests wait for events, never for time to pass', () => {

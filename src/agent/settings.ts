@@ -40,10 +40,7 @@ const connectSection = section(
   { help: 'How the agent connects to Piko.' },
 )
 
-/**
- * What all commands of the agent have in common. The file is long because each command has settings
- * of its own beside these.
- */
+/** The settings that all commands of the agent have in common. */
 const programFields = {
   connect: connectSection,
   server: section(

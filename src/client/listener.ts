@@ -66,8 +66,6 @@ export interface ListenerOptions {
   readonly opened: (refusal: PikoError | undefined) => void
 }
 
-// The file is long because it has all that programs use of a listener, with its documentation.
-
 /** How long a connection waits for the program until a warning says so. */
 const UNUSED_WARNING_MS = 5_000
 

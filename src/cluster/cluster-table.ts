@@ -64,8 +64,6 @@ const NO_NODES: ReadonlySet<ClusterNode> = new Set()
  *
  * The local node is listed but never chosen: the router tries local upstreams before the table, and
  * a request goes to another node at most once.
- *
- * The file is long because the table and its inverse change together.
  */
 export class ClusterTable {
   /**

@@ -44,8 +44,6 @@ const EARLY_MS = 1
  * The gossip protocol of one node: bytes and `nowMs` in, calls on the host out. The caller calls
  * `tick` at `deadline`, and reads `deadline` again after every call. `nowMs` is in milliseconds and
  * should be monotonic; a clock that jumps delays the detection of failures, but breaks nothing.
- *
- * The file is long because it has one method for each message and each deadline of the protocol.
  */
 export class Gossiper {
   readonly cluster: ClusterState

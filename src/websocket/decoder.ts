@@ -59,8 +59,6 @@ type State =
  *
  * After a Close, a violation or `stop`, the state is `over` and nothing is decoded. Frames of a
  * server have no mask, which equals a mask of zeros.
- *
- * The file is long because it has one method for each state.
  */
 export class WebSocketDecoder {
   private readonly sink: WebSocketHandler

@@ -46,8 +46,6 @@ const TINY_FRAMES_MAX = 8_192
 /**
  * A stream inside its session. Calls of its user and frames of the peer both go through the table
  * in stream-state.ts. The sender handles outgoing bytes.
- *
- * The file is long because calls of the user and frames of the peer change the same state.
  */
 export class MuxStream implements Stream, Opener, SenderStream {
   readonly id: number

@@ -48,8 +48,6 @@ const NOOP_CREDIT_BYTES = 1_024
  *     tick ─▶ KeepAlive, deadlines ───┴────────────┴──▶ SessionHost (control, data)
  *
  * Errors of the peer end a stream or the session, and never throw.
- *
- * The file is long because it has one method for each kind of frame and each deadline.
  */
 export class Session {
   private readonly host: SessionHost

@@ -96,8 +96,6 @@ const OVER: State = { kind: 'over' }
  *        │                  │                │
  *        │ bad head: 400    │ response complete, 502, 504, declined
  *        └──────────────────┴────────────────┴──▶ over      aborted and reset: from every state
- *
- * The file is long because every event of the stream and of the carrier depends on this one state.
  */
 export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Timed {
   readonly response: ServiceResponse

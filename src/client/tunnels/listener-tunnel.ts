@@ -57,9 +57,6 @@ const SETTLED_MS = { draining: 250, lost: 1_000 } as const
 
 /**
  * A listener's tunnel to a node. It reconnects until the program closes it or a node refuses it.
- *
- * The file is long because each step of a dial and of a drain depends on the state of this one
- * tunnel.
  */
 export class ListenerTunnel implements NodeWaiter {
   private readonly options: ListenerTunnelOptions

@@ -54,8 +54,6 @@ type ChangeHandler = (kind: RecordKind, key: string) => void
  *     put ──▶ RecordSet ──▶ digest ── gossip ──▶ other nodes
  *                 │ ▲                                │
  *        state file └─────────── records.pull ◀──────┘
- *
- * The file is long because the start of a node, its writes and its pulls change the same set.
  */
 export class RecordStore {
   private readonly options: RecordStoreOptions

@@ -65,8 +65,6 @@ export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 
 /**
  * The persistent sessions that carry requests between nodes: one for each node that this one relays
  * to, opened with the first request, and one from each node that relays to this one.
- *
- * The file is long because both directions share their settings and their end.
  */
 export class RelaySessions {
   private readonly options: RelaySessionsOptions

@@ -119,8 +119,6 @@ type State = 'searching' | 'waiting' | 'received' | 'responding' | 'done' | 'clo
  *
  * A client that leaves closes it in any state. Once `received`, the request stays with its
  * upstream.
- *
- * The file is long because every way into and out of these states is here.
  */
 export class Attempts implements Timed {
   private readonly carrier: Carrier

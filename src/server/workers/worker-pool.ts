@@ -61,8 +61,6 @@ const END_MS = 5_000
  *                                            └─ connections ──▶ worker ◀─┴─ relay sessions
  *
  * What the workers advertise is merged into what the node advertises.
- *
- * The file is long because the start, the calls and the end of a worker change the same tables.
  */
 export class WorkerPool {
   /** Those that serve. */

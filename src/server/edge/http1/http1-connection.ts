@@ -88,8 +88,6 @@ const PROBE_MS = 15_000
  * requests that have arrived whole get their responses before `closing`. An upgrade that is not
  * granted returns to `idle` if the service's response leaves the connection usable; else its
  * exchange closes the socket.
- *
- * The file is long because every event of the socket and of the request depends on this one state.
  */
 export class Http1Connection implements RequestHandler, Timed {
   readonly socket: Socket

@@ -118,8 +118,6 @@ interface Progress {
 
 /**
  * A client's HTTP/2 connection (RFC 9113). node:http2 reads the frames; each stream is a request.
- *
- * The file is long because each limit of node:http2 stands beside the code that relies on it.
  */
 export class Http2Connection implements Ticking {
   readonly socket: Socket
