@@ -1,17 +1,19 @@
 # Every target works on a fresh clone: it installs and builds what it needs, only when needed.
 
 SOURCES := $(shell find src dashboard -type f ! -name '*.test.ts' 2>/dev/null) \
-	scripts/bundle.ts scripts/build-commit.ts scripts/build-pages.ts
+	$(wildcard scripts/*.ts scripts/release/*.ts) package.json tsconfig.json LICENSE
 # The build notes the commit that it was made from.
 COMMIT := $(wildcard .git/logs/HEAD)
 INSTALLED := node_modules/.package-lock.json
+# The build writes this file last.
+BUILT := dist/main.js
 
 .PHONY: help piko pico image release chart test-deploy test check demo bench sim soak clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' Makefile
 
-piko: bin/piko ## Build bin/piko
+piko: bin/piko ## Build bin/piko and the SDK
 
 pico: piko
 
@@ -49,12 +51,16 @@ clean: ## Remove everything that was built or installed
 	rm -rf bin build dist coverage node_modules
 
 $(INSTALLED): package-lock.json
-	npm ci
+	npm ci --ignore-scripts
 	@touch $@
 
-bin/piko: $(INSTALLED) $(SOURCES) $(COMMIT)
-	npm run --silent bundle
+$(BUILT): $(INSTALLED) $(SOURCES) $(COMMIT) build/piko.cjs
+	npm run --silent build
+
+# A missing bundle makes the build run again.
+build/piko.cjs:
+
+bin/piko: | $(BUILT)
 	@mkdir -p bin
 	@ln -sf ../build/piko.cjs bin/piko
 	@ln -sf ../build/piko.cjs bin/pico
-	@touch -h bin/piko

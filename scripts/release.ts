@@ -40,8 +40,7 @@ await runScript(async () => {
   mkdirSync(out, { recursive: true })
   mkdirSync(work, { recursive: true })
   run('npm', ['run', '--silent', 'build'])
-  run('npm', ['run', '--silent', 'bundle', '--', work])
-  const bundle = join(work, 'piko.cjs')
+  const bundle = 'build/piko.cjs'
   await buildExecutables(version, { bundle, work: join(work, 'executables'), out })
   packagesForNpm()
   buildImage({ version, bundle, work: join(work, 'image'), out, architectures: ['x64', 'arm64'] })
@@ -113,7 +112,7 @@ function schemas(): void {
 }
 
 function contents(version: string): void {
-  const inputs = JSON.parse(readFileSync(join(work, 'piko.inputs.json'), 'utf8')) as string[]
+  const inputs = JSON.parse(readFileSync('build/piko.inputs.json', 'utf8')) as string[]
   const nodes = new Set([...TARGETS, ...Object.values(IMAGE_BUILDS)].map((build) => build.version))
   const packages = bundledPackages(inputs)
   const components = [...packages, ...[...nodes].map(nodeComponent)]

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import { VERSION } from './std/version.ts'
 
 /** Which Piko this is. */
@@ -8,27 +7,16 @@ export interface BuildInfo {
   readonly commit?: string
 }
 
-/** Constant of a bundle (scripts/bundle.ts), which has no files beside it. */
+/** Constant of a bundle (scripts/bundle-program.ts), which has no files beside it. */
 declare const PIKO_BUILD: BuildInfo | undefined
 
-/** The package's version, and the commit that it was built from. */
+/** The package's version, and in a bundle the commit that it was built from. */
 export function buildInfo(): BuildInfo {
-  return typeof PIKO_BUILD === 'undefined' ? { version: VERSION, ...commitOfBuild() } : PIKO_BUILD
+  return typeof PIKO_BUILD === 'undefined' ? { version: VERSION } : PIKO_BUILD
 }
 
-/** `0.2.0 (750e6f9ae2cd)` */
+/** `0.3.0 (750e6f9ae2cd)` */
 export function versionText(): string {
   const { version, commit } = buildInfo()
   return commit === undefined ? version : `${version} (${commit})`
-}
-
-/** What scripts/stamp-build.ts noted beside the compiled files. */
-function commitOfBuild(): { readonly commit?: string } {
-  try {
-    return JSON.parse(readFileSync(new URL('./build.json', import.meta.url), 'utf8')) as {
-      commit: string
-    }
-  } catch {
-    return {}
-  }
 }

@@ -15,7 +15,7 @@ export interface BuiltPages {
   readonly agent: PageFiles
 }
 
-/** Constant of a bundle (scripts/bundle.ts), which has no files beside it. */
+/** Constant of a bundle (scripts/bundle-program.ts), which has no files beside it. */
 declare const PIKO_PAGES: BuiltPages | undefined
 
 /** The pages; without files in a source tree that was not built. */
@@ -23,7 +23,7 @@ export function builtPages(): BuiltPages {
   return typeof PIKO_PAGES === 'undefined' ? pagesOfBuild() : PIKO_PAGES
 }
 
-/** `dist` holds them for the sources and for the compiled files, which are in `dist` themselves. */
+/** The build writes them to `dist` for a program that runs from its sources. */
 function pagesOfBuild(): BuiltPages {
   try {
     const path = new URL('../dist/pages.json', import.meta.url)

@@ -8,10 +8,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.2.0
+    helm.sh/chart: piko-0.3.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: piko
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -30,10 +30,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.2.0
+    helm.sh/chart: piko-0.3.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: piko
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # Alerts about nodes, for Prometheus. Severity `critical`: clients are affected, or soon will be.
@@ -237,10 +237,10 @@ metadata:
   name: piko-dashboard-nodes
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.2.0
+    helm.sh/chart: piko-0.3.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: piko
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -254,10 +254,10 @@ metadata:
   name: piko-dashboard-overview
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.2.0
+    helm.sh/chart: piko-0.3.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: piko
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -271,10 +271,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.2.0
+    helm.sh/chart: piko-agent-0.3.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: piko-agent
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -293,10 +293,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.2.0
+    helm.sh/chart: piko-agent-0.3.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: piko-agent
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # Alerts about agents, for Prometheus. Agents have metrics once server.enabled is set.
@@ -347,10 +347,10 @@ metadata:
   name: piko-agent-dashboard-agents
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.2.0
+    helm.sh/chart: piko-agent-0.3.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: piko-agent
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:

@@ -20,7 +20,7 @@ export interface NodeIdentity {
 /**
  * The summary of a started node for a terminal: its ports, and which hosts may use them.
  *
- *     Piko 0.2.0, node n1
+ *     Piko 0.3.0, node n1
  *
  *       proxy     :8000            clients     every host
  *       upstream  :8001            agents      every host with a token

@@ -93,7 +93,7 @@ function testWorkers(logger: LogWatch): WorkerPool | undefined {
   const count = Number(process.env['PIKO_TEST_WORKERS'] ?? 1)
   if (count === 1) return undefined
   const env = { ...process.env, PIKO_WORKER: 'server' }
-  const program = { file: process.execPath, args: ['dist/main.js', 'server'], env }
+  const program = { file: process.execPath, args: ['build/piko.cjs', 'server'], env }
   return new WorkerPool({ count, program, logger })
 }
 

@@ -18,7 +18,7 @@ import {
 import { HealthyClients, quantileMs } from './healthy-clients.ts'
 import type { Outcome } from './healthy-clients.ts'
 
-const PIKO = fileURLToPath(new URL('../../../dist/main.js', import.meta.url))
+const PIKO = fileURLToPath(new URL('../../../build/piko.cjs', import.meta.url))
 const ATTACKER = fileURLToPath(new URL('attacker.ts', import.meta.url))
 const SERVICE = fileURLToPath(new URL('service.ts', import.meta.url))
 const NODE = process.execPath

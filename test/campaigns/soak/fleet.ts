@@ -9,7 +9,7 @@ import { Balancer } from './balancer.ts'
 import type { Balance } from './balancer.ts'
 
 /** The program of this build. */
-export const PIKO = fileURLToPath(new URL('../../../dist/main.js', import.meta.url))
+export const PIKO = fileURLToPath(new URL('../../../build/piko.cjs', import.meta.url))
 const NODES = 3
 
 /** The ports of a node on the loopback. */
