@@ -20,6 +20,8 @@ export interface AuthenticationOptions {
   readonly upstream: AuthConfig
   readonly admin: AuthConfig
   readonly tenants: readonly TenantConfig[]
+  /** Whether other nodes can tell this one of tenants that were made at run time. */
+  readonly learnsTenants?: boolean
   readonly logger: Logger
   readonly metrics: Metrics
 }
@@ -88,6 +90,7 @@ export class Authentication {
       verifier: this.verifierIfEnabled(options.upstream),
       tenants: verifiers,
       hasTenants,
+      learnsTenants: options.learnsTenants ?? false,
       requiresTenant: tenants.length > 0,
       refusals,
       revoked,

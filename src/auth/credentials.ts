@@ -1,5 +1,7 @@
-import { type Fields, isField } from '../http1/head/fields.ts'
+import { fieldValue, type Fields, isField } from '../http1/head/fields.ts'
 import type { Denied } from './denial.ts'
+
+const TENANT_FIELD = 'x-piko-tenant-id'
 
 /** The header field that held Piko's token. */
 export type TokenField = 'x-piko-authorization' | 'authorization'
@@ -29,12 +31,17 @@ export function findCredentials(fields: Readonly<Fields>, address: string): Cred
     const value = fields[i + 1] as string
     if (isField(name, 'x-piko-authorization')) own ||= value
     else if (isField(name, 'authorization')) standard ||= value
-    else if (isField(name, 'x-piko-tenant-id')) tenantId ||= value
+    else if (isField(name, TENANT_FIELD)) tenantId ||= value
   }
   if (own !== '') return { token: tokenOf(own), field: 'x-piko-authorization', tenantId, address }
   if (standard !== '')
     return { token: tokenOf(standard), field: 'authorization', tenantId, address }
   return { token: { refused: 'missing-authorization' }, field: undefined, tenantId, address }
+}
+
+/** Whether a request has the field that names a tenant. */
+export function namesTenant(fields: Readonly<Fields>): boolean {
+  return fieldValue(fields, TENANT_FIELD) !== undefined
 }
 
 /** RFC 6750 §2.1, but the scheme is case-sensitive, as in the deployed Piko. */

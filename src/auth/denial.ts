@@ -9,6 +9,7 @@ export type RefusalReason =
   | 'expired-token'
   | 'revoked-token'
   | 'unknown-tenant'
+  | 'no-tenants-yet'
   | 'endpoint-not-permitted'
   | 'admin-read-required'
   | 'admin-write-required'
@@ -30,6 +31,7 @@ export const DENIALS = {
   'admin-write-required': forbidden('admin scope required: piko.admin must be write'),
   // The token may be valid: listeners retry after a 503 and give up after a 401.
   unavailable: unavailable('verification keys unavailable', 5),
+  'no-tenants-yet': unavailable('unknown tenant: this node has no tenants yet', 1),
   busy: unavailable('too many tokens to verify', 1),
 } as const satisfies Record<RefusalReason, ErrorResponse>
 

@@ -26,8 +26,10 @@ export interface PortGateOptions {
   readonly verifier: JwtVerifier | undefined
   /** The tenants' verifiers, which change while the node runs; undefined: the port has none. */
   readonly tenants?: ReadonlyMap<string, JwtVerifier>
-  /** Whether there are tenants, or were lately: an unknown one is then refused, not ignored. */
+  /** Whether there are tenants, or were lately. */
   readonly hasTenants?: () => boolean
+  /** Whether other nodes can tell this one of tenants. */
+  readonly learnsTenants?: boolean
   /** Whether each caller belongs to a tenant. Otherwise `verifier` decides about the others. */
   readonly requiresTenant?: boolean
   readonly refusals: RefusalCounts
@@ -60,9 +62,9 @@ export class PortGate {
     const { verifier, tenants, requiresTenant = false } = this.options
     const { token, field, tenantId, address } = credentials
     const isOutside = tenantId === '' && !requiresTenant
-    if (this.isOpen || (isOutside && verifier === undefined)) return OPEN
+    if (verifier === undefined && (isOutside || tenants === undefined)) return OPEN
     const responsible = isOutside ? verifier : tenants?.get(tenantId)
-    if (responsible === undefined) return this.refuse({ refused: 'unknown-tenant' })
+    if (responsible === undefined) return this.refuse(this.unknownTenant())
     if (typeof token !== 'string') return this.refuse(token)
     return whenKnown(responsible.verify(token, address), (verdict) =>
       this.conclude(identity(verdict, { field, tenantId })),
@@ -89,6 +91,16 @@ export class PortGate {
     const { port, refusals } = this.options
     if ('refused' in outcome) refusals.with(port, outcome.refused).inc()
     return outcome
+  }
+
+  /**
+   * A node that restarts may take listeners before any other node has found it. They must try
+   * again then, and a 401 would make them give up.
+   */
+  private unknownTenant(): Denied {
+    const { hasTenants, learnsTenants = false } = this.options
+    const isEarly = learnsTenants && hasTenants?.() !== true
+    return { refused: isEarly ? 'no-tenants-yet' : 'unknown-tenant' }
   }
 }
 

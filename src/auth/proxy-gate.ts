@@ -60,9 +60,7 @@ export class ProxyGate {
   ): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants } = this.options
     const tenantId = named || this.tenantOf(host)
-    if (tenantId !== '' && tenants?.has(tenantId) !== true) {
-      return this.isOpen ? OPEN : { refused: 'unknown-tenant' }
-    }
+    if (tenantId !== '' && tenants?.has(tenantId) !== true) return { refused: 'unknown-tenant' }
     if (verifier === undefined) return { ...OPEN, tenantId }
     if (typeof token !== 'string') return token
     const own = tenants?.get(tenantId)

@@ -41,6 +41,7 @@ export function buildFoundation(
     upstream: upstream.auth,
     admin: admin.auth,
     tenants: upstream.tenants,
+    learnsTenants: config.cluster.secret.isSet,
     logger: logger.child('auth'),
     metrics,
   })

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { type Credentials, findCredentials } from '../../auth/credentials.ts'
+import { type Credentials, findCredentials, namesTenant } from '../../auth/credentials.ts'
 import { allows } from '../../auth/grant.ts'
 import { whenKnown } from '../../auth/port-gate.ts'
 import type { Identity } from '../../auth/port-gate.ts'
@@ -84,7 +84,7 @@ export class AccessControl {
   decide(received: EdgeRequest, socket: Socket, trusted: NetworkSet): Decision | Promise<Decision> {
     const target = received.isNamedByHost ? this.options.hosts.find(received.host) : undefined
     const request = target === undefined ? received : withTarget(received, target)
-    if (this.options.gate.isOpen) {
+    if (this.options.gate.isOpen && !namesTenant(request.fields)) {
       const resolved = this.resolved(request, '')
       if (resolved === undefined) return { request, errorResponse: ERROR_RESPONSES.ambiguous }
       return this.admitted(resolved, '')
