@@ -69,8 +69,9 @@ export interface ParsedJwks {
 }
 
 /**
- * The usable keys of a key set (RFC 7517 §5). Members for other uses are skipped; throws an Error
- * when no key is left.
+ * The usable keys of a key set (RFC 7517 §5). Members for other uses are skipped. A set without
+ * keys for signatures is valid: its issuer has withdrawn them. Throws an Error when the set has
+ * such keys and none is usable.
  */
 export function parseJwks(text: string): ParsedJwks {
   const members = membersOf(text)
@@ -83,7 +84,8 @@ export function parseJwks(text: string): ParsedJwks {
     if ('unusable' in key) unusable.push(`${nameOf(member, index)}: ${key.unusable}`)
     else keys.push(key)
   })
-  if (keys.length === 0) throw new Error('none of its keys can verify signatures')
+  if (keys.length === 0 && unusable.length > 0)
+    throw new Error('none of its keys can verify signatures')
   return { keys, unusable }
 }
 

@@ -155,6 +155,22 @@ test('unusable keys are skipped with one warning, and the others are used', asyn
   ])
 })
 
+test.each([
+  ['no members', []],
+  ['keys for encryption only', [publicJwk(second, { use: 'enc' })]],
+])('a set with %s withdraws its keys', async (_what, members) => {
+  const server = await KeyServer.start()
+  server.serve({ a: first })
+  const { keys, outcome } = await verifierAt(server)
+  expect(await outcome(first, 'a')).toBe('in')
+  server.say(JSON.stringify({ keys: members }))
+  expect(await keys.load()).toBe(true)
+  expect(keys.status()).toMatchObject({ keys: 0, loaded: true })
+  expect(await outcome(first, 'a')).toBe('invalid-token')
+  server.serve({ a: first })
+  expect(await outcome(first, 'a')).toBe('in')
+})
+
 const NEVER = 'a response that never completes'
 
 /** Responses that are not a usable key set, and the logged reason for each. */
@@ -162,7 +178,6 @@ const BAD_RESPONSES: readonly (readonly [string, RequestListener | string, strin
   ['HTML', '<html>sorry</html>', 'it is not JSON'],
   ['JSON without keys', '["keys"]', 'it is not a key set'],
   ['keys that are not a list', '{"keys":{}}', 'it is not a key set'],
-  ['an empty list', '{"keys":[]}', 'none of its keys can verify signatures'],
   [
     'unusable keys only',
     JSON.stringify({

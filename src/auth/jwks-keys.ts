@@ -139,6 +139,7 @@ export class JwksKeys implements KeySource {
     this.version += 1
     const about = { url: this.options.url.href, keys: this.keys.length }
     this.options.logger.info('key set loaded', about)
+    if (keys.length === 0) this.options.logger.warn('key set is empty: no token is valid', about)
     if (unusable.length > 0) {
       const more = { url: about.url, skipped: unusable.join('; ') }
       this.options.logger.warn('key set has keys that cannot be used', more)
@@ -148,7 +149,8 @@ export class JwksKeys implements KeySource {
   private longEnough(keys: readonly VerificationKey[]): readonly VerificationKey[] {
     const { minKeyBytes = 0, url, logger } = this.options
     const kept = keys.filter((key) => !isShorter(key, minKeyBytes))
-    if (kept.length === 0) throw new Error(`each of its keys ${fewerThan(minKeyBytes)}`)
+    if (kept.length === 0 && keys.length > 0)
+      throw new Error(`each of its keys ${fewerThan(minKeyBytes)}`)
     if (keys.some((key) => isShorter(key, HMAC_BYTES_MIN))) {
       const text = `an HMAC key of a key set ${fewerThan(HMAC_BYTES_MIN)}: it can be guessed`
       logger.warn(text, { url: url.href, used: kept.length === keys.length })

@@ -81,7 +81,7 @@ test('keys rotate under nodes, and no port lets in whom the last set does not', 
 test.each([
   ['fails', 503, ''],
   ['lies', 200, '<html>sign in</html>'],
-  ['has lost its keys', 200, '{"keys":[]}'],
+  ['damages its keys', 200, '{"keys":[{}]}'],
 ])(
   'while the server %s the last keys stay, and no other token is accepted',
   async (_how, ...said) => {

@@ -56,7 +56,7 @@ export const jwks = fuzzTarget('jwks', damaged(documents), (bytes) => {
   const text = Buffer.from(bytes).toString('utf8')
   try {
     const { keys } = parseJwks(text)
-    ok(keys.length > 0 && keys.length <= 100)
+    ok(keys.length <= 100)
     for (const { key, algorithms } of keys) {
       ok(algorithms.length > 0)
       const isSecret = key.type === 'secret'
