@@ -15,6 +15,7 @@ import { ecdsaKey, fewerThan, rsaKey, type VerificationKey } from './verificatio
 
 const jwksSection = section({
   endpoint: url({
+    isKey: true,
     schemes: ['https', 'http', 'file'],
     help:
       'URL of a key set (JWKS) whose keys verify tokens: https, http or file. No other ' +
@@ -43,11 +44,17 @@ const authFields = {
   ),
   ...orFile(
     'rsaPublicKey',
-    text({ help: 'Public key in PEM that verifies tokens signed with RS256, RS384 or RS512.' }),
+    text({
+      isKey: true,
+      help: 'Public key in PEM that verifies tokens signed with RS256, RS384 or RS512.',
+    }),
   ),
   ...orFile(
     'ecdsaPublicKey',
-    text({ help: 'Public key in PEM that verifies tokens signed with ES256, ES384 or ES512.' }),
+    text({
+      isKey: true,
+      help: 'Public key in PEM that verifies tokens signed with ES256, ES384 or ES512.',
+    }),
   ),
   minKeyBytes: integer({
     min: 0,

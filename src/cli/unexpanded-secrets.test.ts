@@ -36,7 +36,7 @@ function fileOf(text: string): string {
   return file
 }
 
-const VALUES = ['${NAME}', '${NAME:default}', 'before-${NAME}-behind', '${A}${B}']
+const VALUES = ['${NAME}', '${NAME:default}', 'before-${NAME}-behind', '${A}${B}', '$AGENT_KEY']
 
 test.each(SECRETS)('$program: $setting refuses variables that were not replaced', (one) => {
   const { root, path, flag } = one
@@ -73,8 +73,49 @@ test('expanded values and single dollars are accepted unchanged', () => {
   expect(token({ file, env, expandEnv: true })).toBe('a-${B}-c')
   const written = fileOf('connect: { token: "$${NAME}" }')
   expect(token({ file: written, env, expandEnv: true })).toBe('${NAME}')
-  for (const value of ['$NAME', 'p$$w$rd', '$', '${', '${}', 'a${1}', '{NAME}']) {
+  for (const value of ['$name', '$NAME-1', 'p$$w$rd', '$', '${', '${}', 'a${1}', '{NAME}']) {
     const plain = fileOf(`connect: { token: ${JSON.stringify(value)} }`)
     expect(token({ file: plain })).toBe(value)
   }
+})
+
+const GUARDS: readonly { root: Section; path: readonly string[] }[] = [
+  ...SECRETS,
+  ...[
+    'proxy.auth.hmac_secret_key_file',
+    'proxy.auth.rsa_public_key',
+    'upstream.auth.ecdsa_public_key',
+    'admin.auth.jwks.endpoint',
+    'proxy.tls.client_cas',
+  ].map((setting) => ({
+    program: 'server',
+    root: serverConfig,
+    setting,
+    path: setting.split('.'),
+  })),
+]
+
+test.each(GUARDS)('$program: $setting is not lost with its variable', ({ root, path }) => {
+  const load = (value: string) => () => {
+    const settings = path.reduceRight<unknown>((inner, key) => ({ [key]: inner }), value)
+    return loadConfig(root, { file: fileOf(JSON.stringify(settings)), expandEnv: true })
+  }
+  expect(load('${KEY:?see the wiki}')).toThrow('KEY, which is empty or not set: see the wiki')
+  expect(load('${KEY:-}')).toThrow('is empty, because the variable KEY is empty or not set')
+  expect(load('${KEY:-$OTHER}')).toThrow('is empty, because the variable KEY is empty or not set')
+  expect(load('${KEY:}')).not.toThrow('KEY')
+})
+
+test('other settings keep their default for ${NAME:-}', () => {
+  const file = fileOf('proxy: { timeout: "${TIMEOUT:-}" }')
+  const { proxy } = loadConfig(serverConfig, { file, expandEnv: true })
+  expect(proxy.timeoutMs).toBe(loadConfig(serverConfig, {}).proxy.timeoutMs)
+})
+
+test('a key that YAML reads as an anchor is refused, and not shown', () => {
+  const file = fileOf('proxy:\n  auth:\n    hmac_secret_key: &Xy9hunter2\n')
+  expect(() => loadConfig(serverConfig, { file })).toThrow(
+    'begins with & must be written in quotes',
+  )
+  expect(() => loadConfig(serverConfig, { file })).not.toThrow('hunter2')
 })

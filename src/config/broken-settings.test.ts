@@ -606,7 +606,8 @@ test('a variable that is not closed', () => {
       'piko.yaml:2:12: proxy: timeout has a ${ without a name or an end',
       '    2 |   timeout: ${TIMEOUT',
       '      |            ^^^^^^^^^',
-      '  allowed: ${VARIABLE} or ${VARIABLE:default}; $$ stands for a single $',
+      '  allowed: ${VARIABLE}, ${VARIABLE:-default} or ${VARIABLE:?message}; ' +
+        '$$ stands for a single $',
     ].join('\n'),
   )
 })

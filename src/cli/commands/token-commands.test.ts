@@ -131,3 +131,22 @@ test('token inspect: a token that has expired, and one that no node can read', a
   expect(await inspect({ piko: { endpoints: 'shop' } })).toContain('state: malformed')
   expect(await inspect({ nbf: 9_999_999_999 })).toContain('state: not yet valid')
 })
+
+test.each([
+  ['--endpoints', ''],
+  ['--endpoints', ' , '],
+  ['--listen', ''],
+  ['--connect', ''],
+  ['--tenant', ''],
+])('token create refuses %s "%s", which would permit everything', async (flag, value) => {
+  const { code, stdout, stderr } = await piko(
+    'token',
+    'create',
+    '--key',
+    'k'.repeat(32),
+    flag,
+    value,
+  )
+  expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
+  expect(stderr).toMatch(new RegExp(`^${flag}.* is empty`))
+})

@@ -26,12 +26,35 @@ test.each([
   ['$5 $-', '$5 $-'],
   ['$constructor', ''],
   ['${__proto__:safe}', 'safe'],
-  ['${HOST', undefined],
-  ['${}', undefined],
-  ['${1ST}', undefined],
-  ['${A B}', undefined],
-])('%s becomes %s', (written, expanded) => {
-  expect(expandEnv(written, env)).toBe(expanded)
+  ['${MISSING:-fallback}', 'fallback'],
+  ['${EMPTY:-fallback}', 'fallback'],
+  ['${HOST:-fallback}', 'node-1'],
+  ['${MISSING:--1}', '-1'],
+  ['a${MISSING:-}b', 'ab'],
+  ['${MISSING:-$HOST}', 'node-1'],
+  ['${MISSING:-${EMPTY:-${HOST}}}:80', 'node-1:80'],
+  ['${HOST:-${MISSING:?unused}}', 'node-1'],
+  ['${MISSING:-$${}', '${'],
+  ['${HOST:?set it}', 'node-1'],
+])('%s becomes %s', (written, text) => {
+  expect(expandEnv(written, env)).toMatchObject({ text })
+})
+
+test.each([
+  ['${HOST', 'has a ${ without a name or an end'],
+  ['${}', 'has a ${ without a name or an end'],
+  ['${1ST}', 'has a ${ without a name or an end'],
+  ['${A B}', 'has a ${ without a name or an end'],
+  ['${MISSING:-${HOST}', 'has a ${ without a name or an end'],
+  ['${MISSING:?set it}', 'needs the variable MISSING, which is empty or not set: set it'],
+  ['${EMPTY:?}', 'needs the variable EMPTY, which is empty or not set'],
+  ['${EMPTY:-${UNSET:?}}', 'needs the variable UNSET, which is empty or not set'],
+  ['${HOST:+other}', 'has ${HOST:+…}, which is not supported'],
+  ['${HOST:=other}', 'has ${HOST:=…}, which is not supported'],
+  ['${MISSING:${HOST}}', 'has a variable in the default of MISSING, which needs ${MISSING:-…}'],
+  ['${A:-'.repeat(10_000) + '}'.repeat(10_000), 'has more than 10 defaults in each other'],
+])('mistake %# is refused', (written, refused) => {
+  expect(expandEnv(written, env)).toEqual({ refused })
 })
 
 /** Characters that a careless expansion would treat specially. */
@@ -40,8 +63,8 @@ const awkward = fc.constantFrom(...Array.from('$${}:aZ_0 \n\\&`é😀\0'))
 test('the value of a variable is inserted unchanged', () => {
   fc.assert(
     fc.property(fc.string({ minLength: 1, unit: awkward }), (value) => {
-      expect(expandEnv('<${VALUE}>', { VALUE: value })).toBe(`<${value}>`)
-      expect(expandEnv('$VALUE', { VALUE: value })).toBe(value)
+      expect(expandEnv('<${VALUE}>', { VALUE: value })).toEqual({ text: `<${value}>` })
+      expect(expandEnv('$VALUE', { VALUE: value })).toEqual({ text: value })
     }),
   )
 })
@@ -50,7 +73,7 @@ test('a text without dollars is unchanged', () => {
   const plain = fc.string({ unit: awkward }).map((value) => value.replaceAll('$', ''))
   fc.assert(
     fc.property(plain, (value) => {
-      expect(expandEnv(value, env)).toBe(value)
+      expect(expandEnv(value, env)).toEqual({ text: value })
     }),
   )
 })

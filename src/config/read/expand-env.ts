@@ -1,33 +1,93 @@
 export type Environment = Readonly<Record<string, string | undefined>>
 
-/**
- * Replaces `$VAR`, `${VAR}` and `${VAR:default}` in one value. An unset or empty variable takes its
- * default, or gives an empty text without one; `$$` is a dollar, and a dollar before anything else
- * stays. Values of variables are not expanded again. Undefined when a `${` has no name or no end.
- */
-export function expandEnv(text: string, env: Environment): string | undefined {
-  let broken = false
-  const expanded = text.replace(REFERENCE, (match, braced?: string, plain?: string) => {
-    if (match === '$$') return '$'
-    if (plain !== undefined) return valueOf(plain, env)
-    const [, name, fallback = ''] = BRACED.exec(braced ?? '') ?? []
-    if (name === undefined) broken = true
-    else return valueOf(name, env) || fallback
-    return match
-  })
-  return broken ? undefined : expanded
+/** A value with its variables replaced, or the rest of a sentence about the setting. */
+export type Expansion = Expanded | { readonly refused: string }
+
+interface Expanded {
+  readonly text: string
+  /** The first variable that took its default in the form `${VAR:-default}`. */
+  readonly defaulted?: string | undefined
 }
 
 /**
- * The first `${VAR}` or `${VAR:default}` in a text that was not expanded. In a secret that is a
- * mistake: the text itself would be the secret, known to every reader of the file.
+ * Replaces the variables in one value. Their values are not expanded again.
+ *
+ *     written             when VAR is empty or not set
+ *     $VAR  ${VAR}        an empty text
+ *     ${VAR:default}      the default as it is written, as in the deployed Piko
+ *     ${VAR:-default}     the default with its variables replaced, as in a shell
+ *     ${VAR:?message}     a refusal with the message, as in a shell
+ *
+ * `$$` is a dollar, and a dollar before anything else stays.
+ */
+export function expandEnv(written: string, env: Environment, depth = 0): Expansion {
+  if (depth > DEPTH_MAX) return { refused: `has more than ${DEPTH_MAX} defaults in each other` }
+  const references = /\$\$|\$([A-Za-z_]\w*)|\$\{/g
+  let text = ''
+  let defaulted: string | undefined
+  let at = 0
+  for (let match = references.exec(written); match !== null; match = references.exec(written)) {
+    const [found, plain] = match
+    text += written.slice(at, match.index)
+    at = references.lastIndex
+    if (found !== '${') {
+      text += plain === undefined ? '$' : valueOf(plain, env)
+      continue
+    }
+    const end = closingBrace(written, at)
+    const part = end === undefined ? BROKEN : expandBraced(written.slice(at, end), env, depth)
+    if ('refused' in part) return part
+    text += part.text
+    defaulted ??= part.defaulted
+    at = references.lastIndex = (end as number) + 1
+  }
+  return { text: text + written.slice(at), defaulted }
+}
+
+/**
+ * The first `${VAR}` or `${VAR:default}` in a text that was not expanded, or a whole text like
+ * `$VAR`. In a secret that is a mistake: the text itself would be the secret, known to every reader
+ * of the file.
  */
 export function unexpanded(text: string): string | undefined {
-  return /\$\{[A-Za-z_]\w*(?::[^}]*)?\}/.exec(text)?.[0]
+  return /\$\{[A-Za-z_]\w*(?::[^}]*)?\}|^\$[A-Z_][A-Z\d_]*$/.exec(text)?.[0]
 }
 
-const REFERENCE = /\$\$|\$\{([^}]*)\}|\$([A-Za-z_]\w*)|\$\{/g
-const BRACED = /^([A-Za-z_]\w*)(?::([\s\S]*))?$/
+const DEPTH_MAX = 10
+const BRACED = /^([A-Za-z_]\w*)(?::([-?+=]?)([\s\S]*))?$/
+const BROKEN = { refused: 'has a ${ without a name or an end' }
+
+/** `inner` is the text between `${` and `}`. */
+function expandBraced(inner: string, env: Environment, depth: number): Expansion {
+  const [, name, operator = '', word = ''] = BRACED.exec(inner) ?? []
+  if (name === undefined) return BROKEN
+  if (operator === '+' || operator === '=') {
+    return { refused: `has \${${name}:${operator}…}, which is not supported` }
+  }
+  if (operator === '' && word.includes('${')) {
+    return { refused: `has a variable in the default of ${name}, which needs \${${name}:-…}` }
+  }
+  const value = valueOf(name, env)
+  if (value !== '' || operator === '') return { text: value || word }
+  if (operator === '?') {
+    const message = word === '' ? '' : `: ${word}`
+    return { refused: `needs the variable ${name}, which is empty or not set${message}` }
+  }
+  const fallback = expandEnv(word, env, depth + 1)
+  return 'refused' in fallback ? fallback : { text: fallback.text, defaulted: name }
+}
+
+/** The position of the `}` that closes the `${` before `start`. */
+function closingBrace(text: string, start: number): number | undefined {
+  const marks = /\$\$|\$\{|\}/g
+  marks.lastIndex = start
+  let open = 1
+  for (let mark = marks.exec(text); mark !== null; mark = marks.exec(text)) {
+    if (mark[0] === '${') open += 1
+    else if (mark[0] === '}' && --open === 0) return mark.index
+  }
+  return undefined
+}
 
 /** Reads own properties only: `$constructor` is not set. */
 function valueOf(name: string, env: Environment): string {

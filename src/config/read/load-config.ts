@@ -21,8 +21,8 @@ export const configFlags = section({
       expandEnv: flag({
         basic: true,
         help:
-          'Replace ${VAR}, $VAR and ${VAR:default} in the values of the file by environment ' +
-          'variables.',
+          'Replace $VAR, ${VAR}, ${VAR:-default} and ${VAR:?message} in the values of the file ' +
+          'by environment variables.',
       }),
     },
     { help: 'Configuration file.' },

@@ -36,6 +36,7 @@ export class ValueReader {
   /** The last flag wins; the file's value is validated nevertheless. */
   field(field: Field<unknown>, settingPath: SettingPath, flags: readonly FlagText[]): unknown {
     const { node } = settingPath
+    this.checkEmptyFlags(field, settingPath, flags)
     const texts: Written[] = flags.map(({ written, text }) => ({
       text,
       literal: LITERAL_FLAG,
@@ -46,6 +47,9 @@ export class ValueReader {
       const { allowed, secret = false } = field
       reportShape(this.diagnostics, settingPath, { shape: 'a single value', allowed, secret })
       return field.initial
+    } else if (node?.hasAnchor === true && field.secret === true) {
+      const sentence = `${nameOf(settingPath)} is empty: ${ANCHOR_ADVICE}`
+      this.diagnostics.report(settingPath.path, sentence, originOfKey(settingPath))
     }
     if (texts.length > 0)
       return texts.map((written) => this.parse(field, settingPath, written)).at(-1)
@@ -57,6 +61,7 @@ export class ValueReader {
 
   /** Values of repeated flags add up and replace the file's values. */
   list(list: List<unknown>, settingPath: SettingPath, flags: readonly FlagText[]): unknown {
+    this.checkEmptyFlags(list, settingPath, flags)
     const fromFile = this.fileTexts(list, settingPath)
     const fromFlags = flags.flatMap(({ written, text }) =>
       splitList(text, { flag: written }, LITERAL_FLAG),
@@ -70,6 +75,19 @@ export class ValueReader {
     if (list.options.required === true && values.length === 0)
       reportMissing(this.diagnostics, settingPath)
     return values
+  }
+
+  /** A script passes an empty flag when its variable is not set. */
+  private checkEmptyFlags(
+    { options }: Field<unknown> | List<unknown>,
+    settingPath: SettingPath,
+    flags: readonly FlagText[],
+  ): void {
+    if (options.neverEmpty !== true) return
+    for (const { written } of flags.filter(({ text }) => /^[\s,]*$/.test(text))) {
+      const sentence = `${written} is empty; give a value, or leave the flag out to permit all`
+      this.diagnostics.report(settingPath.path, sentence, { flag: written })
+    }
   }
 
   /** Undefined when the file does not set the list. */
@@ -99,15 +117,21 @@ export class ValueReader {
   /** The text with its variables expanded; empty list when it expands to nothing. */
   private expanded(field: Field<unknown>, settingPath: SettingPath, node: YamlText): Written[] {
     const origin = { range: node, hide: field.secret === true ? 'value' : 'nothing' } as const
-    const text = this.env === undefined ? node.text : expandEnv(node.text, this.env)
-    if (text !== undefined) {
-      const literal = this.env === undefined ? LITERAL_FILE : undefined
-      return text === '' && node.text !== '' ? [] : [{ text, origin, literal }]
+    if (this.env === undefined) return [{ text: node.text, origin, literal: LITERAL_FILE }]
+    const refuse = (sentence: string, allowed: string): Written[] => {
+      const { path } = settingPath
+      this.diagnostics.report(path, `${nameOf(settingPath)} ${sentence}`, origin, { allowed })
+      return []
     }
-    const sentence = `${nameOf(settingPath)} has a \${ without a name or an end`
-    const allowed = '${VARIABLE} or ${VARIABLE:default}; $$ stands for a single $'
-    this.diagnostics.report(settingPath.path, sentence, origin, { allowed })
-    return []
+    const expansion = expandEnv(node.text, this.env)
+    if ('refused' in expansion) return refuse(expansion.refused, VARIABLE_SYNTAX)
+    const { text, defaulted } = expansion
+    if (text !== '' || node.text === '') return [{ text, origin }]
+    if (defaulted === undefined || !protects(field)) return []
+    return refuse(
+      `is empty, because the variable ${defaulted} is empty or not set`,
+      `a value in ${defaulted}; or \${${defaulted}:} to run without this setting`,
+    )
   }
 
   private parse(
@@ -134,6 +158,16 @@ export class ValueReader {
 
 /** The syntax of a list, for messages. */
 export const LIST_SYNTAX = 'items that begin with "- "'
+
+const ANCHOR_ADVICE = 'a value that begins with & must be written in quotes'
+
+const VARIABLE_SYNTAX =
+  '${VARIABLE}, ${VARIABLE:-default} or ${VARIABLE:?message}; $$ stands for a single $'
+
+/** Whether a port may be left without protection when the field is empty. */
+function protects({ secret, file, options }: Field<unknown>): boolean {
+  return secret === true || file === true || options.isKey === true
+}
 
 /** The allowed values of a secret in a file, and in a flag. */
 const LITERAL_FILE = 'the secret itself; or ${VARIABLE} and the flag --config.expand-env'

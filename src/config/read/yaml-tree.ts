@@ -25,6 +25,8 @@ export interface YamlText extends Range {
 /** An empty value, `null` or `~`: the setting keeps its default. */
 export interface YamlNull extends Range {
   readonly kind: 'null'
+  /** It is written as `&name`, which may be meant as a text. */
+  readonly hasAnchor?: boolean
 }
 
 export interface YamlList extends Range {
@@ -151,8 +153,9 @@ export class YamlTree {
 }
 
 /** Plain scalars keep their text: `0123` and `1_000` are not parsed as numbers here. */
-function scalar({ value, source = '' }: Scalar, range: Range): YamlNode {
-  if (value === null) return { kind: 'null', ...range }
+function scalar({ value, source = '', anchor }: Scalar, range: Range): YamlNode {
+  if (value === null)
+    return { kind: 'null', hasAnchor: anchor !== undefined && source === '', ...range }
   return { kind: 'text', text: typeof value === 'string' ? value : source, ...range }
 }
 

@@ -14,6 +14,10 @@ export interface FieldOptions<Value = unknown> {
   readonly name?: string
   /** An empty value is an error: `missing bind addr`. */
   readonly required?: boolean
+  /** A flag with an empty value is an error, because leaving it out permits more. */
+  readonly neverEmpty?: boolean
+  /** It says which keys verify tokens. Secrets and paths are treated alike without this. */
+  readonly isKey?: boolean
   /** The setting has no flag. */
   readonly yamlOnly?: boolean
   /** Accepted with a warning; the text names the replacement. */
