@@ -147,10 +147,14 @@ module.exports = {
       { path: 'node_modules/@opentelemetry/' },
     ),
     forbid(
-      'no-dev-dependencies',
-      'What ships may only load what is installed with it.',
+      'bundled-packages',
+      'The program contains these packages and no others; ARCHITECTURE.md says why it needs each.',
       { path: '^src/', pathNot: TESTS },
-      { dependencyTypes: ['npm-dev'], dependencyTypesNot: ['type-only'] },
+      {
+        path: 'node_modules/',
+        pathNot: 'node_modules/(@opentelemetry|jose|prom-client|yaml)/',
+        dependencyTypesNot: ['type-only'],
+      },
     ),
   ],
   options: {

@@ -1,8 +1,8 @@
-import { type Logger as Pino, pino } from 'pino'
 import { describeError, errorCode } from '../std/errors.ts'
 import type { LogConfig } from './settings.ts'
 import { FdWriter } from './fd-writer.ts'
 import { JsonBytes } from './json-bytes.ts'
+import { jsonMembers } from './json-members.ts'
 import { LogLevels, rankOf } from './log-levels.ts'
 import type { LogFields, Logger, LogLevel } from './logger.ts'
 import { wantsColor } from './terminal.ts'
@@ -55,20 +55,12 @@ export function openLog(
 ): ProgramLog {
   const levels = new LogLevels(config)
   const clock = new LineClock()
-  const options = {
-    base: null,
-    level: 'debug',
-    timestamp: () => `,"ts":"${clock.text()}"`,
-    formatters: { level: (label: string) => ({ level: label }) },
-  }
   const write = (line: string | Uint8Array): void => writeSafely(destination, line)
-  const root = pino(options, { write })
   // A stream without this listener would end the process at its first error.
   destination.on?.('error', () => {})
   const text = new TextLines(destination.hasColors === true)
   const lostLines = (): number => destination.lostLines ?? 0
   const parts = {
-    root,
     write,
     lostLines,
     line: new JsonBytes(),
@@ -119,7 +111,6 @@ function writeSafely(destination: LogDestination, line: string | Uint8Array): vo
 
 /** What all loggers of a program share. */
 interface LogParts {
-  readonly root: Pino
   readonly write: (line: string | Uint8Array) => void
   readonly lostLines: () => number
   /** The buffer for lines that are written as bytes. */
@@ -147,10 +138,10 @@ class LineClock {
 
 class ProgramLogger implements Logger {
   private readonly parts: LogParts
-  private readonly pino: Pino
   private readonly subsystem: string
   private readonly fields: LogFields
   /** The part of this logger's JSON lines between time and message. */
+  private readonly prefixText: string
   private readonly prefix: Uint8Array
   /** The logger's subsystem and fields, as text lines show them. */
   private readonly texts: { readonly subsystem: string; readonly fields: string }
@@ -161,11 +152,10 @@ class ProgramLogger implements Logger {
   constructor(parts: LogParts, subsystem: string, fields: LogFields) {
     const bound = { ...(subsystem === '' ? {} : { subsystem }), ...fields }
     this.parts = parts
-    this.pino = parts.root.child(bound)
     this.subsystem = subsystem
     this.fields = fields
-    const inside = JSON.stringify(bound).slice(1, -1)
-    this.prefix = Buffer.from(inside === '' ? ',"msg":' : `,${inside},"msg":`)
+    this.prefixText = `${jsonMembers(bound)},"msg":`
+    this.prefix = Buffer.from(this.prefixText)
     const { text } = parts
     this.texts = { subsystem: text.subsystem(subsystem), fields: text.fields(fields) }
   }
@@ -237,8 +227,11 @@ class ProgramLogger implements Logger {
 
   private log(level: LogLevel, message: string, fields: LogFields = {}): void {
     if (!this.isEnabled(level)) return
-    const { isText, text, write } = this.parts
-    if (!isText) return this.pino[level](entry(message, fields))
+    const { isText, text, clock, write } = this.parts
+    if (!isText) {
+      const head = `{"level":"${level}","ts":"${clock.text()}"${this.prefixText}`
+      return write(`${head}${JSON.stringify(message)}${jsonMembers(readable(fields))}}\n`)
+    }
     const shown = hasError(fields) ? readable(fields) : fields
     write(`${this.textOf(level, message)}${text.fields(shown)}\n`)
   }
@@ -248,11 +241,6 @@ class ProgramLogger implements Logger {
     const { text, clock } = this.parts
     return text.head(level, clock.text(), this.texts.subsystem, message) + this.texts.fields
   }
-}
-
-/** pino writes an object's keys in order and a message argument last, so the message is a key. */
-function entry(message: string, fields: LogFields): LogFields {
-  return { msg: message, ...readable(fields) }
 }
 
 /** Keys of every line; a field of the same name must not write one a second time. */
