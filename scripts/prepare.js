@@ -1,0 +1,42 @@
+import { execSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+
+/**
+ * Builds the package whenever a package manager takes it from its sources: `npm ci` or `npm pack`
+ * in a clone, and an install from a git URL. It installs the build tools if they are missing, so it
+ * is JavaScript and imports no package.
+ */
+const { env } = process
+
+/** The settings of the outer command reach this script, and must not apply to the build tools. */
+const INSTALL_TOOLS = [
+  'npm ci --prefix . --global=false --location=project --dry-run=false',
+  '--include=dev --include=optional --ignore-scripts',
+].join(' ')
+
+/**
+ * Whether npm is about to install a link to its temporary clone of a git URL. It would delete the
+ * clone afterwards, and report success.
+ */
+function linksTemporaryClone() {
+  const isGlobal = env['npm_config_global'] === 'true' || env['npm_config_location'] === 'global'
+  const isFromGit = env['_PACOTE_NO_PREPARE_'] !== undefined
+  return isGlobal && isFromGit && env['npm_config_install_links'] !== 'true'
+}
+
+/** Keeps standard output free, because `npm pack` prints the name of the tarball there. */
+function run(command) {
+  execSync(command, { stdio: ['ignore', process.stderr, process.stderr] })
+}
+
+if (linksTemporaryClone()) {
+  process.stderr.write(
+    'A global install of Piko from a git URL needs --install-links:\n' +
+      '  npm install --global --install-links <git URL>\n',
+  )
+  process.exitCode = 1
+} else if (env['npm_config_ignore_scripts'] !== 'true') {
+  // npm 10 runs this script for `npm pack --ignore-scripts` too.
+  if (!existsSync('node_modules/tsx')) run(INSTALL_TOOLS)
+  run('npm run --silent build')
+}
