@@ -6,17 +6,21 @@ for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => {
 async function main(): Promise<number> {
   const { run } = await import('./cli/run.ts')
   const { wantsColor } = await import('./log/terminal.ts')
+  const { StandardStreams } = await import('./cli/standard-streams.ts')
   const { env, stdout, stderr } = process
-  return run(process.argv.slice(2), {
+  const streams = new StandardStreams({ stdout, stderr })
+  const code = await run(process.argv.slice(2), {
     env,
-    print: (text) => stdout.write(text),
-    warn: (text) => stderr.write(text),
+    print: (text) => streams.print(text),
+    warn: (text) => streams.warn(text),
+    outputClosed: streams.outputClosed,
     colors: { print: wantsColor(stdout, env), warn: wantsColor(stderr, env) },
     columns: stdout.columns,
     rename: (title) => {
       process.title = title
     },
   })
+  return streams.finish(code)
 }
 
 // Without `await`, which CommonJS, the format of the bundle, does not allow at the top level. The

@@ -14,6 +14,8 @@ export interface CommandContext {
   print(text: string): void
   /** Writes text for the user to standard error. */
   warn(text: string): void
+  /** Resolves when nobody reads the text of `print` any more. */
+  readonly outputClosed?: Promise<void>
   /** Whether the text of `print` and of `warn` may have colours; without it neither has. */
   readonly colors?: { readonly print: boolean; readonly warn: boolean }
   /** The width of the terminal that `print` writes to; undefined when it is none. */

@@ -50,7 +50,18 @@ export async function runProgram<Root extends Section, Config extends { readonly
   fitHeapToContainer()
   const config = options.read(options.config)
   const log = openLog(config.log)
-  const program = options.create(config, log.logger)
+  try {
+    return await serve(options.create(config, log.logger), log, options)
+  } finally {
+    await log.close()
+  }
+}
+
+async function serve<Root extends Section, Config extends { readonly log: LogConfig }>(
+  program: Program<Config>,
+  log: ProgramLog,
+  options: ProgramOptions<Root, Config>,
+): Promise<number> {
   const stopping = stopSignal()
   const reloading = watchConfig(program, log, options)
   const started = program.start()
@@ -59,7 +70,6 @@ export async function runProgram<Root extends Section, Config extends { readonly
     // No request is in flight yet, so the program ends at once. Joining a cluster can take long.
     started.catch(() => {})
     log.logger.info('received signal during the start', { signal: early })
-    await log.close()
     return ExitCode.ok
   }
   void showSummary(program, options.context)
@@ -68,7 +78,6 @@ export async function runProgram<Root extends Section, Config extends { readonly
   if (end instanceof Error) log.logger.error('cannot continue', { reason: describeError(end) })
   else log.logger.info('received signal', { signal: end, ...HINTS[end] })
   await program.shutdown()
-  await log.close()
   return end instanceof Error ? ExitCode.failure : ExitCode.ok
 }
 

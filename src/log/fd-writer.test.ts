@@ -1,7 +1,8 @@
-import { closeSync, mkdtempSync, openSync, readFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { closeSync, constants, mkdtempSync, openSync, readFileSync, readSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { FdWriter } from './fd-writer.ts'
 
 test('lines arrive complete and in order, and close waits for them', async () => {
@@ -33,4 +34,35 @@ test('lines beyond the bound are lost and counted while the descriptor is busy',
   // Called as soon as there is room again, and only once.
   expect(told).toEqual([3])
   closeSync(fd)
+})
+
+test('close waits while a slow reader reads, and not for one that has stopped', async () => {
+  const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'pipe')
+  execFileSync('mkfifo', [path])
+  const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
+  const fd = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK)
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => {
+    vi.useRealTimers()
+    for (const end of [reader, fd]) closeSync(end)
+  })
+  const writer = new FdWriter(fd)
+  for (let count = 0; count < 4_000; count += 1) writer.write(`${'x'.repeat(999)}\n`)
+  const closed = vi.fn<() => void>()
+  void writer.close().then(closed)
+  // The timer of `close`, and that of the next attempt.
+  const pipeIsFull = async () => {
+    while (vi.getTimerCount() < 2) await new Promise(setImmediate)
+  }
+  for (let round = 0; round < 3; round += 1) {
+    await pipeIsFull()
+    readSync(reader, Buffer.alloc(65_536))
+    vi.advanceTimersToNextTimer()
+    await pipeIsFull()
+    await vi.advanceTimersByTimeAsync(6_000)
+    expect(closed).not.toHaveBeenCalled()
+  }
+  await pipeIsFull()
+  await vi.advanceTimersByTimeAsync(10_000)
+  expect(closed).toHaveBeenCalled()
 })

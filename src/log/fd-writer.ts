@@ -9,7 +9,8 @@ const GATHER_BYTES = 65_536
 /** The most bytes that wait for a slow reader; further lines are lost. */
 const WAITING_MAX_BYTES = 8_388_608
 const RETRY_MS = 20
-const CLOSE_MS = 1_000
+/** At the end, a reader that takes nothing for this long must not delay the exit any further. */
+const STALLED_MS = 10_000
 
 /**
  * Writes lines to a file descriptor in the thread pool, one write at a time, so that a reader that
@@ -38,6 +39,8 @@ export class FdWriter {
   private waitingBytes = 0
   private inFlight = false
   private gathering: NodeJS.Timeout | undefined
+  /** Runs while `close` waits; each write that succeeds starts it again. */
+  private stalled: NodeJS.Timeout | undefined
   private onIdle: (() => void) | undefined
 
   constructor(fd: number) {
@@ -59,15 +62,16 @@ export class FdWriter {
     else this.gathering ??= setTimeout(() => this.next(), GATHER_MS).unref()
   }
 
-  /** Resolves when all lines are written, or after a second if the reader does not read. */
+  /** Resolves when all lines are written, or when the reader has stopped reading. */
   close(): Promise<void> {
     process.off('exit', this.onExit)
     if (!this.inFlight) this.next()
     if (!this.inFlight) return Promise.resolve()
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, CLOSE_MS)
+      this.stalled = setTimeout(resolve, STALLED_MS)
       this.onIdle = () => {
-        clearTimeout(timer)
+        clearTimeout(this.stalled)
+        this.stalled = undefined
         resolve()
       }
     })
@@ -112,6 +116,7 @@ export class FdWriter {
   /** `rest`: the part of the chunk that is not written yet. */
   private send(chunk: Chunk, rest: Uint8Array): void {
     write(this.fd, rest, 0, rest.length, null, (error, written) => {
+      if (error === null) this.stalled?.refresh()
       if (error === null && written === rest.length) this.sent(chunk)
       else if (error === null) this.send(chunk, rest.subarray(written))
       else if (errorCode(error) === 'EAGAIN') this.retry(chunk, rest)

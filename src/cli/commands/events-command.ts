@@ -69,14 +69,12 @@ async function lastEvents(
   return (result as { readonly events: readonly PikoEvent[] }).events
 }
 
-/** Prints events until the program ends. */
+/** Prints events until the program ends, or its reader does: `… --follow | head`. */
 async function follow(
   { server, token, tls, output }: ApiConfig,
   { types, tenant, subject, last }: EventFlags,
   context: CommandContext,
 ): Promise<void> {
-  // `piko status events --follow | head`: the program that reads has ended.
-  process.stdout.once('error', () => process.exit(ExitCode.ok))
   const port = new AdminPort({
     url: new URL(server.url),
     token: token.reveal(),
@@ -93,5 +91,8 @@ async function follow(
     onReconnecting: (reason) => context.warn(`piko: ${describeError(reason)}; connecting again\n`),
   })
   context.print(eventsHead(output))
-  for await (const event of events) context.print(eventText(event, output))
+  const printAll = async (): Promise<void> => {
+    for await (const event of events) context.print(eventText(event, output))
+  }
+  await Promise.race([printAll(), ...(context.outputClosed ? [context.outputClosed] : [])])
 }
