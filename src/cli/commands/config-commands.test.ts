@@ -52,6 +52,17 @@ test('config check accepts the program as an argument', async () => {
   })
 })
 
+test('config check takes the file by --config.path, as the programs do', async () => {
+  const yaml = file(SERVER)
+  const expected = await piko('config', 'check', yaml)
+  expect(await piko('config', 'check', 'server', '--config.path', yaml)).toEqual(expected)
+  expect(await piko('config', 'check', '--config.path', yaml)).toEqual(expected)
+  expect(await piko('config', 'check', 'server', yaml, '--config.path', yaml)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('not both') as string,
+  })
+})
+
 test('config check expands variables with --config.expand-env', async () => {
   const yaml = file('cluster: { node_id: "${SECRET}" }\n')
   const { stdout } = await piko('config', 'check', yaml, '--config.expand-env')

@@ -3,16 +3,20 @@ import { jsonSchema } from '../../config/describe/json-schema.ts'
 import { configFlags, loadConfig } from '../../config/read/load-config.ts'
 import { resolvedYaml } from '../../config/describe/resolved-yaml.ts'
 import { section } from '../../config/schema/section.ts'
+import { text } from '../../config/schema/text-fields.ts'
 import { definePlainCommand } from '../command.ts'
 import type { Command } from '../command.ts'
 import { guessKind, KIND_WORDS, sectionOfKind } from '../config-kinds.ts'
 import { ExitCode } from '../exit-code.ts'
+import { usageOf } from '../usage.ts'
+import { UsageError } from '../usage-error.ts'
 
 const { expandEnv } = configFlags.fields.config.fields
+const path = text({ help: 'The file to check, instead of the argument.' })
 
 const configCheckCommand = definePlainCommand({
   words: ['config', 'check'],
-  arguments: `[${KIND_WORDS.join('|')}] <file>`,
+  arguments: `[${KIND_WORDS.join('|')}] [<file>]`,
   summary: 'Check a configuration file',
   description:
     'Prints the resulting configuration, with all defaults and without secrets, or every ' +
@@ -20,12 +24,12 @@ const configCheckCommand = definePlainCommand({
     'which program it configures.',
   examples: [
     'piko config check server.yaml',
+    'piko config check server --config.path server.yaml',
     'piko config check agent agent.yaml --config.expand-env',
   ],
-  own: section({ config: section({ expandEnv }) }),
+  own: section({ config: section({ path, expandEnv }) }),
   async run({ positionals, own, context }) {
-    const file = positionals.at(-1) as string
-    const kind = positionals.length > 1 ? (positionals[0] as string) : guessKind(file)
+    const { file, kind } = checkedFile(positionals, own.config.path)
     const root = sectionOfKind(kind)
     const config = loadConfig(root, {
       file,
@@ -38,6 +42,20 @@ const configCheckCommand = definePlainCommand({
     return ExitCode.ok
   },
 })
+
+/** The file to check and its program. Throws a UsageError. */
+function checkedFile(
+  positionals: readonly string[],
+  flagged: string,
+): { file: string; kind: string } {
+  const given = flagged === '' ? positionals : [...positionals, flagged]
+  const file = given.at(-1)
+  if (file === undefined)
+    throw new UsageError(`<file> is missing; usage: ${usageOf(configCheckCommand)}`)
+  if (given.length > 2)
+    throw new UsageError('give the file as an argument or by --config.path, not both')
+  return { file, kind: given.length > 1 ? (given[0] as string) : guessKind(file) }
+}
 
 const configSchemaCommand = definePlainCommand({
   words: ['config', 'schema'],
