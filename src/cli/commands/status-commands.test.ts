@@ -289,6 +289,13 @@ test.each(['status proxy endpoints', 'server status proxy endpoints'])(
   },
 )
 
+test('proxy endpoints --verbose prints all that is known of each upstream', async () => {
+  const upstreams = { wiki: [{ remote_addr: '172.18.0.8:40002' }] }
+  const { url } = await adminPort({ '/status/upstream/endpoints?verbose': upstreams })
+  const { stdout } = await piko('status proxy endpoints --verbose --output json', url)
+  expect(JSON.parse(stdout)).toEqual(upstreams)
+})
+
 test('proxy endpoints prints an empty map for a node without upstreams', async () => {
   const { url } = await adminPort({ '/status/upstream/endpoints?verbose': {} })
   expect((await piko('status proxy endpoints', url)).stdout).toBe('endpoints: {}\n')

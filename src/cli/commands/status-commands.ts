@@ -156,9 +156,10 @@ const proxyEndpoints = statusCommand({
     'Shows the endpoints with upstreams connected to the queried node, and the address of each ' +
     'upstream. "upstream endpoints" shows the number of upstreams.',
   examples: ['piko status proxy endpoints', 'piko status proxy endpoints --forward n2'],
-  own: NO_FLAGS,
-  async ask({ config }) {
-    return proxyEndpointsDocument(await askUpstreams(config, 'proxy endpoints'))
+  own: endpointDetail,
+  async ask({ config, own }) {
+    const upstreams = await askUpstreams(config, 'proxy endpoints')
+    return own.verbose ? upstreamsDocument(upstreams) : proxyEndpointsDocument(upstreams)
   },
 })
 
