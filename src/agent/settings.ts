@@ -15,6 +15,7 @@ const connectSection = section(
   {
     url: url({
       basic: true,
+      variable: 'PIKO_URL',
       default: 'http://localhost:8001',
       required: true,
       help: 'Upstream port of a Piko node, or of the load balancer in front of the nodes.',

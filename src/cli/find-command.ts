@@ -1,5 +1,5 @@
 import type { Command } from './command.ts'
-import { beginsWith, commonLength, spellingsOf } from './spelling.ts'
+import { beginsWith, commonLength, isSame, spellingsOf } from './spelling.ts'
 
 /** The meaning of the leading words of a command line. */
 export type Called =
@@ -35,10 +35,6 @@ export function findCommand(commands: readonly Command[], words: readonly string
     .sort((a, b) => b.spelling.length - a.spelling.length)
   if (longest === undefined || longest.spelling.length < known) return { kind: 'unknown', known }
   return { kind: 'command', command: longest.command, wordCount: longest.spelling.length }
-}
-
-function isSame(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && beginsWith(a, b)
 }
 
 function stopsShort(words: readonly string[], spelling: readonly string[]): boolean {

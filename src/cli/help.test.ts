@@ -63,6 +63,14 @@ test('the short help lists the groups of flags that --help-all explains', async 
   expect(long).toContain('--proxy.http.idle-timeout <duration>')
 })
 
+test('the help of piko agent has its commands, its short forms and the common flags', async () => {
+  const { stdout } = await printed(['agent', '-h'])
+  expect(stdout).toContain('  agent tcp ')
+  expect(stdout).toContain('  piko agent [<endpoint> <addr>] [flags]\n  piko agent --endpoints my-')
+  expect(stdout).toMatch(/--connect.url <url>[^]*\$PIKO_URL[^]*--connect.token <secret>/)
+  expect((await printed(['agent', '--help-all'])).stdout).toContain('--connect.tunnels')
+})
+
 test('help and problems have colours where they are wanted, and only there', async () => {
   const colors = { print: true, warn: true }
   expect((await printed(['server', '--help'], { colors })).stdout).toContain('\u001b[1mUsage:')

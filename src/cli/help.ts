@@ -1,7 +1,7 @@
 import { basicFlagHelp, flagHelp } from '../config/describe/flag-help.ts'
 import { COLUMNS, wrapped } from '../config/describe/wrap.ts'
 import type { Command } from './command.ts'
-import { beginsWith, spellingsOf } from './spelling.ts'
+import { beginsWith, isSame, spellingsOf } from './spelling.ts'
 import { usageOf } from './usage.ts'
 
 const INTRODUCTION =
@@ -21,6 +21,7 @@ export function overview(
   words: readonly string[] = [],
   columns = COLUMNS,
 ): string {
+  const short = commands.find(({ aliases = [] }) => aliases.some((alias) => isSame(alias, words)))
   const rows = commands.flatMap((command) => {
     // The spelling that begins with the words of the user, which may be an alias.
     const spelling = spellingsOf(command).find((candidate) => beginsWith(candidate, words))
@@ -37,9 +38,24 @@ export function overview(
     ),
     '',
     ...(isTop ? [FIRST_STEPS, ''] : []),
+    ...(short === undefined ? [] : shortForms(short, words, columns)),
     ...wrapped('', isTop ? `${MORE} "piko version" shows the version.` : MORE, columns),
     '',
   ].join('\n')
+}
+
+/** For a group whose words also call one of its commands: how to call it so, and its flags. */
+function shortForms(command: Command, words: readonly string[], columns: number): string[] {
+  const whole = ['piko', ...command.words].join(' ')
+  const examples = command.examples.filter((example) => !example.startsWith(`${whole} `))
+  return [
+    `Short forms of "${whole}":`,
+    `  ${usageOf({ ...command, words })}`,
+    ...examples.flatMap((example) => exampleLines(`  ${example}`, columns)),
+    '',
+    basicFlagHelp(command.sections, columns),
+    '',
+  ]
 }
 
 /** The height of a terminal window in which the help of a command must fit. */

@@ -32,9 +32,9 @@ async function dispatch(given: readonly string[], context: CommandContext): Prom
   const { command, wordCount } = called
   const rest = argv.slice(wordCount)
   const isCall = called.kind === 'command' || (rest.length > 0 && !asksForHelp(rest))
-  if (command === undefined || !isCall) return explainGroup(argv, words, context)
-  if (rest.includes('--help-all'))
-    context.print(helpText(fullHelp(command, columnsOf(context)), context))
+  const wantsAll = rest.includes('--help-all')
+  if (command === undefined || !(isCall || wantsAll)) return explainGroup(argv, words, context)
+  if (wantsAll) context.print(helpText(fullHelp(command, columnsOf(context)), context))
   else if (asksForHelp(rest))
     context.print(helpText(commandHelp(command, columnsOf(context)), context))
   else return command.execute(rest, context)

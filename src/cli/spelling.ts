@@ -18,3 +18,7 @@ export function commonLength(a: readonly string[], b: readonly string[]): number
   const end = a.findIndex((word, i) => word !== b[i])
   return end === -1 ? a.length : end
 }
+
+export function isSame(a: readonly string[], b: readonly string[]): boolean {
+  return a.length === b.length && beginsWith(a, b)
+}

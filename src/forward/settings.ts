@@ -20,6 +20,7 @@ const programFields = {
     {
       url: url({
         basic: true,
+        variable: 'PIKO_URL',
         default: 'http://localhost:8000',
         required: true,
         help: 'Proxy port of a Piko node, or of the load balancer in front of the nodes.',

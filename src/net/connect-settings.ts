@@ -9,7 +9,16 @@ import { clientTlsSection } from './tls/settings.ts'
  */
 export function connectFields(again: string) {
   return {
-    ...orFile('token', secret({ basic: true, help: 'Token to authenticate with.', reload: true })),
+    ...orFile(
+      'token',
+      secret({
+        basic: true,
+        variable: 'PIKO_TOKEN',
+        sentTo: 'PIKO_URL',
+        help: 'Token to authenticate with.',
+        reload: true,
+      }),
+    ),
     timeoutMs: duration({
       default: '30s',
       required: true,

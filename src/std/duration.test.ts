@@ -3,6 +3,8 @@ import { expect, test } from 'vitest'
 import { formatDuration, formatElapsed, parseDuration } from './duration.ts'
 
 test.each([
+  ['30d', 2_592_000_000],
+  ['1d12h', 129_600_000],
   ['1m30s', 90_000],
   ['100ms', 100],
   ['1.5h', 5_400_000],
@@ -14,7 +16,7 @@ test.each([
   expect(parseDuration(text)).toBe(expectedMs)
 })
 
-test.each(['', '1', '10', '1 s', 's', '-1s', '1d', '1s ', '1m30', 'NaN'])(
+test.each(['', '1', '10', '1 s', 's', '-1s', '1w', '1s ', '1m30', 'NaN'])(
   '%j is not a duration',
   (text) => {
     expect(parseDuration(text)).toBeUndefined()

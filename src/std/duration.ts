@@ -6,13 +6,15 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   s: 1_000,
   m: 60_000,
   h: 3_600_000,
+  d: 86_400_000,
 }
 
-const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)/y
+const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h|d)/y
 
 /**
  * Reads a duration as Go writes it (`1m30s`, `100ms`, `1.5h`, `0`) into milliseconds; undefined
- * when `text` is none. Source: Go's time.ParseDuration, without negative values.
+ * when `text` is none. Source: Go's time.ParseDuration, without negative values, and with `d` for
+ * 24 hours.
  */
 export function parseDuration(text: string): number | undefined {
   if (text === '0') return 0

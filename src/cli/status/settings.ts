@@ -9,6 +9,7 @@ const adminPort = {
   server: section(
     {
       url: url({
+        variable: 'PIKO_ADMIN_URL',
         default: 'http://localhost:8002',
         required: true,
         help:
@@ -18,7 +19,14 @@ const adminPort = {
     },
     { help: 'The node to ask.' },
   ),
-  ...orFile('token', secret({ help: 'Token for an admin port that requires one.' })),
+  ...orFile(
+    'token',
+    secret({
+      variable: 'PIKO_ADMIN_TOKEN',
+      sentTo: 'PIKO_ADMIN_URL',
+      help: 'Token for an admin port that requires one.',
+    }),
+  ),
   tls: clientTlsSection('the admin port'),
 }
 
@@ -45,7 +53,7 @@ export const nodeFilter = section({
   }),
 })
 
-/** The flags of `upstream endpoints`. */
+/** The flags of `upstream endpoints` and `proxy endpoints`. */
 export const endpointDetail = section({
   verbose: flag({
     help: 'Show the address of each upstream, its affinity and its part of the requests.',

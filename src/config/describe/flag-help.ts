@@ -57,7 +57,9 @@ function remark(setting: Leaf['setting']): string {
   const initial = defaultText(setting)
   // With spaces, so that a long list can be wrapped.
   const shown = setting.node === 'list' ? initial?.replaceAll(',', ', ') : initial
-  return shown === undefined ? '' : ` (default ${shown})`
+  const { variable } = setting.options
+  const defaults = [variable && `$${variable}`, shown].filter((text) => text !== undefined)
+  return defaults.length === 0 ? '' : ` (default ${defaults.join(', else ')})`
 }
 
 function titled(name: string): string {

@@ -62,9 +62,10 @@ function typeOf(setting: Leaf['setting']): string {
 }
 
 function description({ setting, reload }: Leaf): string {
-  const { help, required, deprecated, aliases = [] } = setting.options
+  const { help, required, deprecated, variable, aliases = [] } = setting.options
   const remarks = [
     ...(required === true ? ['Required.'] : []),
+    ...(variable === undefined ? [] : [`Environment variable: ${code(variable)}.`]),
     ...(reload === true ? ['Reloads.'] : []),
     ...(reload === 'workers' ? ['Reloads with workers.'] : []),
     ...(deprecated === undefined ? [] : [`Deprecated: ${deprecated}.`]),

@@ -61,7 +61,7 @@ export function loadConfig<Root extends Section>(
 export function loadText<Root extends Section>(root: Root, yaml: string): ConfigOf<Root> {
   const { source, node, problems } = readContent(root, { file: '', yaml })
   const diagnostics = new Diagnostics(source)
-  const resolver = new Resolver(root, { flags: new Map(), env: undefined }, diagnostics)
+  const resolver = new Resolver(root, { flags: new Map() }, diagnostics)
   const config = resolver.resolve(node) as ConfigOf<Root>
   return accepted(config, [...problems, ...diagnostics.list])
 }
@@ -132,7 +132,7 @@ function settle<Root extends Section>(
 ): Settled<Root> {
   const { source, node, problems } = readFile(root, file)
   const diagnostics = new Diagnostics(source)
-  const resolver = new Resolver(root, { flags, env: expandEnv ? env : undefined }, diagnostics)
+  const resolver = new Resolver(root, { flags, env, expandEnv }, diagnostics)
   const config = resolver.resolve(node) as ConfigOf<Root>
   if (onWarning !== undefined) diagnostics.warnings.forEach(onWarning)
   // The settings of an unreadable file are unknown, so no setting is reported as missing.

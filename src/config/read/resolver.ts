@@ -10,6 +10,7 @@ import type { ValueSource } from '../schema/settled-values.ts'
 import type { Child, Diagnostic, Items, Section } from '../schema/section.ts'
 import { originOfKey, reportMissing, reportShape, type SettingPath } from './setting-path.ts'
 import { LIST_SYNTAX, ValueReader } from './value-reader.ts'
+import { VariableDefaults } from './variable-defaults.ts'
 import type { YamlEntry, YamlNode } from './yaml-tree.ts'
 
 interface LocatedDiagnostic {
@@ -20,27 +21,32 @@ interface LocatedDiagnostic {
 
 export interface ResolverSources {
   readonly flags: FlagTexts
-  /** Set if variables in the file's values are expanded. */
-  readonly env: Environment | undefined
+  readonly env?: Environment
+  /** Whether variables in the file's values are expanded. */
+  readonly expandEnv?: boolean
 }
 
 /**
- * Walks the sections and resolves each value: a flag wins over the file, the file over the default.
- * After a mistake the walk continues with the default, so that all mistakes are found.
+ * Walks the sections and resolves each value: a flag wins over the file, the file over the
+ * setting's environment variable, and that over the default. After a mistake the walk continues
+ * with the default, so that all mistakes are found.
  */
 export class Resolver {
   private readonly root: Section
   private readonly flags: FlagTexts
   private readonly diagnostics: Diagnostics
   private readonly values: ValueReader
+  private readonly variables: VariableDefaults
   /** Where the resolved values come from. */
   readonly valueSources = new Map<string, ValueSource>()
 
-  constructor(root: Section, { flags, env }: ResolverSources, diagnostics: Diagnostics) {
+  constructor(root: Section, sources: ResolverSources, diagnostics: Diagnostics) {
+    const { flags, env = {}, expandEnv = false } = sources
     this.root = root
     this.flags = flags
     this.diagnostics = diagnostics
-    this.values = new ValueReader(diagnostics, env)
+    this.values = new ValueReader(diagnostics, expandEnv ? env : undefined)
+    this.variables = new VariableDefaults(env, diagnostics)
   }
 
   /** The configuration in the shape of `root`; valid only if there are no diagnostics. */
@@ -70,6 +76,7 @@ export class Resolver {
     )
     const config: Record<string, unknown> = Object.fromEntries(values)
     settleContents(keys.children, config, { diagnostics: this.diagnostics, origins })
+    this.variables.settle(keys.children, config, origins)
     if (this.diagnostics.list.length === before) {
       for (const diagnostic of section.options.check?.(config) ?? []) {
         const { place, text, origin } = this.locate(diagnostic, settingPath, entries)

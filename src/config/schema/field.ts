@@ -18,6 +18,10 @@ export interface FieldOptions<Value = unknown> {
   readonly neverEmpty?: boolean
   /** It says which keys verify tokens. Secrets and paths are treated alike without this. */
   readonly isKey?: boolean
+  /** The environment variable that gives the value when no flag and no file does. */
+  readonly variable?: string
+  /** For the variable of a token: the variable of the URL that it is for, an earlier setting. */
+  readonly sentTo?: string
   /** The setting has no flag. */
   readonly yamlOnly?: boolean
   /** Accepted with a warning; the text names the replacement. */

@@ -1,0 +1,86 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { agentHttpConfig } from '../agent/settings.ts'
+import type { Environment } from '../config/read/expand-env.ts'
+import { loadConfig } from '../config/read/load-config.ts'
+import { forwardTcpConfig } from '../forward/settings.ts'
+import { doctorConfig, serverDoctorConfig } from './commands/doctor-commands.ts'
+import { healthConfig } from './commands/health-command.ts'
+import { apiConfig, statusConfig } from './status/settings.ts'
+
+/** The URLs and tokens that commands take from the environment. */
+
+const CONNECT = { PIKO_URL: 'https://piko.test:8001', PIKO_TOKEN: 'of-agents' }
+const ADMIN = { PIKO_ADMIN_URL: 'https://piko.test:8002', PIKO_ADMIN_TOKEN: 'of-operators' }
+
+function fileOf(text: string): string {
+  const folder = mkdtempSync(join(tmpdir(), 'piko-variables-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'file'), text)
+  return join(folder, 'file')
+}
+
+/** The URL and the token of an agent, and then the warnings. */
+function agent(env: Environment, argv: readonly string[] = [], yaml?: string): string[] {
+  const warnings: string[] = []
+  const { connect } = loadConfig(agentHttpConfig, {
+    env,
+    argv,
+    file: yaml && fileOf(yaml),
+    onWarning: ({ text }) => warnings.push(text),
+  })
+  return [connect.url, connect.token.reveal(), ...warnings]
+}
+
+test('agents, forwards and the doctor take PIKO_URL and PIKO_TOKEN, and no admin token', () => {
+  for (const root of [agentHttpConfig, forwardTcpConfig, doctorConfig]) {
+    const { connect } = loadConfig(root, { env: { ...CONNECT, ...ADMIN } })
+    expect([connect.url, connect.token.reveal()]).toEqual(Object.values(CONNECT))
+    expect(loadConfig(root, { env: ADMIN })).toEqual(loadConfig(root, {}))
+    expect(loadConfig(root, { env: ADMIN }).connect.token.isSet).toBe(false)
+  }
+})
+
+test('commands for the admin port take their own variables, and no token of agents', () => {
+  for (const root of [statusConfig, apiConfig, serverDoctorConfig]) {
+    const { server, token } = loadConfig(root, { env: { ...CONNECT, ...ADMIN } })
+    expect([server.url, token.reveal()]).toEqual(Object.values(ADMIN))
+    const without = loadConfig(root, { env: CONNECT })
+    expect([without.server.url, without.token.isSet]).toEqual(['http://localhost:8002', false])
+    const argv = ['--server.url=https://other.test:8002']
+    expect(loadConfig(root, { env: ADMIN, argv }).token.isSet).toBe(false)
+  }
+})
+
+test('the health check stays with the program on this machine', () => {
+  const { server, token } = loadConfig(healthConfig, { env: { ...CONNECT, ...ADMIN } })
+  expect([server.url, token.isSet]).toEqual(['', false])
+})
+
+test('flags and files come before the variables', () => {
+  const { PIKO_URL: url } = CONNECT
+  expect(agent(CONNECT, ['--connect.token=own'])).toEqual([url, 'own'])
+  expect(agent(CONNECT, ['--connect.token='])).toEqual([url, ''])
+  expect(agent(CONNECT, [], `connect: { token_file: ${fileOf('own')} }`)).toEqual([url, 'own'])
+  const yaml = 'connect: { url: "http://other.test", token: own }'
+  expect(agent(CONNECT, [], yaml)).toEqual(['http://other.test', 'own'])
+})
+
+test('the token goes only to the port of PIKO_URL, where that is set', () => {
+  for (const url of ['https://other.test:8001', 'https://piko.test', 'http://piko.test:8001']) {
+    const argv = [`--connect.url=${url}`]
+    expect(agent(CONNECT, argv)).toEqual([url, '', expect.stringContaining('PIKO_TOKEN is not')])
+    expect(agent({ ...CONNECT, PIKO_URL: '' }, argv)).toEqual([url, 'of-agents'])
+  }
+  const same = 'https://PIKO.test:8001/'
+  expect(agent(CONNECT, [`--connect.url=${same}`])).toEqual([same, 'of-agents'])
+})
+
+test('PIKO_URL may be a WebSocket URL, and a mistake in it names the variable', () => {
+  expect(agent({ PIKO_URL: 'wss://piko.test' })).toEqual(['https://piko.test', ''])
+  expect(() => agent({ PIKO_URL: 'piko.test' })).toThrow(
+    expect.objectContaining({ problems: [expect.objectContaining({ flag: 'PIKO_URL' })] }),
+  )
+})
