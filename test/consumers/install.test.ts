@@ -43,18 +43,18 @@ test('a tarball from a fresh clone installs the program and the SDK', INSTALL, a
   const project = await projectWith('from-tarball', tarball)
   const packages = readdirSync(join(project, 'node_modules'))
   expect(packages.filter((name) => !name.startsWith('.'))).toEqual(['piko'])
-  expect(await answersOf(project, join(project, 'node_modules/.bin'))).toEqual(ANSWERS)
+  expect(await responseBodies(project, join(project, 'node_modules/.bin'))).toEqual(BODIES)
 })
 
 test('a git URL installs the program and the SDK', INSTALL, async () => {
   const project = await projectWith('from-git', gitUrl)
-  expect(await answersOf(project, join(project, 'node_modules/.bin'))).toEqual(ANSWERS)
+  expect(await responseBodies(project, join(project, 'node_modules/.bin'))).toEqual(BODIES)
 })
 
 test('a git URL installs them globally with --install-links', INSTALL, async () => {
   const prefix = makeFolder('global')
   await run(prefix, 'npm', 'install', '--global', '--install-links', '--prefix', prefix, gitUrl)
-  expect(await answersOf(join(prefix, 'lib'), join(prefix, 'bin'))).toEqual(ANSWERS)
+  expect(await responseBodies(join(prefix, 'lib'), join(prefix, 'bin'))).toEqual(BODIES)
 })
 
 test('without --install-links a global install fails and names the flag', INSTALL, async () => {
@@ -75,10 +75,10 @@ const SDK_PROGRAMS = {
   'by-path.mjs': `import { serve } from './node_modules/piko/dist/client/index.js';${SERVE}`,
 }
 
-const ANSWERS = ['hello', 'served', 'served', 'served']
+const BODIES = ['hello', 'served', 'served', 'served']
 
 /** Sends requests through the installed node: to the installed agent, and to SDK programs. */
-async function answersOf(project: string, commands: string): Promise<string[]> {
+async function responseBodies(project: string, commands: string): Promise<string[]> {
   const piko = join(commands, 'piko')
   for (const path of [piko, join(commands, 'pico'), 'node_modules/piko/dist/main.js']) {
     expect(await run(project, path, '--version')).toMatch(/^piko \d/)
@@ -95,16 +95,16 @@ async function answersOf(project: string, commands: string): Promise<string[]> {
 
   const agent = [piko, 'agent', 'http', 'my-service', await startService(), '--connect.url', url]
   await new RunningProgram(agent).line(/"msg":"connected"/)
-  const answers = [await ask('my-service')]
+  const bodies = [await ask('my-service')]
 
   for (const [file, text] of Object.entries(SDK_PROGRAMS)) {
     const endpoint = file.replace('.', '-')
     writeFileSync(join(project, file), text)
     const env = { LISTEN_URL: url, ENDPOINT: endpoint }
     await new RunningProgram([join(project, file)], env).line(/^connected /)
-    answers.push(await ask(endpoint))
+    bodies.push(await ask(endpoint))
   }
-  return answers
+  return bodies
 }
 
 /** Resolves with the port of the service. */
