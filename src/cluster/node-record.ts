@@ -21,6 +21,7 @@ export interface NodeRecord extends ClusterNode {
   features: ReadonlySet<string>
   isLeaving: boolean
   records: string
+  laterRecords: string
   seeksUpstreams: boolean
   readonly endpoints: Map<RouteKey, number>
 }
@@ -39,6 +40,7 @@ export function newRecord(id: string, gossipAddress: string, isWorker = false): 
     features: NO_FEATURES,
     isLeaving: false,
     records: '',
+    laterRecords: '',
     seeksUpstreams: false,
     endpoints: new Map(),
   }
@@ -53,6 +55,7 @@ export function setFact(node: NodeRecord, kind: NodeKey['kind'], value: string):
   else if (kind === 'features') node.features = parseFeatures(value)
   else if (kind === 'leaving') node.isLeaving = value === 'true'
   else if (kind === 'records') node.records = value
+  else if (kind === 'later-records') node.laterRecords = value
   else if (kind === 'seeks-upstreams') node.seeksUpstreams = value === 'true'
 }
 

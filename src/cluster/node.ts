@@ -16,6 +16,8 @@ export const FEATURES_KEY = 'features'
 export const LEAVING_KEY = 'leaving'
 /** A digest of the shared records that the node holds, and the counter of the newest one. */
 export const RECORDS_KEY = 'records'
+/** A digest of the records of all kinds that RECORDS_KEY leaves out; only if the node has any. */
+export const LATER_RECORDS_KEY = 'later_records'
 /** Whether the node wants upstreams of nodes that have more; see Rebalancer. */
 export const SEEKS_UPSTREAMS_KEY = 'seeks_upstreams'
 const ENDPOINT_PREFIX = 'endpoint:'
@@ -72,6 +74,8 @@ export interface ClusterNode {
   readonly isLeaving: boolean
   /** A digest of the shared records that it holds; '' if it shares none. */
   readonly records: string
+  /** The same for the kinds of later releases; '' if it holds none. */
+  readonly laterRecords: string
   /** Whether nodes with more upstreams should send some here. */
   readonly seeksUpstreams: boolean
   /** Route key → number of upstreams connected there, always at least 1. */
@@ -86,6 +90,7 @@ const KINDS = {
   [FEATURES_KEY]: 'features',
   [LEAVING_KEY]: 'leaving',
   [RECORDS_KEY]: 'records',
+  [LATER_RECORDS_KEY]: 'later-records',
   [SEEKS_UPSTREAMS_KEY]: 'seeks-upstreams',
 } as const
 

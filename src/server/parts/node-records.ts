@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import { RECORDS_KEY } from '../../cluster/node.ts'
+import { LATER_RECORDS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
 import type { Foundation } from './node-foundation.ts'
 import type { Membership } from '../peers/membership.ts'
 import type { ListenerNotices } from '../balancing/listener-notices.ts'
@@ -105,6 +105,7 @@ function buildStore({ config, nodeId, calls, table, membership, logger }: Record
     calls,
     nodes: () => table.nodes(),
     advertise: (digest) => membership.advertise(RECORDS_KEY, digest),
+    advertiseLater: (digest) => membership.advertise(LATER_RECORDS_KEY, digest),
     isShared: cluster.secret.isSet,
     joins: cluster.join.length > 0,
     path: stateDir === '' ? '' : join(stateDir, 'records.json'),

@@ -133,7 +133,9 @@ test('parseRecord: what another node sends is a record or nothing', () => {
     null,
     [],
     'text',
-    { ...record, kind: 'other' },
+    { ...record, kind: 'two\nlines' },
+    { ...record, kind: 'revocation' },
+    { ...record, value: undefined },
     { ...record, key: 'x'.repeat(513) },
     { ...record, counter: 1.5 },
     { ...record, nodeId: undefined },
@@ -141,4 +143,18 @@ test('parseRecord: what another node sends is a record or nothing', () => {
     { ...record, expiresAtMs: 'soon' },
   ]
   expect(broken.map(parseRecord)).toEqual(broken.map(() => undefined))
+})
+
+test('RecordSet: later kinds change nothing that a node of 0.2.0 sees, and take no room', () => {
+  const [plain, mixed] = [new RecordSet(), new RecordSet()]
+  const known = put(plain, 'acme', {})
+  const value = { text: 'x'.repeat(SET_BYTES_MAX) }
+  const later = { kind: 'certificate', key: 'a', counter: NOW + 9, nodeId: 'n', value }
+  mixed.merge([known, later], NOW)
+  expect([mixed.digest, mixed.highestCounter]).toEqual([plain.digest, plain.highestCounter])
+  expect(mixed.pageFor(plain.bucketDigests().slice(0, 64))).toEqual({ records: [] })
+  expect(mixed.pageFor(plain.bucketDigests()).records).toEqual([later])
+  expect(plain.laterDigest).toBe('')
+  expect(mixed.laterDigest).not.toBe('')
+  expect(() => put(mixed, 'globex', {})).not.toThrow()
 })

@@ -2,6 +2,7 @@ import { CodedError } from '../../std/errors.ts'
 import {
   hashOf,
   isRecordKey,
+  isRecordKind,
   type RecordKind,
   recordText,
   type RecordValue,
@@ -29,7 +30,9 @@ const DAY_MS = 86_400_000
 /** A node that was away for longer takes a whole copy of another node. */
 export const DELETIONS_KEPT_MS = 30 * DAY_MS
 
-const BUCKETS = 64
+/** For the known kinds; the kinds of later releases have as many behind them. */
+const KNOWN_BUCKETS = 64
+const BUCKETS = 2 * KNOWN_BUCKETS
 const DIGEST_BYTES = 8
 /** Enough for a call; a bucket is never divided. */
 const PAGE_BYTES = 1024 * 1024
@@ -41,11 +44,20 @@ export class RecordError extends CodedError<RecordErrorCode> {
   override readonly name = 'RecordError'
 }
 
+/** Records of known kinds, or of the kinds of later releases. */
+type Part = 'known' | 'later'
+
 interface Entry {
   readonly record: SharedRecord
   readonly byteLength: number
+  readonly part: Part
   readonly bucket: number
   readonly hash: Buffer
+}
+
+/** What a node writes; without a value, a deletion. */
+export interface NewRecord extends Pick<SharedRecord, 'key' | 'nodeId' | 'value' | 'expiresAtMs'> {
+  readonly kind: RecordKind
 }
 
 /** Some of the records of another node, and where to go on. */
@@ -58,15 +70,17 @@ export interface RecordPage {
  * A replicated set of records, without clocks or sockets: of two versions the newer one stays, so
  * that nodes hold the same records after they have merged each other's, in any order.
  *
- *     records ─▶ 64 buckets by hash of the key ─▶ a digest each ─▶ one digest
+ *     known kinds ─▶ buckets 0 to 63, by hash of the key ─▶ a digest each ─▶ digest
+ *     later kinds ─▶ buckets 64 to 127                   ─▶ a digest each ─▶ laterDigest
  *
- * Two nodes with the same digest hold the same. Else they exchange the buckets that differ.
+ * Two nodes with the same digests hold the same. Else they exchange the buckets that differ.
  */
 export class RecordSet {
   private readonly entries = new Map<string, Entry>()
   private readonly digests = Buffer.alloc(BUCKETS * DIGEST_BYTES)
-  private byteLength = 0
-  /** The highest counter that was ever seen. */
+  /** Apart, so that later kinds never take the room for a revocation. */
+  private readonly byteLengths: Record<Part, number> = { known: 0, later: 0 }
+  /** The highest counter that was ever seen in a record of a known kind. */
   highestCounter = 0
 
   get size(): number {
@@ -96,10 +110,7 @@ export class RecordSet {
   }
 
   /** Writes a record as the newest version. Throws a RecordError beyond a limit. */
-  put(
-    record: Pick<SharedRecord, 'kind' | 'key' | 'nodeId' | 'value' | 'expiresAtMs'>,
-    nowMs: number,
-  ): SharedRecord {
+  put(record: NewRecord, nowMs: number): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
     const previous = this.entries.get(idOf(kind, key))
     // An older version that lives longer must not come back from a node that missed this one.
@@ -113,20 +124,24 @@ export class RecordSet {
       keptUntilMs: endMs && Math.max(endMs, outlivedMs),
     }
     const entry = entryOf(written)
-    this.checkLimits(entry, previous)
+    this.checkLimits(kind, entry, previous)
     this.set(entry)
     return written
   }
 
   /** Takes the records that are newer than those of this set, and returns them. */
-  merge(records: Iterable<SharedRecord>, nowMs: number): SharedRecord[] {
+  merge(
+    records: Iterable<SharedRecord>,
+    nowMs: number,
+    bytesMax = MERGED_BYTES_MAX,
+  ): SharedRecord[] {
     const taken: SharedRecord[] = []
     for (const record of records) {
       const known = this.entries.get(idOf(record.kind, record.key))?.record
       const isNewer = known === undefined || replaces(record, known)
       if (!isNewer || isForgotten(record, nowMs)) continue
       const entry = entryOf(record)
-      if (this.byteLength + entry.byteLength > MERGED_BYTES_MAX) continue
+      if (this.byteLengths[entry.part] + entry.byteLength > bytesMax) continue
       this.set(entry)
       taken.push(record)
     }
@@ -144,11 +159,14 @@ export class RecordSet {
     return forgotten
   }
 
-  /** The same text on two nodes means the same records. */
+  /** The same text on two nodes means the same records of known kinds. */
   get digest(): string {
-    const digest = Buffer.alloc(DIGEST_BYTES)
-    for (let bucket = 0; bucket < BUCKETS; bucket++) mix(digest, 0, this.digestOf(bucket))
-    return digest.toString('hex')
+    return this.digestOfAll(0, KNOWN_BUCKETS)
+  }
+
+  /** The same for the kinds of later releases; '' without such records. */
+  get laterDigest(): string {
+    return this.byteLengths.later === 0 ? '' : this.digestOfAll(KNOWN_BUCKETS, BUCKETS)
   }
 
   /** The digest of each bucket. */
@@ -156,12 +174,14 @@ export class RecordSet {
     return Array.from({ length: BUCKETS }, (_, bucket) => this.digestOf(bucket).toString('hex'))
   }
 
-  /** The records of the buckets whose digests differ from `theirs`. */
+  /** The records of the buckets whose digests differ from `theirs`; of all without any. */
   pageFor(theirs: readonly string[], firstBucket = 0): RecordPage {
     const own = this.bucketDigests()
     const records: SharedRecord[] = []
     let byteLength = 0
-    for (let bucket = firstBucket; bucket < BUCKETS; bucket++) {
+    // A node of 0.2.0 has no buckets for later kinds.
+    const endBucket = theirs.length === KNOWN_BUCKETS ? KNOWN_BUCKETS : BUCKETS
+    for (let bucket = firstBucket; bucket < endBucket; bucket++) {
       if (own[bucket] === theirs[bucket]) continue
       if (byteLength >= PAGE_BYTES) return { records, nextBucket: bucket }
       for (const entry of this.entries.values()) {
@@ -173,8 +193,12 @@ export class RecordSet {
     return { records }
   }
 
-  private checkLimits({ record, byteLength }: Entry, previous: Entry | undefined): void {
-    const { kind, key, value } = record
+  private checkLimits(
+    kind: RecordKind,
+    { record, byteLength }: Entry,
+    previous: Entry | undefined,
+  ): void {
+    const { key, value } = record
     if (!isRecordKey(key)) throw new RecordError('invalid-key', `the id of a ${kind} is too long`)
     const valueBytes = value === undefined ? 0 : Buffer.byteLength(JSON.stringify(value))
     if (valueBytes > RECORD_BYTES_MAX) {
@@ -185,7 +209,7 @@ export class RecordSet {
     if (value === undefined) return
     const grownBytes = byteLength - (previous?.byteLength ?? 0)
     const isFull = previous === undefined && this.countOf(kind) >= COUNT_MAX[kind]
-    if (isFull || this.byteLength + grownBytes > SET_BYTES_MAX) {
+    if (isFull || this.byteLengths.known + grownBytes > SET_BYTES_MAX) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
   }
@@ -201,15 +225,22 @@ export class RecordSet {
     const previous = this.entries.get(idOf(kind, key))
     if (previous !== undefined) this.remove(previous)
     this.entries.set(idOf(kind, key), entry)
-    this.byteLength += entry.byteLength
-    this.highestCounter = Math.max(this.highestCounter, counter)
+    this.byteLengths[entry.part] += entry.byteLength
+    if (entry.part === 'known') this.highestCounter = Math.max(this.highestCounter, counter)
     mix(this.digests, entry.bucket * DIGEST_BYTES, entry.hash)
   }
 
   private remove(entry: Entry): void {
     this.entries.delete(idOf(entry.record.kind, entry.record.key))
-    this.byteLength -= entry.byteLength
+    this.byteLengths[entry.part] -= entry.byteLength
     mix(this.digests, entry.bucket * DIGEST_BYTES, entry.hash)
+  }
+
+  private digestOfAll(firstBucket: number, endBucket: number): string {
+    const digest = Buffer.alloc(DIGEST_BYTES)
+    for (let bucket = firstBucket; bucket < endBucket; bucket++)
+      mix(digest, 0, this.digestOf(bucket))
+    return digest.toString('hex')
   }
 
   private digestOf(bucket: number): Buffer {
@@ -219,15 +250,18 @@ export class RecordSet {
 
 function entryOf(record: SharedRecord): Entry {
   const text = recordText(record)
+  const part = isRecordKind(record.kind) ? 'known' : 'later'
+  const firstBucket = part === 'known' ? 0 : KNOWN_BUCKETS
   return {
     record,
     byteLength: Buffer.byteLength(text) + OVERHEAD_BYTES,
-    bucket: hashOf(idOf(record.kind, record.key)).readUInt8() % BUCKETS,
+    part,
+    bucket: firstBucket + (hashOf(idOf(record.kind, record.key)).readUInt8() % KNOWN_BUCKETS),
     hash: hashOf(text),
   }
 }
 
-function idOf(kind: RecordKind, key: string): string {
+function idOf(kind: string, key: string): string {
   return `${kind}\n${key}`
 }
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
-import { PROXY_ADDRESS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
+import { LATER_RECORDS_KEY, PROXY_ADDRESS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import type { CallHandler } from '../relay/call-handlers.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
@@ -11,12 +11,13 @@ import { RecordStore, type RecordStoreOptions } from './record-store.ts'
 
 /** Nodes whose gossip and calls arrive at once, unless they are cut off. */
 class FakeCluster {
+  callCount = 0
   private readonly members = new Map<string, Member>()
   private readonly cutOff = new Set<string>()
 
   add(nodeId: string, options: Partial<RecordStoreOptions> = {}): RecordStore {
     const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
-    const member: Member = { table, handlers: new Map(), digest: '' }
+    const member: Member = { table, handlers: new Map(), digest: '', laterDigest: '' }
     const records = new RecordStore({
       nodeId,
       calls: {
@@ -26,6 +27,10 @@ class FakeCluster {
       nodes: () => table.nodes(),
       advertise: (digest) => {
         member.digest = digest
+        this.gossip()
+      },
+      advertiseLater: (digest) => {
+        member.laterDigest = digest
         this.gossip()
       },
       isShared: true,
@@ -51,9 +56,10 @@ class FakeCluster {
 
   private gossip(): void {
     for (const [id, { table }] of this.members) {
-      for (const [other, { digest }] of this.members) {
+      for (const [other, { digest, laterDigest }] of this.members) {
         if (other === id || this.cutOff.has(id) || this.cutOff.has(other)) continue
         if (table.node(other) === undefined) table.joined(other, '', 0)
+        table.upserted(other, LATER_RECORDS_KEY, laterDigest, 0)
         table.upserted(other, RECORDS_KEY, digest, 0)
         table.upserted(other, PROXY_ADDRESS_KEY, 'address', 0)
       }
@@ -62,6 +68,7 @@ class FakeCluster {
 
   private call(from: string, { id, name, body }: Call): unknown {
     if (this.cutOff.has(id) || this.cutOff.has(from)) throw new Error('cut off')
+    this.callCount += 1
     const sent: unknown = JSON.parse(JSON.stringify(body))
     const response = this.members.get(id)?.handlers.get(name)?.(sent, { nodeId: from })
     return JSON.parse(JSON.stringify(response))
@@ -78,6 +85,7 @@ interface Member {
   readonly table: ClusterTable
   readonly handlers: Map<string, CallHandler>
   digest: string
+  laterDigest: string
 }
 
 async function temporaryFolder(): Promise<string> {
@@ -173,13 +181,68 @@ test('RecordStore: an expired record makes room, and its end is told', async () 
   expect(changes.at(-1)).toBe('block shop true')
 })
 
-test('RecordStore: a damaged file is an error, and is not replaced', async () => {
+const REVOCATION = { kind: 'revocation', key: 'k', counter: 1, nodeId: 'a', value: { sinceMs: 1 } }
+const LATER = { kind: 'certificate', key: 'shop', counter: 2, nodeId: 'a', value: { pem: '…' } }
+const MOVE_IT = 'cannot be read; move it away to begin without it, or restore it from a backup'
+
+const fileWith = (...records: object[]) => JSON.stringify({ savedAtMs: Date.now(), records })
+
+test.each([
+  ['{"records":[hunter2', `${MOVE_IT}: it is not JSON`],
+  ['', `${MOVE_IT}: it is not JSON`],
+  ['null', `${MOVE_IT}: it is not an object`],
+  ['{}', `${MOVE_IT}: it has no list of records`],
+  ['{"records":[]}', `${MOVE_IT}: it has no time savedAtMs`],
+  ['{"format":"one"}', `${MOVE_IT}: its format is not a number from 1`],
+  [fileWith(REVOCATION, { ...REVOCATION, counter: '1' }), `${MOVE_IT}: record 2 of 2 is damaged`],
+  [fileWith({ ...REVOCATION, value: {} }), `${MOVE_IT}: record 1 of 1 is damaged`],
+  [fileWith({ ...REVOCATION, value: undefined }), `${MOVE_IT}: record 1 of 1 is damaged`],
+  ['{"format":2}', 'has format 2, and this release reads format 1; run the release that wrote it'],
+])('RecordStore: unusable file %# is an error, and is not replaced', async (text, message) => {
   const path = join(await temporaryFolder(), 'records.json')
-  await writeFile(path, '{"records":[')
+  await writeFile(path, text)
   const records = new FakeCluster().add('a', { path })
-  await expect(records.load()).rejects.toThrow(`the state file ${path} cannot be read; move it`)
+  await expect(records.load()).rejects.toThrow(`the state file ${path} ${message}`)
   await records.close()
-  expect(await readFile(path, 'utf8')).toBe('{"records":[')
+  expect(await readFile(path, 'utf8')).toBe(text)
+})
+
+test('RecordStore: records of unknown kinds stay in the file, and reach other nodes', async () => {
+  const folder = await temporaryFolder()
+  const paths = ['a', 'b'].map((id) => join(folder, id)) as [string, string]
+  await writeFile(paths[0], fileWith(LATER))
+  const cluster = new FakeCluster()
+  const logger = new RecordingLogger()
+  const a = cluster.add('a', { path: paths[0], logger })
+  const b = cluster.add('b', { path: paths[1] })
+  const told = vi.fn<() => void>()
+  for (const node of [a, b]) {
+    node.onChange(told)
+    await node.load()
+    await node.start()
+    await node.close()
+  }
+  for (const path of paths) {
+    expect(JSON.parse(await readFile(path, 'utf8'))).toMatchObject({ format: 1, records: [LATER] })
+  }
+  expect(logger.entries).toMatchObject([{ level: 'warn', fields: { kinds: 'certificate' } }])
+  expect(told).not.toHaveBeenCalled()
+})
+
+test('RecordStore: nobody asks a node that has nothing to give', async () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const cluster = new FakeCluster()
+  // The other node hears of no later kinds, like a node of 0.2.0.
+  const a = cluster.add('a', { advertiseLater: () => {} })
+  a.receive([LATER])
+  await a.start()
+  // The counter of a forgotten record stays with the node that saw it.
+  a.put('block', 'shop', {}, { expiresAtMs: Date.now() + 1_000 })
+  await vi.advanceTimersByTimeAsync(2_000)
+  await cluster.add('b').start()
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(cluster.callCount).toBe(0)
 })
 
 test('RecordStore: a node that was away for months brings back nothing deleted', async () => {

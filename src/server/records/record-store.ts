@@ -3,9 +3,15 @@ import type { ClusterNode } from '../../cluster/node.ts'
 import type { Logger } from '../../log/logger.ts'
 import { CodedError, describeError } from '../../std/errors.ts'
 import type { NodeCalls } from '../relay/node-calls.ts'
-import { DELETIONS_KEPT_MS, RecordSet, type RecordPage } from './record-set.ts'
-import { parseRecord, type RecordKind, type RecordValue, type SharedRecord } from './record.ts'
-import { StateFile } from './state-file.ts'
+import { DELETIONS_KEPT_MS, type NewRecord, RecordSet, type RecordPage } from './record-set.ts'
+import {
+  isRecordKind,
+  parseRecord,
+  type RecordKind,
+  type RecordValue,
+  type SharedRecord,
+} from './record.ts'
+import { RecordsFile } from './records-file.ts'
 
 /** How often the digests of the other nodes are compared with the own one. */
 const COMPARE_MS = 250
@@ -36,6 +42,8 @@ export interface RecordStoreOptions {
   readonly nodes: () => Iterable<ClusterNode>
   /** Gossips the digest. */
   readonly advertise: (digest: string) => void
+  /** Gossips the digest of the records whose kinds this release does not know. */
+  readonly advertiseLater: (digest: string) => void
   /** Whether the nodes have a `cluster.secret`; without it they share nothing. */
   readonly isShared: boolean
   /** Whether the node is to join others. */
@@ -57,7 +65,7 @@ type ChangeHandler = (kind: RecordKind, key: string) => void
  */
 export class RecordStore {
   private readonly options: RecordStoreOptions
-  private readonly file: StateFile | undefined
+  private readonly file: RecordsFile | undefined
   private readonly handlers: ChangeHandler[] = []
   private readonly pulls = new Set<string>()
   /** For how many comparisons a node has differed. */
@@ -66,6 +74,7 @@ export class RecordStore {
   /** While the node starts: its file is older than deletions are kept, so others know better. */
   private isStale = false
   private advertised = ''
+  private advertisedLater = ''
   private isLoaded = false
   private hasPulled = false
   private readonly startedMs = Date.now()
@@ -73,7 +82,7 @@ export class RecordStore {
 
   constructor(options: RecordStoreOptions) {
     this.options = options
-    this.file = options.path === '' ? undefined : new StateFile(options.path)
+    this.file = options.path === '' ? undefined : new RecordsFile(options.path)
     options.calls.handle(PULL, (body) => this.pulled(body), { needsSecret: true })
   }
 
@@ -126,7 +135,7 @@ export class RecordStore {
     // A file that could not be read is not replaced.
     if (this.file === undefined || !this.isLoaded) return false
     try {
-      await this.save(this.file)
+      await this.file.write(() => this.all())
       return true
     } catch (error) {
       const about = { path: this.options.path, reason: describeError(error) }
@@ -143,11 +152,13 @@ export class RecordStore {
   /** Reads the state file, and writes it, so that a full or read-only disk shows at the start. */
   async load(): Promise<void> {
     if (this.file === undefined) return
-    const content = ((await this.file.read()) ?? {}) as Record<string, unknown>
-    this.isStale = Date.now() - Number(content['savedAtMs']) > DELETIONS_KEPT_MS
-    this.take(parseRecords(content['records']))
+    const { savedAtMs = Date.now(), records = [] } = (await this.file.read()) ?? {}
+    this.isStale = Date.now() - savedAtMs > DELETIONS_KEPT_MS
+    // Without a bound: what does not fit would be erased.
+    this.tell(this.set.merge(records, Date.now(), Number.POSITIVE_INFINITY))
+    this.warnOfLaterKinds()
     this.isLoaded = true
-    await this.save(this.file)
+    await this.file.write(() => this.all())
   }
 
   /** Begins to share, once this node gossips. Resolves when it has the records of another node. */
@@ -172,8 +183,11 @@ export class RecordStore {
     await this.saved()
   }
 
-  private async save(file: StateFile): Promise<void> {
-    await file.write(() => ({ savedAtMs: Date.now(), records: [...this.set.all()] }))
+  private warnOfLaterKinds(): void {
+    const kinds = new Set(this.all().flatMap(({ kind }) => (isRecordKind(kind) ? [] : [kind])))
+    if (kinds.size === 0) return
+    const about = { path: this.options.path, kinds: [...kinds].join(', ') }
+    this.options.logger.warn('records of unknown kinds are kept, but have no effect here', about)
   }
 
   private every(intervalMs: number, act: () => void): void {
@@ -188,7 +202,18 @@ export class RecordStore {
     const isHeard = others.every(
       ({ records, proxyAddress }) => records === '' && proxyAddress !== '',
     )
-    return !isHeard && !others.some(({ records }) => records === this.advertised)
+    return !isHeard && !others.some((node) => node.records !== '' && !this.differsFrom(node))
+  }
+
+  /**
+   * Whether the node may have records that this one lacks. A node without later kinds has none to
+   * give, and a node of 0.2.0 never has any. The counter behind the digest does not count: it stays
+   * when its record is forgotten.
+   */
+  private differsFrom({ records, laterRecords }: ClusterNode): boolean {
+    if (records === '') return false
+    if (!records.startsWith(`${this.set.digest} `)) return true
+    return laterRecords !== '' && laterRecords !== this.set.laterDigest
   }
 
   private others(): ClusterNode[] {
@@ -196,7 +221,7 @@ export class RecordStore {
     return [...nodes()].filter(({ id, status }) => id !== nodeId && status === 'reachable')
   }
 
-  private write(record: Pick<SharedRecord, 'kind' | 'key' | 'value' | 'expiresAtMs'>): void {
+  private write(record: Omit<NewRecord, 'nodeId'>): void {
     const { nodeId, isShared, joins } = this.options
     if (!isShared && (joins || this.others().length > 0)) throw new UnsharedError()
     this.forget()
@@ -221,23 +246,30 @@ export class RecordStore {
   }
 
   private tell(records: Iterable<Pick<SharedRecord, 'kind' | 'key'>>): void {
-    for (const { kind, key } of records) for (const handler of this.handlers) handler(kind, key)
+    for (const { kind, key } of records) {
+      if (isRecordKind(kind)) for (const handler of this.handlers) handler(kind, key)
+    }
   }
 
   private advertise(): void {
-    const { isShared, advertise } = this.options
-    const text = `${this.set.digest} ${this.set.highestCounter}`
-    if (!isShared || this.timers.length === 0 || text === this.advertised) return
+    const { isShared, advertise, advertiseLater } = this.options
+    if (!isShared || this.timers.length === 0) return
+    const { digest, laterDigest, highestCounter } = this.set
+    const text = `${digest} ${highestCounter}`
+    // First, so that a starting node which has heard the digest has heard both.
+    if (laterDigest !== this.advertisedLater) advertiseLater(laterDigest)
+    if (text !== this.advertised) advertise(text)
+    this.advertisedLater = laterDigest
     this.advertised = text
-    advertise(text)
   }
 
   /** Asks the nodes whose records are newer, and those that have differed for a while. */
   private compare(): void {
     this.forget()
     this.advertise()
-    for (const { id, records } of this.others()) {
-      if (records === '' || records === this.advertised) {
+    for (const node of this.others()) {
+      const { id, records } = node
+      if (!this.differsFrom(node)) {
         this.differing.delete(id)
         continue
       }

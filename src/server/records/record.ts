@@ -3,6 +3,9 @@ import { createHash } from 'node:crypto'
 /**
  * What nodes share: tenants that were made at run time, blocked endpoints, revoked tokens, the
  * shares of listeners that operators set, and which endpoints are captured.
+ *
+ * The digest under the gossip key `records` covers these kinds and no others: nodes of 0.2.0 drop
+ * any other kind, and would never agree with a digest that includes it.
  */
 export const RECORD_KINDS = ['tenant', 'block', 'revocation', 'share', 'capture'] as const
 export type RecordKind = (typeof RECORD_KINDS)[number]
@@ -11,7 +14,8 @@ export type RecordValue = Readonly<Record<string, unknown>>
 
 /** One version of a record, as nodes exchange and store it. */
 export interface SharedRecord {
-  readonly kind: RecordKind
+  /** A RecordKind, or a kind of a later release: that is kept and passed on, and has no effect. */
+  readonly kind: string
   readonly key: string
   /**
    * The version is the counter, then the node that wrote it. A counter is the time of the write in
@@ -28,6 +32,7 @@ export interface SharedRecord {
 }
 
 const KEY_CHARACTERS_MAX = 512
+const KIND = /^[!-~]{1,64}$/
 
 /** The text of a record: equal for equal records, on every node. */
 export function recordText(record: SharedRecord): string {
@@ -49,15 +54,26 @@ export function parseRecord(parsed: unknown): SharedRecord | undefined {
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = parsed
   const isTime = (time: unknown) => time === undefined || Number.isSafeInteger(time)
   const isValid =
-    RECORD_KINDS.some((known) => known === kind) &&
+    typeof kind === 'string' &&
+    KIND.test(kind) &&
     isRecordKey(key) &&
     Number.isSafeInteger(counter) &&
     typeof nodeId === 'string' &&
-    (value === undefined || isObject(value)) &&
+    // A deletion always has an end. Without one, the record has lost its value.
+    (value === undefined ? keptUntilMs !== undefined : isValueOf(kind, value)) &&
     isTime(expiresAtMs) &&
     isTime(keptUntilMs)
   if (!isValid) return undefined
   return { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } as SharedRecord
+}
+
+/** A revocation without its time would revoke nothing. */
+function isValueOf(kind: string, value: unknown): boolean {
+  return isObject(value) && (kind !== 'revocation' || Number.isSafeInteger(value['sinceMs']))
+}
+
+export function isRecordKind(kind: string): kind is RecordKind {
+  return (RECORD_KINDS as readonly string[]).includes(kind)
 }
 
 export function isRecordKey(key: unknown): key is string {

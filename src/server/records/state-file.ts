@@ -1,12 +1,19 @@
 import { type FileHandle, mkdir, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { errorCode } from '../../std/errors.ts'
+import { CodedError, errorCode } from '../../std/errors.ts'
 
 /** It may hold keys of tenants. */
 const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
 
+/**
+ * The format of the files that this build writes, and the newest that it reads. A file without a
+ * number has format 1. The number grows only when an older release would misread a file; a new kind
+ * of record does not need it.
+ */
+export const STATE_FORMAT = 1
+
 /** A state file that cannot be used: an operator has to decide. */
-export class StateFileError extends Error {
+export class StateFileError extends CodedError<'unreadable' | 'damaged' | 'newer-format'> {
   override readonly name = 'StateFileError'
 }
 
@@ -23,33 +30,69 @@ export class StateFile {
     this.path = path
   }
 
-  /** The content; undefined without a file. Rejects with a StateFileError. */
-  async read(): Promise<unknown> {
-    const folder = dirname(this.path)
-    await mkdir(folder, { recursive: true, mode: OWNER_ONLY.folder }).catch((error: unknown) => {
-      throw new StateFileError(`state_dir ${folder} cannot be made`, { cause: error })
-    })
-    try {
-      return JSON.parse(await readFile(this.path, 'utf8')) as unknown
-    } catch (error) {
-      if (errorCode(error) === 'ENOENT') return undefined
-      const advice = error instanceof SyntaxError ? '; move it away to begin without it' : ''
-      const text = `the state file ${this.path} cannot be read${advice}`
-      throw new StateFileError(text, { cause: error })
+  /** The content without its format number; undefined without a file. Throws a StateFileError. */
+  async read(): Promise<Readonly<Record<string, unknown>> | undefined> {
+    const text = await this.readText()
+    if (text === undefined) return undefined
+    const { format = 1, ...content } = this.parse(text)
+    if (typeof format !== 'number' || !Number.isSafeInteger(format) || format < 1) {
+      throw this.damaged('its format is not a number from 1')
     }
+    if (format <= STATE_FORMAT) return content
+    throw new StateFileError(
+      'newer-format',
+      `the state file ${this.path} has format ${format}, and this release reads format ` +
+        `${STATE_FORMAT}; run the release that wrote it, or move it away to begin without it`,
+    )
+  }
+
+  /** The error for content that makes no sense. `flaw` must not quote it: it may hold keys. */
+  damaged(flaw: string): StateFileError {
+    return new StateFileError(
+      'damaged',
+      `the state file ${this.path} cannot be read; move it away to begin without it, or restore ` +
+        `it from a backup: ${flaw}`,
+    )
   }
 
   /** Resolves when what `content` returns now, or later, is on the disk. */
-  async write(content: () => unknown): Promise<void> {
+  async write(content: () => object): Promise<void> {
     if (this.next !== undefined) return this.next
     const write = async (): Promise<void> => {
       await this.writing?.catch(() => {})
       this.next = undefined
-      this.writing = this.replace(JSON.stringify(content()))
+      this.writing = this.replace(JSON.stringify({ ...content(), format: STATE_FORMAT }))
       await this.writing
     }
     this.next = write()
     return this.next
+  }
+
+  private async readText(): Promise<string | undefined> {
+    const folder = dirname(this.path)
+    await mkdir(folder, { recursive: true, mode: OWNER_ONLY.folder }).catch((cause: unknown) => {
+      throw new StateFileError('unreadable', `state_dir ${folder} cannot be made`, { cause })
+    })
+    try {
+      return await readFile(this.path, 'utf8')
+    } catch (cause) {
+      if (errorCode(cause) === 'ENOENT') return undefined
+      throw new StateFileError('unreadable', `the state file ${this.path} cannot be read`, {
+        cause,
+      })
+    }
+  }
+
+  private parse(text: string): Record<string, unknown> {
+    let parsed: unknown
+    try {
+      parsed = JSON.parse(text)
+    } catch {
+      // Without the cause: the parser's message quotes the text.
+      throw this.damaged('it is not JSON')
+    }
+    if (typeof parsed !== 'object' || parsed === null) throw this.damaged('it is not an object')
+    return parsed as Record<string, unknown>
   }
 
   private async replace(text: string): Promise<void> {

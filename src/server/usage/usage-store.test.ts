@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -52,6 +52,17 @@ test('UsageStore: a new process has what was saved; a broken file costs only its
     { message: 'usage not read', fields: { path: join(folder, broken) } },
   ])
   expect(await readdir(folder)).toContain(broken)
+})
+
+test('UsageStore: a file has its format, and a newer one is refused', async () => {
+  const { folder, store } = await storeInFolder()
+  const [id, sheet] = sheetOf(NOON, 5)
+  const path = join(folder, `${id}.json`)
+  store.hold(id, sheet)
+  await store.save(id)
+  expect(JSON.parse(await readFile(path, 'utf8'))).toEqual({ ...sheet, format: 1 })
+  await writeFile(path, JSON.stringify({ ...sheet, format: 2 }))
+  await expect(store.load()).rejects.toThrow(`${path} has format 2`)
 })
 
 test('UsageStore: two weeks are kept, and less of too much', async () => {

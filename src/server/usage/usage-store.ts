@@ -1,7 +1,7 @@
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Logger } from '../../log/logger.ts'
-import { describeError } from '../../std/errors.ts'
+import { describeError, errorCode } from '../../std/errors.ts'
 import { StateFile } from '../records/state-file.ts'
 import { HOUR_MS, weightOf, type SheetJson } from './usage-sheet.ts'
 
@@ -107,18 +107,22 @@ export class UsageStore {
   /** Writes a sheet to its file. Never rejects: what stays in memory is logged. */
   async save(id: string): Promise<void> {
     const { folder, logger } = this.options
-    if (!this.isDurable || !this.sheets.has(id)) return
+    const sheet = this.isDurable ? this.get(id) : undefined
+    if (sheet === undefined) return
     const path = join(folder, id + FILE_END)
     const file = this.files.get(id) ?? new StateFile(path)
     this.files.set(id, file)
     try {
-      await file.write(() => this.get(id))
+      await file.write(() => this.get(id) ?? sheet)
     } catch (error) {
       logger.error('usage not saved', { path, reason: describeError(error) })
     }
   }
 
-  /** Reads the files. One that cannot be read stays where it is, and is logged. */
+  /**
+   * Reads the files. One that cannot be read stays where it is, and is logged: counts must not keep
+   * a node from serving. Rejects with a StateFileError for a file of a later release.
+   */
   async load(): Promise<void> {
     const { folder, logger } = this.options
     if (!this.isDurable) return
@@ -128,8 +132,9 @@ export class UsageStore {
       if (!name.endsWith(FILE_END) || !SHEET_ID.test(id)) continue
       const path = join(folder, name)
       try {
-        this.hold(id, (await new StateFile(path).read()) as SheetJson)
+        this.hold(id, await readSheet(new StateFile(path)))
       } catch (error) {
+        if (errorCode(error) === 'newer-format') throw error
         logger.error('usage not read', { path, reason: describeError(error) })
       }
     }
@@ -149,6 +154,12 @@ export class UsageStore {
       if (this.isDurable) await rm(join(folder, id + FILE_END), { force: true })
     }
   }
+}
+
+async function readSheet(file: StateFile): Promise<SheetJson> {
+  const { sinceMs, tenants } = (await file.read()) ?? {}
+  if (typeof sinceMs === 'number' && Array.isArray(tenants)) return { sinceMs, tenants }
+  throw file.damaged('it is not a sheet of usage')
 }
 
 /** `2026-07-01T12`: in the order of time, and a name for files. */
