@@ -17,8 +17,17 @@ export interface HandlerFacts extends RequestFacts {
 /**
  * Responds to one request. `request.signal` is aborted when the client leaves before it has the
  * whole response. Both bodies stream with back-pressure.
+ *
+ * Inside a handler, `facts` are `HandlerFacts`. A program that calls a handler itself, as a test
+ * does, may pass `RequestFacts`; the handler then finds no `incoming` and `outgoing`. The type
+ * parameter makes this difference, and programs never name it.
  */
-export type FetchHandler = (request: Request, facts: HandlerFacts) => Response | Promise<Response>
+// A handler sees the constraint of `Side`: the first branch. A call gets `any`: both branches.
+// oxlint-disable-next-line no-explicit-any, no-unnecessary-type-parameters -- see above
+export type FetchHandler = <Side extends 'handler' = any>(
+  request: Request,
+  facts: Side extends 'handler' ? HandlerFacts : RequestFacts,
+) => Response | Promise<Response>
 
 /** Receives the error of a handler, or of the body of its response. */
 export type ErrorHandler = (error: unknown, request: Request) => void

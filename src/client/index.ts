@@ -1,5 +1,5 @@
 /** The SDK, for programs that serve endpoints or connect to them. */
-export type { Connection } from './connection.ts'
+export { Connection } from './connection.ts'
 export type {
   ClientLogger,
   ConnectOptions,
@@ -7,9 +7,9 @@ export type {
   ListenerStatus,
   ListenOptions,
   TokenSource,
+  UrlOption,
 } from './connect/connect-options.ts'
-export { dial } from './dial.ts'
-export type { DialledConnection } from './dial.ts'
+export { dial, DialledConnection } from './dial.ts'
 export { EndpointAgent } from './endpoint-agent.ts'
 export { endpointConnector } from './endpoint-connector.ts'
 export type { EndpointConnector } from './endpoint-connector.ts'
@@ -19,11 +19,11 @@ export { forwardPort } from './forward-port.ts'
 export type { ForwardPortOptions, LocalPort } from './forward-port.ts'
 export { forward, listen } from './listen.ts'
 export type { ForwardOptions } from './listen.ts'
+export { Listener } from './listener.ts'
 export type {
   CloseOptions,
   ConnectionInjector,
   ConnectionServer,
-  Listener,
   ListenerEvents,
 } from './listener.ts'
 export { PIKO_ERRORS, PikoError } from './connect/piko-error.ts'

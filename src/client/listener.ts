@@ -129,11 +129,21 @@ export class Listener
     return this.connections.size + (this.service?.size ?? 0)
   }
 
+  /** Has no effect: a listener connects as soon as `listen` has created it. */
+  start(): this {
+    return this
+  }
+
   /**
    * Accepts no more connections; open connections continue. Resolves when the last one has ended.
    * New requests go to other listeners of the endpoint.
    */
-  async close({ timeoutMs }: CloseOptions = {}): Promise<void> {
+  close(): Promise<void>
+  /** The same, and breaks off the connections that are still open after `options.timeoutMs`. */
+  close(options?: CloseOptions): Promise<void>
+  async close(options?: CloseOptions | null): Promise<void> {
+    // As a callback, `close` gets any value: null, the name of a signal.
+    const timeoutMs = options?.timeoutMs
     this.closing ??= this.leave()
     if (timeoutMs === undefined) return this.closing
     const timer = setTimeout(() => void this.shutdown(), timeoutMs)

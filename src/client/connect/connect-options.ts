@@ -15,6 +15,13 @@ export interface ClientLogger {
 /** A token, or a function that returns one and is called before every attempt to connect. */
 export type TokenSource = string | (() => string | Promise<string>)
 
+/**
+ * A string or a `URL`; other values are refused with the code `invalid-option`. Programs both set
+ * such an option to a `URL` and read it as a string, and no narrower type allows both.
+ */
+// oxlint-disable-next-line typescript/no-explicit-any -- the comment above gives the reason
+export type UrlOption = any
+
 /** Options of listeners and dials. */
 export interface ConnectOptions {
   /**
@@ -23,7 +30,7 @@ export interface ConnectOptions {
    * environment variable PIKO_URL, else `http://localhost:8001` for listeners and
    * `http://localhost:8000` for dials.
    */
-  readonly url?: string | URL | undefined
+  readonly url?: UrlOption
   /** Sent as `Authorization: Bearer`. Default: the environment variable PIKO_TOKEN. */
   readonly token?: TokenSource | undefined
   /** The tenant of the endpoint, if the nodes have tenants. */
@@ -38,7 +45,7 @@ export interface ConnectOptions {
    * Default: the environment variables HTTPS_PROXY, HTTP_PROXY or ALL_PROXY. false turns proxies
    * off. Hosts in NO_PROXY are reached directly.
    */
-  readonly proxyUrl?: string | URL | false | undefined
+  readonly proxyUrl?: UrlOption
   /** Limit for one attempt to connect, in milliseconds. Default: 30,000. Infinity: no limit. */
   readonly connectTimeoutMs?: number | undefined
   /**
