@@ -1,0 +1,53 @@
+import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { beforeAll, expect, test } from 'vitest'
+import { Build } from '../releases/build.ts'
+import { publicSurface } from '../releases/public-surface.ts'
+import { releases } from '../releases/releases.ts'
+
+/**
+ * Whatever a release offered keeps working. When a test here fails, bring the thing back. A break
+ * that has to be gets its remedy in docs/upgrading.md and its lines in the list below.
+ */
+const BREAKS = 'test/releases/accepted-breaks.txt'
+
+const RELEASES = releases()
+const released = new Set(RELEASES.flatMap(({ facts }) => facts))
+
+/** Each paragraph of the list: a heading of docs/upgrading.md, and the facts that it explains. */
+const breaks = readFileSync(BREAKS, 'utf8')
+  .trim()
+  .split('\n\n')
+  .map((paragraph) => paragraph.split('\n'))
+const accepted = breaks.flatMap(([, ...facts]) => facts)
+
+let surface: Set<string>
+
+beforeAll(async () => {
+  const build = await Build.of()
+  try {
+    surface = new Set(await publicSurface(build))
+  } finally {
+    build.remove()
+  }
+  // Units and scripts start the program by its path, also when `bin` has moved to another file.
+  for (const fact of released) {
+    const [, path] = /^package program (.*)$/.exec(fact) ?? []
+    if (path === undefined) continue
+    if (spawnSync(process.execPath, [path, '--version']).status === 0) surface.add(fact)
+    else surface.delete(fact)
+  }
+})
+
+test.each(RELEASES)('this build has all that $version had', ({ facts }) => {
+  expect(facts.filter((fact) => !surface.has(fact) && !accepted.includes(fact))).toEqual([])
+})
+
+test('each accepted break is a fact of a release that is gone', () => {
+  expect(accepted.filter((fact) => surface.has(fact) || !released.has(fact))).toEqual([])
+})
+
+test('each accepted break stands under a heading of Upgrading', () => {
+  const headings = readFileSync('docs/upgrading.md', 'utf8').match(/^#+ .*$/gm)
+  expect(headings).toEqual(expect.arrayContaining(breaks.map(([heading]) => heading)))
+})
