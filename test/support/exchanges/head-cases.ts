@@ -66,7 +66,8 @@ export const HEAD_CASES: ExchangeCases = {
     const opened = await open('GET', {
       'X-Piko-Forward': 'true',
       'x-piko-authorization': 'Bearer t',
-      'X-PIKO-TENANT-ID': 't',
+      // A request that names an unknown tenant is refused.
+      'X-PIKO-TENANT-ID': '',
       'proxy-authorization': 'x',
       authorization: 'Basic own',
       te: 'trailers',
