@@ -23,8 +23,11 @@ const MEDIA = 'application/vnd.oci.image'
 /**
  * A folder in the OCI image layout, which also contains the manifest that `docker load` reads:
  *
- *     oci-layout   index.json ─▶ manifest ─▶ config, layer      in blobs/sha256
- *                  manifest.json ───────────▶ config, layer     for docker load
+ *     oci-layout   index.json ─▶ [index] ─▶ manifest ─▶ config, layer     in blobs/sha256
+ *                  manifest.json ─────────────────────▶ config, layer     for docker load
+ *
+ * index.json has one entry, because tools take each entry for an image of its own and refuse to
+ * choose. With several architectures that entry is an index of their manifests.
  *
  * It is written without a container engine, and the same files give the same bytes.
  */
@@ -76,7 +79,9 @@ export class OciLayout {
       writeFileSync(join(this.folder, name), JSON.stringify(value))
     text('oci-layout', { imageLayoutVersion: '1.0.0' })
     const mediaType = `${MEDIA}.index.v1+json`
-    text('index.json', { schemaVersion: 2, mediaType, manifests: this.manifests })
+    const index = (manifests: readonly Blob[]) => ({ schemaVersion: 2, mediaType, manifests })
+    const all = index(this.manifests)
+    text('index.json', this.manifests.length > 1 ? index([this.json(all, mediaType)]) : all)
     text('manifest.json', this.loadable)
     const names = ['oci-layout', 'index.json', 'manifest.json', 'blobs']
     writeTar(file, this.folder, names)
