@@ -21,12 +21,13 @@ jobs:
       PIKO_SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}
       IMAGE: ghcr.io/${{ github.repository }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 24
+          node-version: 26
+          package-manager-cache: false
       - name: Install what a release needs
         run: |
           sudo apt-get update -qq
@@ -36,10 +37,10 @@ jobs:
           TAG: ${{ github.ref_name }}
         run: sudo --preserve-env=PATH,PIKO_SOURCE_URL make release VERSION="${TAG#v}"
       - name: Say where everything comes from
-        uses: actions/attest-build-provenance@v2
+        uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with:
           subject-path: dist/release/*
-      - uses: sigstore/cosign-installer@v3
+      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
       - name: Sign the checksums
         run: sudo chown -R "$USER" dist && cosign sign-blob --yes --bundle dist/release/checksums.txt.sigstore dist/release/checksums.txt
       - name: Push and sign the image
