@@ -3,7 +3,7 @@
 #   docker build --file deploy/docker/Dockerfile --tag piko:latest .
 #
 # `make image` makes the same from packages of Debian and npm where none can.
-ARG NODE_IMAGE=node:24-bookworm-slim
+ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 # The build context has no .git: the commit is given.

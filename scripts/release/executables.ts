@@ -1,9 +1,9 @@
 import { chmodSync, copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join } from 'node:path'
 import { writeTarGz, writeZip } from './archive.ts'
 import { allLicences, LICENCES } from './licences.ts'
-import { fetchNode, type Target, TARGETS } from './node-builds.ts'
+import { hostBuild, nodeBinary, type NodeBuild, type Target, TARGETS } from './node-builds.ts'
 import { hasTool, need, outputOf, run } from './tools.ts'
 
 /** The marker in Node's binary that tells whether a program was injected. */
@@ -22,27 +22,24 @@ export async function buildExecutables(
   const targets = TARGETS.filter(({ os, arch }) => only === undefined || only === `${os}-${arch}`)
   if (targets.some(({ os }) => os === 'win')) need('zip', 'apt-get install zip')
   for (const { os, arch } of targets) if (os === 'linux') need(stripOf(arch), stripRemedy(arch))
-  const blob = makeBlob(bundle, work)
+  const bundled = readFileSync(join(dirname(bundle), LICENCES), 'utf8')
   const files = []
-  // Node's licence is the same on all platforms, but the packages for Windows do not contain it.
-  const licences = allLicences(readFileSync(join(dirname(bundle), LICENCES), 'utf8'), ownBuild())
   for (const target of targets) {
+    const host = hostBuild(target.version)
+    const blob = makeBlob(host, bundle, work)
+    // Node's licence is the same on all platforms, but the packages for Windows do not contain it.
+    const licences = allLicences(bundled, host)
     files.push(await pack(target, { version, blob, licences, work, out }))
   }
   return files
 }
 
-/** The build that runs on this machine. */
-function ownBuild(): Target {
-  const host = process.arch === 'arm64' ? 'arm64' : 'x64'
-  return TARGETS.find(({ os, arch }) => os === 'linux' && arch === host) as Target
-}
-
-/** Converts the bundle into the blob that is injected into Node's binary. */
-function makeBlob(bundle: string, work: string): string {
+/**
+ * Converts the bundle into the blob that is injected into Node's binary. Only the version of Node
+ * that wrote a blob is sure to read it.
+ */
+function makeBlob(host: NodeBuild, bundle: string, work: string): string {
   mkdirSync(work, { recursive: true })
-  const node = resolve(work, 'node')
-  fetchNode(ownBuild(), node)
   const config = join(work, 'sea.json')
   // Node writes this path into the blob, so it must not depend on the build folder.
   copyFileSync(bundle, join(work, 'piko.cjs'))
@@ -54,7 +51,7 @@ function makeBlob(bundle: string, work: string): string {
     useCodeCache: false,
   }
   writeFileSync(config, JSON.stringify(settings))
-  outputOf(node, ['--experimental-sea-config', 'sea.json'], work)
+  outputOf(nodeBinary(host), ['--experimental-sea-config', 'sea.json'], work)
   return join(work, 'piko.blob')
 }
 
@@ -77,7 +74,7 @@ async function pack(
   mkdirSync(folder, { recursive: true })
   const program = os === 'win' ? 'piko.exe' : 'piko'
   const executable = join(folder, program)
-  fetchNode(target, executable)
+  copyFileSync(nodeBinary(target), executable)
   chmodSync(executable, 0o755)
   if (os === 'linux') run(stripOf(arch), [executable])
   await inject(executable, blob, os)

@@ -12,7 +12,7 @@ import { dirname, join } from 'node:path'
 import { buildInfo } from './build-info.ts'
 import { stripOf, stripRemedy } from './executables.ts'
 import { allLicences, LICENCES } from './licences.ts'
-import { type Architecture, fetchNode, IMAGE_BUILDS } from './node-builds.ts'
+import { type Architecture, IMAGE_BUILDS, nodeBinary } from './node-builds.ts'
 import { OciLayout, placeFile } from './oci-image.ts'
 import { need, outputOf, run } from './tools.ts'
 
@@ -22,6 +22,7 @@ const PACKAGES = [
   'netbase',
   'tzdata',
   'ca-certificates',
+  'libatomic1',
   'libc6',
   'libstdc++6',
   'libgcc-s1',
@@ -158,7 +159,7 @@ function removePrograms(root: string): void {
 
 function placeProgram(root: string, arch: Architecture, bundle: string): void {
   const node = join(root, 'usr/bin/node')
-  fetchNode(IMAGE_BUILDS[arch], node)
+  placeFile(root, 'usr/bin/node', nodeBinary(IMAGE_BUILDS[arch]))
   chmodSync(node, 0o755)
   run(stripOf(arch), [node])
   placeFile(root, 'usr/bin/piko', bundle)

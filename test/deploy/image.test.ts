@@ -12,7 +12,7 @@ const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { versio
 
 test('image: it is small, and says what it is', () => {
   const [image] = JSON.parse(docker('image', 'inspect', 'piko:latest')) as [Image]
-  expect(image.Size).toBeLessThan(140_000_000)
+  expect(image.Size).toBeLessThan(150_000_000)
   expect(image.Config.User).toBe('65532:65532')
   expect(image.Config.Labels['org.opencontainers.image.version']).toBe(version)
   expect(image.Config.Labels['org.opencontainers.image.licenses']).toBe('MIT')

@@ -1,0 +1,13 @@
+import { IMAGE_BUILDS, nodeBinary, TARGETS } from './release/node-builds.ts'
+
+/**
+ * Prints the path of each distinct Node that the image and the executable for this machine contain,
+ * one on a line, for tests to run on. The first call downloads them.
+ */
+const { platform, arch } = process
+const os = platform === 'win32' ? 'win' : platform
+const executables = TARGETS.filter((target) => target.os === os && target.arch === arch)
+const images = os === 'linux' ? executables.map((target) => IMAGE_BUILDS[target.arch]) : []
+for (const path of new Set([...images, ...executables].map(nodeBinary))) {
+  process.stdout.write(`${path}\n`)
+}
