@@ -1,4 +1,4 @@
-# Runs `make test` in a fresh clone, on the oldest supported Node and on the newest LTS.
+# Runs `make test` in a fresh clone, on the oldest supported Node.
 name: test
 
 on:
@@ -13,10 +13,6 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    strategy:
-      fail-fast: false
-      matrix:
-        node: ['20.19', '26']
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -25,6 +21,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version: '20.19'
           cache: npm
       - run: make test

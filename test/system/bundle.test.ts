@@ -53,7 +53,12 @@ test.each(['build/piko', 'build/pico'])('%s is the program', async (path) => {
 
 test('it starts without reading any other file', async () => {
   const bundle = bundleAlone()
-  const only = ['--experimental-permission', `--allow-fs-read=${bundle}`]
+  // The flag lost its prefix in Node 22.13.
+  const isStable = process.allowedNodeEnvironmentFlags.has('--permission')
+  const only = [
+    isStable ? '--permission' : '--experimental-permission',
+    `--allow-fs-read=${bundle}`,
+  ]
   const { code, stdout, stderr } = await new RunningProgram([...only, bundle, '--version']).ended
   expect([code, stderr.match(/ERR_ACCESS_DENIED/)]).toEqual([0, null])
   expect(stdout).toMatch(/^piko \d/)
