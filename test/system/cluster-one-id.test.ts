@@ -6,7 +6,7 @@ import { bodyOf, send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { beginServer, startAgent } from '../support/piko.ts'
 
-/** Two nodes with one id: the established one keeps it while it lives, and both warn. */
+/** Two nodes with one id: the established one keeps it while it lives. */
 
 const WAITS = 'node id is taken: waiting until the node that has it is gone'
 const KEEPS = 'another node uses the id of this node, which keeps it'
@@ -90,7 +90,16 @@ test('of two nodes of one id that served apart the younger one leaves', async ()
     '--cluster.join',
     [other, apart].map(({ addresses }) => formatHostPort(addresses.gossip)).join(','),
   ])
-  await Promise.all([double.log.logged(YIELDS), owner.log.logged(KEEPS)])
+  // The older node may never see the younger one: a peer that has replaced it with the younger one
+  // tells it only that it has left. Either way it answers with a new generation.
+  await Promise.all([double.log.logged(YIELDS), owner.log.logged('node reborn')])
+  expect(double.log.fieldsOf(YIELDS)).toMatchObject([
+    {
+      address: formatHostPort(double.addresses.gossip),
+      other: formatHostPort(owner.addresses.gossip),
+    },
+  ])
+  expect(owner.log.count(YIELDS)).toBe(0)
   while ((await send(other.addresses.proxy)).status !== 200);
   expect(await answered(other)).toBe(24)
 })

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { AS_TOLD, outcomeOf } from './scenario.ts'
+import { World } from './world.ts'
 
 /** Two processes with one node id: `n2+b` is a second process of n2 at another address. */
 
@@ -104,3 +105,21 @@ test('node ids: a suspended node gets its id back from its replacement', () => {
   `)
   expect(outcome).toBe(AS_TOLD)
 })
+
+// With seeds 147 and 262 the older process hears that it has left before it hears of the younger.
+test.each([1, 147, 262])(
+  'node ids: the older process stays when two parts meet (seed %i)',
+  (seed) => {
+    const world = new World({ seed, checkers: [] })
+    world.start('n1', [])
+    const older = world.start('n2', ['n1'])
+    world.run(400)
+    world.start('n3', [])
+    const younger = world.start('n2+b', ['n3'])
+    world.run(100 + seed)
+    const meeting = world.start('n4', ['n1', 'n3'])
+    world.run(12_000)
+    expect([older.hasLeft, younger.hasLeft]).toEqual([false, true])
+    expect(meeting.table.node('n2')?.gossipAddress).toBe(older.address)
+  },
+)
