@@ -293,7 +293,7 @@ test('proxy endpoints --verbose prints all that is known of each upstream', asyn
   const upstreams = { wiki: [{ remote_addr: '172.18.0.8:40002' }] }
   const { url } = await adminPort({ '/status/upstream/endpoints?verbose': upstreams })
   const { stdout } = await piko('status proxy endpoints --verbose --output json', url)
-  expect(JSON.parse(stdout)).toEqual(upstreams)
+  expect(JSON.parse(stdout)).toEqual({ endpoints: upstreams })
 })
 
 test('proxy endpoints prints an empty map for a node without upstreams', async () => {

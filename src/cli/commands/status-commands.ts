@@ -159,7 +159,9 @@ const proxyEndpoints = statusCommand({
   own: endpointDetail,
   async ask({ config, own }) {
     const upstreams = await askUpstreams(config, 'proxy endpoints')
-    return own.verbose ? upstreamsDocument(upstreams) : proxyEndpointsDocument(upstreams)
+    if (!own.verbose) return proxyEndpointsDocument(upstreams)
+    const document = upstreamsDocument(upstreams)
+    return { ...document, value: { endpoints: document.value } }
   },
 })
 
