@@ -1,7 +1,9 @@
-import { execFileSync } from 'node:child_process'
+import { generateKeyPairSync } from 'node:crypto'
+import type { KeyObject } from 'node:crypto'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { signCertificate } from './x509.ts'
 
 /** The paths of a certificate and its key. */
 export interface CertificateFiles {
@@ -18,61 +20,45 @@ export interface CertificateOptions {
 
 const LOCAL = ['DNS:localhost', 'IP:127.0.0.1', 'IP:::1']
 
-/** Elliptic-curve keys, because they are generated fast. */
-const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes']
+const DAY_MS = 86_400_000
 
-/** The settings of `openssl ca`, the only subcommand that issues certificates with past dates. */
-const CA_SETTINGS = `[ca]
-default_ca = ca_default
-[ca_default]
-database = index
-new_certs_dir = .
-rand_serial = yes
-unique_subject = no
-default_md = sha256
-policy = any
-copy_extensions = copy
-[any]
-commonName = supplied
-`
+const newKeys = () => generateKeyPairSync('ec', { namedCurve: 'P-256' })
+const twoDays = () => ({ from: new Date(), until: new Date(Date.now() + 2 * DAY_MS) })
+const IN_2020 = { from: new Date('2020-01-01'), until: new Date('2020-01-02') }
 
 /** A certificate authority for tests. Its directory is removed at the end of the run. */
 export class TestAuthority {
   /** The path of the authority's own certificate. */
   readonly cert: string
+  /** The same certificate as text. */
+  readonly pem: string
   private readonly directory = mkdtempSync(join(tmpdir(), 'piko-certificates-'))
+  private readonly signer: { issuer: string; issuerKey: KeyObject }
   private count = 0
 
   constructor(name = 'Test CA') {
-    this.cert = join(this.directory, 'ca.pem')
-    writeFileSync(join(this.directory, 'ca.cnf'), CA_SETTINGS)
-    writeFileSync(join(this.directory, 'index'), '')
-    const subject = ['-subj', `/CN=${name}`, '-days', '2']
-    this.openssl('req', '-x509', ...NEW_KEY, ...subject, '-keyout', 'ca.key', '-out', 'ca.pem')
-  }
-
-  /** The authority's certificate as text. */
-  get pem(): string {
-    return readFileSync(this.cert, 'utf8')
+    const { publicKey, privateKey } = newKeys()
+    this.signer = { issuer: name, issuerKey: privateKey }
+    this.pem = signCertificate({ subject: name, publicKey, ...this.signer, ...twoDays() })
+    this.cert = this.write('ca.pem', this.pem)
   }
 
   /** Issues a certificate with a new key; without `names` it is valid for localhost. */
   issue({ names = LOCAL, expired = false }: CertificateOptions = {}): CertificateFiles {
-    const name = `issued-${++this.count}`
-    const [cert, key, request] = [`${name}.pem`, `${name}.key`, `${name}.csr`]
-    const subject = ['-subj', `/CN=${name}`, '-addext', `subjectAltName=${names.join(',')}`]
-    this.openssl('req', '-new', ...NEW_KEY, ...subject, '-keyout', key, '-out', request)
-    const dates = expired
-      ? ['-startdate', '20200101000000Z', '-enddate', '20200102000000Z']
-      : ['-days', '2']
-    const authority = ['-config', 'ca.cnf', '-cert', 'ca.pem', '-keyfile', 'ca.key']
-    const files = ['-in', request, '-out', cert]
-    this.openssl('ca', '-batch', '-notext', ...authority, ...dates, ...files)
-    return { cert: join(this.directory, cert), key: join(this.directory, key) }
+    const subject = `issued-${++this.count}`
+    const { publicKey, privateKey } = newKeys()
+    const dates = expired ? IN_2020 : twoDays()
+    const pem = signCertificate({ subject, publicKey, names, ...this.signer, ...dates })
+    return {
+      cert: this.write(`${subject}.pem`, pem),
+      key: this.write(`${subject}.key`, privateKey.export({ type: 'pkcs8', format: 'pem' })),
+    }
   }
 
-  private openssl(...args: readonly string[]): void {
-    execFileSync('openssl', args, { cwd: this.directory, stdio: 'pipe' })
+  private write(name: string, text: string | Buffer): string {
+    const path = join(this.directory, name)
+    writeFileSync(path, text, { mode: name.endsWith('.key') ? 0o600 : 0o644 })
+    return path
   }
 }
 

@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:https'
 import type { AddressInfo, Server, Socket } from 'node:net'
@@ -94,7 +94,10 @@ async function openssl({ port }: { readonly port: number }, request: string): Pr
 }
 
 describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
-  test('openssl sees the certificate of the service, which the nodes do not have', async () => {
+  test('openssl sees the certificate of the service, which the nodes do not have', async ({
+    skip,
+  }) => {
+    if (spawnSync('openssl', ['version']).status !== 0) skip('openssl is not installed')
     const { edge } = await startNodes(await httpsService(), placement)
     const request = `GET /hello HTTP/1.1\r\nHost: ${HOST}\r\nConnection: close\r\n\r\n`
     const output = await openssl(edge.addresses.proxy, request)
