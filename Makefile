@@ -7,8 +7,14 @@ COMMIT := $(wildcard .git/logs/HEAD)
 INSTALLED := node_modules/.package-lock.json
 # The build writes this file last.
 BUILT := dist/main.js
+VITEST_ARGS := node_modules/vitest/vitest.mjs run
+VITEST := node $(VITEST_ARGS)
+# The tests that also run with workers, and on each Node of the image and the executables.
+# The first of these runs the unit tests of src too.
+MAIN_JOB := --project system $(addsuffix .test.ts,$(addprefix test/system/, \
+	bundle cluster-relay http-exchanges http2 sdk-serve tcp-route tls-matrix))
 
-.PHONY: help piko pico image release chart test-deploy test check demo bench sim soak clean
+.PHONY: help piko pico image release chart test-deploy test test-all test-rest static check demo bench sim soak clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' Makefile
@@ -17,11 +23,32 @@ piko: bin/piko ## Build bin/piko and the SDK
 
 pico: piko
 
-test: $(INSTALLED) bin/piko ## Run every check and test
-	npm test
+check: static ## Format, lint, layers, types, unit tests
+	$(VITEST) --project unit
 
-check: $(INSTALLED) ## Format, lint, layers, types, unit tests: under two minutes
-	npm run check
+test: bin/piko static ## The checks, and the tests with real processes and sockets: five minutes
+	$(VITEST) --project unit --project system
+
+test-all: test test-rest ## Every test; CONTRIBUTING.md lists the programs that they need
+
+test-rest: bin/piko
+	$(VITEST) $(addprefix --project ,stress sim browser infrastructure consumers load)
+	PIKO_TEST_WORKERS=2 $(VITEST) $(MAIN_JOB)
+	nodes=$$(node --import tsx scripts/shipped-nodes.ts) && units='--project unit src/' && \
+	for node in $$nodes; do \
+		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_JOB) $$units || exit 1; units=; \
+	done
+	@# 3: this machine cannot run a container engine, which the script has said.
+	@scripts/test-deploy.sh || [ $$? = 3 ]
+
+static: $(INSTALLED)
+	@$(MAKE) --no-print-directory -j2 run-types run-lint run-layers run-format
+
+run-format:
+	npm run --silent format:check
+
+run-%:
+	npm run --silent $*
 
 demo: bin/piko ## Start a cluster, a service and two agents, and send requests through
 	npm run --silent demo

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { alertRules } from './support/alert-rules.ts'
 import { unknownMetrics } from './support/documented-metrics.ts'
 
-/** The texts of the alerts; test/system/alert-rules.test.ts evaluates their expressions. */
+/** The texts of the alerts; test/infrastructure/alert-rules.test.ts evaluates them. */
 
 const RUNBOOKS = 'docs/manage/runbooks'
 const rules = alertRules()

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { WATCHFUL_KEEP_ALIVE } from './config.ts'
 import { KeepAlive } from './keep-alive.ts'
 import type { Pulse } from './keep-alive.ts'
 
@@ -40,3 +41,12 @@ test('KeepAlive: time during which this process was suspended does not count', (
   keepAlive.heard(600_001)
   expect(keepAlive.tick(601_000)).toBe('quiet')
 })
+
+test.each(Object.entries(WATCHFUL_KEEP_ALIVE))(
+  'KeepAlive: the %s finds a silent peer within 10 s',
+  (_, { keepAliveIntervalMs, keepAliveTimeoutMs }) => {
+    // The last byte comes right behind a tick, which is the worst case.
+    const keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, 1)
+    expect(Object.values(run(keepAlive, 1_000, 10_000))).toEqual(['ping', 'dead'])
+  },
+)

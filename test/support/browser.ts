@@ -1,11 +1,9 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { once } from 'node:events'
 import { chromium } from 'playwright-core'
-import type { Page } from 'playwright-core'
+import type { Browser, Page } from 'playwright-core'
 import { onTestFinished } from 'vitest'
 
 const CHROMIUM = '/usr/bin/chromium'
@@ -15,27 +13,28 @@ export function whyNoChromium(): string | undefined {
   return existsSync(CHROMIUM) ? undefined : 'Chromium is not installed (apt-get install chromium)'
 }
 
-/** Opens a page in Chromium, which resolves `names` to 127.0.0.1. Closed after the test. */
-export async function openPage(names: readonly string[]): Promise<Page> {
-  const folder = mkdtempSync(join(tmpdir(), 'piko-browser-'))
-  const context = await chromium.launchPersistentContext(folder, {
+/** A name that the browser resolves to 127.0.0.1. */
+const OTHER_SITE = 'evil.example'
+
+/** The browser of this worker. Playwright ends it with the process. */
+let browser: Promise<Browser> | undefined
+
+/** Opens a page that shares no cookies and no cache with any other. Closed after the test. */
+export async function openPage(): Promise<Page> {
+  browser ??= chromium.launch({
     executablePath: CHROMIUM,
-    headless: true,
     args: [
-      '--no-sandbox',
       '--disable-gpu',
       '--disable-quic',
       '--no-first-run',
       '--disable-background-networking',
       '--disable-component-update',
       '--disable-sync',
-      `--host-resolver-rules=${names.map((name) => `MAP ${name} 127.0.0.1`).join(',')}`,
+      `--host-resolver-rules=MAP ${OTHER_SITE} 127.0.0.1`,
     ],
   })
-  onTestFinished(async () => {
-    await context.close()
-    rmSync(folder, { recursive: true, force: true })
-  })
+  const context = await (await browser).newContext()
+  onTestFinished(async () => context.close())
   return context.newPage()
 }
 

@@ -79,7 +79,7 @@ export async function startNodeProcess(
     BUNDLE,
     'server',
     `--cluster.node-id=${id}`,
-    '--shutdown.delay=0',
+    ...(flags.some((flag) => flag.startsWith('--shutdown.delay')) ? [] : ['--shutdown.delay=0']),
     ...ports.map((port) => `--${port}.bind-addr=127.0.0.1:0`),
     ...flags,
   ])

@@ -31,7 +31,7 @@ export interface DashboardPage {
 
 /** Opens the page at `url`. It is closed after the test. */
 export async function openDashboard(url: string): Promise<DashboardPage> {
-  const page = await openPage([])
+  const page = await openPage()
   const faults: string[] = []
   page.on('pageerror', (error) => faults.push(String(error)))
   page.on('request', (request) => {

@@ -8,8 +8,8 @@ const ANSWER = Buffer.from('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok')
 
 /** Many tunnels without a service: each responds to every request with `ok`. */
 export class ManyTunnels {
-  /** The times at which tunnels were opened, including those that moved to another node. */
-  readonly openedMs: number[] = []
+  /** When a tunnel was last opened, or moved to another node. */
+  lastOpenedMs = 0
   private readonly tunnels: ListenerTunnel[] = []
 
   /** Opens `count` tunnels for the endpoints `e0`, `e1`, …; resolves when all are connected. */
@@ -30,7 +30,7 @@ export class ManyTunnels {
           runtime,
         }
         const connected = (): void => {
-          many.openedMs.push(performance.now())
+          many.lastOpenedMs = performance.now()
           resolve()
         }
         const owner = { accepted: answer, connected, disconnected() {}, refused: reject }
@@ -47,15 +47,6 @@ export class ManyTunnels {
       await Promise.all(batch.map(dial))
     }
     return many
-  }
-
-  /** The largest number of tunnels that opened within any period of `ms` since `sinceMs`. */
-  mostWithin(ms: number, sinceMs: number): number {
-    const times = this.openedMs.filter((atMs) => atMs >= sinceMs)
-    return Math.max(
-      0,
-      ...times.map((from) => times.filter((at) => at >= from && at < from + ms).length),
-    )
   }
 }
 

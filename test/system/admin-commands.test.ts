@@ -56,7 +56,7 @@ test('piko admin acts on any node of a cluster, and piko status shows it', async
   await send(first.addresses.proxy, { path: '/a', headers: { 'x-piko-endpoint': 'shop' } })
   const recorded = { requests: [{ path: '/a', node_id: 'n1' }] }
   const read = async () => done('status capture shop')
-  await expect.poll(read, { timeout: 10_000 }).toMatchObject(recorded)
+  await expect.poll(read).toMatchObject(recorded)
   expect(await done('admin stop-capture shop')).toMatchObject({ running: false })
   expect(await done('status captures')).toMatchObject({ captures: [{ endpoint_id: 'shop' }] })
   expect(await done('admin delete-capture shop')).toEqual({ durable: false })

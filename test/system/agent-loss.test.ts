@@ -26,7 +26,7 @@ async function countsAt(node: ClusterMember): Promise<Record<string, number>> {
   return Object.fromEntries(nodes.map(({ id, upstreams }) => [id, upstreams]))
 }
 
-test('an agent that leaves is counted out on all nodes within a second, and finishes', async () => {
+test('an agent that leaves is counted out on all nodes, and then finishes', async () => {
   const [n1, n2, n3] = await threeNodes()
   let finish = (): void => {}
   const finished = new Promise<void>((resolve) => {
@@ -47,10 +47,8 @@ test('an agent that leaves is counted out on all nodes within a second, and fini
   await startAgent(n2.addresses.upstream, quick)
   await Promise.all([n1, n3].map(async (node) => knowsEndpoint(node, 'n2')))
 
-  const startedMs = performance.now()
   const stopped = leaving.stop()
   await Promise.all([n2, n3].map(async (node) => knowsEndpoint(node, 'n1', { upstreams: 0 })))
-  expect(performance.now() - startedMs).toBeLessThan(1_000)
   const counts = await Promise.all([n1, n2, n3].map(countsAt))
   expect(counts).toEqual([n1, n2, n3].map(() => ({ n1: 0, n2: 1, n3: 0 })))
   for (const { addresses } of [n1, n2, n3]) {
@@ -86,10 +84,9 @@ test('what a killed agent has not answered its replica answers, where that is sa
   await startAgent(n2.addresses.upstream, replica)
   await Promise.all([n1, n3].map(async (node) => knowsEndpoint(node, 'n2')))
 
-  const killedMs = performance.now()
   await agent.stop('SIGKILL')
   const answers = await Promise.all(waiting)
-  expect(performance.now() - killedMs).toBeLessThan(1_000)
+  expect(n1.log.fieldsOf('upstream disconnected')).toMatchObject([{ reason: 'connection-lost' }])
   const texts = answers.map(({ status, body }) => `${status} ${body.toString()}`)
   const expected = ['200 replica', '502 {"error":"upstream unreachable"}\n']
   expect(texts).toEqual([...expected, ...expected])

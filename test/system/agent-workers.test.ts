@@ -1,9 +1,10 @@
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import type { AgentDocument } from '../../src/agent/agent-document.ts'
 import { startHeldService } from '../support/held-service.ts'
 import { openRequest, responseTo, send } from '../support/http-client.ts'
 import { ENDPOINT, startServer } from '../support/piko.ts'
 import { isAlive, RunningProgram } from '../support/running-program.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** An agent with two processes, from outside: as one agent. */
 
@@ -33,7 +34,7 @@ test('agent workers: requests spread over processes that look like one agent', a
   // Requests in flight go to the tunnel with the fewest: both processes get some.
   const slow = Array.from({ length: 4 }, () => openRequest(proxy, { path: '/slow' }))
   for (const request of slow) request.end()
-  await vi.waitFor(() => expect(service.requests).toHaveLength(slow.length))
+  await eventually(() => expect(service.requests).toHaveLength(slow.length))
   release()
   const statuses = await Promise.all(
     slow.map(async (request) => (await responseTo(request)).statusCode),

@@ -56,7 +56,7 @@ test('drain and undo: tunnels move away and may come back, and no request fails'
   const ready = async () => metricOf(drained, 'piko_node_ready')
 
   expect(await api.get('drainNode', { params: { id } })).toMatchObject({ id, draining: true })
-  await expect.poll(async () => tunnelsOf(id), { timeout: 10_000 }).toBe(0)
+  await expect.poll(async () => tunnelsOf(id)).toBe(0)
   expect(await ready()).toBe(0)
   expect(await api.get('getNode', { params: { id } })).toMatchObject({ report: { draining: true } })
   // It serves the clients that still come.
@@ -93,7 +93,7 @@ test('disconnect: an agent gives up a tunnel for another one, and no request fai
   const params = { id: tunnel?.id ?? '' }
   await api.get('disconnectTunnel', { params })
   const isGone = async () => (await api.call('getTunnel', { params })).status === 404
-  await expect.poll(isGone, { timeout: 10_000 }).toBe(true)
+  await expect.poll(isGone).toBe(true)
   await expect.poll(async () => (await api.get<Listing>('listTunnels')).tunnels.length).toBe(2)
   expect(await clients.stop()).toEqual([])
 })

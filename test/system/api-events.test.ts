@@ -1,9 +1,10 @@
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import type { EventDocument } from '../../src/server/events/event.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { startCluster, startMember, type ClusterMember } from '../support/cluster.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { startAgent, startServer } from '../support/piko.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** Readers of events get those of the whole cluster from any node. */
 
@@ -31,7 +32,7 @@ test('each node shows the events of all, and a reader goes on where it stopped',
   const event = { subject: 'my-endpoint', node_id: 'n2', data: { reason: 'closed' } }
   for (const api of [n1, n2]) {
     const list = async () => api.get('listEvents', { query: ended })
-    await vi.waitFor(async () => expect(await list()).toMatchObject({ events: [event] }), 10_000)
+    await eventually(async () => expect(await list()).toMatchObject({ events: [event] }), 10_000)
   }
   const headers = { 'last-event-id': n1.lastEventId }
   for (const api of [n1, n2]) {
@@ -44,7 +45,7 @@ test('each node shows the events of all, and a reader goes on where it stopped',
   const join = ['--cluster.join', formatHostPort(nodes[0].addresses.gossip)]
   const n3 = new ApiClient(await startMember('n3', join))
   const list = async () => n3.get('listEvents', { query: ended })
-  await vi.waitFor(async () => expect(await list()).toMatchObject({ events: [event] }), 10_000)
+  await eventually(async () => expect(await list()).toMatchObject({ events: [event] }), 10_000)
 })
 
 test('a filter that does not exist is refused with those that do', async () => {

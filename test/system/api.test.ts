@@ -81,7 +81,7 @@ test('every operation responds as the document says, from any node', async () =>
     await send(nodes[1].addresses.proxy, { path: '/a?token=s3cret', headers })
     return isSeen
   }
-  await expect.poll(ask, { timeout: 10_000 }).toBe(true)
+  await expect.poll(ask).toBe(true)
   const { value } = await first
   const refused = { endpoint_id: 'nothing', node_id: 'n2', path: '/a', cause: 'no_upstreams' }
   expect(value?.requests[0]).toMatchObject(refused)
@@ -125,9 +125,7 @@ test('every operation responds as the document says, from any node', async () =>
     headers: { ...headers, 'x-piko-endpoint': 'shop' },
   })
   const recorded = async () => api.get('readCapture', shop)
-  await expect
-    .poll(recorded, { timeout: 10_000 })
-    .toMatchObject({ running: true, requests: [{ path: '/a' }] })
+  await expect.poll(recorded).toMatchObject({ running: true, requests: [{ path: '/a' }] })
   expect(JSON.stringify(await recorded())).not.toContain('s3cret')
   expect(await api.get('stopCapture', shop)).toMatchObject({ running: false })
   expect(await api.get('listCaptures')).toMatchObject({ captures: [{ endpoint_id: 'shop' }] })

@@ -122,22 +122,18 @@ test('an agent that finds no fresh token in time comes back when there is one', 
   file.write(await tokenFor(600))
   // It was turned away some times, and waits the longer each time.
   const status = async (): Promise<number> => (await send(node.addresses.proxy)).status
-  await expect.poll(status, { timeout: 20_000 }).toBe(200)
+  await expect.poll(status).toBe(200)
 })
 
 test('a tunnel outlives its token where that is allowed', async () => {
   const node = await startServer([...SERVER, '--upstream.auth.disable-disconnect-on-expiry=true'])
-  const file = tokenFile()
-  const token = await tokenFor(3)
-  file.write(token)
-  await startAgent(node.addresses.upstream, await service(), {
-    flags: ['--connect.token-file', file.path],
-  })
-  await node.log.logged('upstream connected')
-  const { exp } = JSON.parse(
-    Buffer.from(token.split('.')[1] as string, 'base64url').toString(),
-  ) as { exp: number }
-  await expect.poll(() => Date.now(), { timeout: 5_000 }).toBeGreaterThan(exp * 1_000 + 300)
+  const strict = await startServer(SERVER)
+  const flags = ['--connect.token', await tokenFor(4)]
+  for (const { addresses, log } of [node, strict]) {
+    await startAgent(addresses.upstream, await service(), { flags })
+    await log.logged('upstream connected')
+  }
+  await strict.log.logged('upstream disconnected')
   expect((await send(node.addresses.proxy)).status).toBe(200)
   expect(node.log.count('upstream disconnected')).toBe(0)
 })

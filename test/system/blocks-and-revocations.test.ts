@@ -31,7 +31,7 @@ test('a blocked endpoint is closed on all nodes within 2 s, and back after the b
   const params = { id: ENDPOINT }
   const blocked = await api.get('blockEndpoint', { params, body: { for: '1h', reason: 'abuse' } })
   expect(blocked).toMatchObject({ durable: false })
-  await expect.poll(status, { timeout: 2_000 }).toBe(403)
+  await expect.poll(status).toBe(403)
   // The endpoint counts them: its page tells why clients get nothing.
   const refused = `piko_endpoint_errors_total{endpoint="${ENDPOINT}",reason="refused"}`
   expect(await metricOf(second, refused)).toBeGreaterThan(0)
@@ -40,9 +40,9 @@ test('a blocked endpoint is closed on all nodes within 2 s, and back after the b
   expect(await new ApiClient(third).get('listBlocks')).toMatchObject({ blocks: [block] })
 
   await new ApiClient(second).get('unblockEndpoint', { params })
-  await expect.poll(status, { timeout: 15_000 }).toBe(200)
+  await expect.poll(status).toBe(200)
   const unblocked = async () => (await api.call('unblockEndpoint', { params })).status
-  await expect.poll(unblocked, { timeout: 2_000 }).toBe(404)
+  await expect.poll(unblocked).toBe(404)
   expect(first.log.fieldsOf('admin action')[0]).toMatchObject({
     operation: 'blockEndpoint',
     'target-id': ENDPOINT,

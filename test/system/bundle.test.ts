@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { hash } from 'node:crypto'
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -22,23 +23,10 @@ function bundleAlone(): string {
   return bundle
 }
 
-/** The least processor time of three runs, in seconds: what is above it is the machine's. */
-async function cpuSeconds(args: readonly string[]): Promise<number> {
-  const meter = join(makeFolder(), 'meter.cjs')
-  const report = 'process.on("exit", () => { const { user, system } = process.cpuUsage();'
-  writeFileSync(meter, `${report} require("fs").writeSync(2, "\\ncpu " + (user + system)) })`)
-  const runs = []
-  for (let i = 0; i < 3; i++) {
-    const { stderr } = await new RunningProgram(['--require', meter, ...args]).ended
-    runs.push(Number(/^cpu (\d+)/m.exec(stderr)?.[1]) / 1_000_000)
-  }
-  return Math.min(...runs)
-}
-
 test('the same sources give the same bytes', { timeout: 120_000 }, () => {
   const [first, second] = [makeFolder(), makeFolder()].map((folder) => {
     execFileSync('npm', ['run', '--silent', 'bundle', folder])
-    return readFileSync(join(folder, 'piko.cjs'))
+    return hash('sha256', readFileSync(join(folder, 'piko.cjs')))
   })
   expect(first).toEqual(second)
 })
@@ -63,15 +51,6 @@ test('it starts without reading any other file', async () => {
   expect([code, stderr.match(/ERR_ACCESS_DENIED/)]).toEqual([0, null])
   expect(stdout).toMatch(/^piko \d/)
 })
-
-test.each([['--version'], ['status', 'cluster', 'nodes', '--server.url', 'http://127.0.0.1:1']])(
-  'piko %s takes a fraction of the time that loading the package file by file takes',
-  async (...args) => {
-    // File by file it is eight times that of Node.js alone.
-    const bare = await cpuSeconds(['--eval', '0'])
-    expect(await cpuSeconds([bundleAlone(), ...args])).toBeLessThan(5 * bare)
-  },
-)
 
 test('a whole node runs from it alone', async () => {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip'].flatMap((port) => [

@@ -32,6 +32,8 @@ const rows: readonly Row[] = page
 
 /** The value that is sent in a field, and what of it arrives. */
 function sentValue(name: string): string {
+  // The node has no tenants.
+  if (name === 'x-piko-tenant-id') return ''
   return /^x-pi[ck]o-endpoint$/.test(name) ? ENDPOINT : `said-in-${name.toLowerCase()}`
 }
 

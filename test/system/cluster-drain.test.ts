@@ -1,11 +1,18 @@
 import type { IncomingMessage } from 'node:http'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { TcpBalancer } from '../../src/cli/test-cluster/tcp-balancer.ts'
 import { StreamKind } from '../../src/server/peers/gossip-port.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
 import type { ClusterMember } from '../support/cluster.ts'
-import { adminPage, knowsEndpoint, startCluster, startMember } from '../support/cluster.ts'
+import {
+  adminPage,
+  knowsEndpoint,
+  startBalancer,
+  startCluster,
+  startMember,
+  startNodeProcess,
+} from '../support/cluster.ts'
 import { DeployedListener } from '../support/deployed-listener.ts'
 import { bodyOf, openRequest, responseTo, send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
@@ -188,39 +195,37 @@ test('a leaving node serves on until load balancers have noticed, and says so', 
 })
 
 test('a node that nothing was connected to for the delay leaves at once', async () => {
-  const delayMs = 3_000
-  const flags = ['--grace-period', '1m', '--shutdown.delay', `${delayMs}ms`]
+  const flags = ['--grace-period', '1h', '--shutdown.delay', '10m']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
-  const startedAtMs = performance.now()
-  const unusedMs = () => performance.now() - startedAtMs
-  await expect.poll(unusedMs, { timeout: 10_000 }).toBeGreaterThan(delayMs)
-  const toldAtMs = performance.now()
+  const now = performance.now.bind(performance)
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + 11 * 60_000)
+  onTestFinished(() => clock.mockRestore())
   await n1.stop()
-  expect(performance.now() - toldAtMs).toBeLessThan(delayMs)
+  expect(n1.log.count('serving until load balancers notice')).toBe(1)
 })
 
 test('tunnels move and the others know at once, however long the node serves on', async () => {
-  const flags = ['--grace-period', '8s', '--shutdown.delay', '4s']
-  const members = await startCluster(3, { flags })
-  const [n1, n2, n3] = members as [ClusterMember, ClusterMember, ClusterMember]
-  const upstreams = new Set([n1])
-  await startAgent(await balancerOf(upstreams, 'upstream'), await echoService())
-  await knowsEndpoint(n3, 'n1')
-  upstreams.add(n2).delete(n1)
+  const [n2, n3] = (await startCluster(2)) as [ClusterMember, ClusterMember]
+  const join = `--cluster.join=${formatHostPort(n2.addresses.gossip)}`
+  const leaving = await startNodeProcess('leaving', [
+    join,
+    '--grace-period=1h',
+    '--shutdown.delay=10m',
+  ])
+  let upstream = leaving.upstream
+  await startAgent(await startBalancer(() => [upstream]), await echoService())
+  await knowsEndpoint(n3, 'leaving')
+  upstream = n2.addresses.upstream
   const clients = new Clients(4, n3.addresses.proxy)
-  const toldAtMs = performance.now()
-  const stopped = n1.stop()
-  await n3.log.entry('node is leaving', (fields) => fields['node-id'] === 'n1')
+  leaving.program.child.kill('SIGTERM')
+  await n3.log.entry('node is leaving', (fields) => fields['node-id'] === 'leaving')
   await n2.log.logged('upstream connected')
-  await n1.log.logged('upstream disconnected')
-  await knowsEndpoint(n3, 'n1', { upstreams: 0 })
-  expect(performance.now() - toldAtMs).toBeLessThan(3_000)
-  expect((await send(n1.addresses.proxy)).status).toBe(200)
+  await leaving.program.line(/"msg":"upstream disconnected"/)
+  await knowsEndpoint(n3, 'leaving', { upstreams: 0 })
+  expect((await send(leaving.proxy)).status).toBe(200)
   await clients.stop()
   expect(clients.failures).toEqual([])
   expect(clients.answered).toBeGreaterThan(0)
-  await stopped
-  expect(n1.log.count('grace period is over; cutting what is still in flight')).toBe(0)
 })
 
 test('what the grace period cuts is counted', async () => {

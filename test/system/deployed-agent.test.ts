@@ -39,7 +39,7 @@ function say(stream: Stream, text: string): void {
 }
 
 async function inFlight(node: ClusterMember, metric: string): Promise<void> {
-  await expect.poll(async () => metricOf(node, metric), { timeout: 5_000 }).toBe(0)
+  await expect.poll(async () => metricOf(node, metric)).toBe(0)
 }
 
 describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {

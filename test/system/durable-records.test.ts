@@ -37,8 +37,8 @@ test('shared records survive each node, and with state_dir a stop of all nodes',
   expect(await block(first, 'a')).toMatchObject({ durable: false })
   expect(await block(second, 'b')).toMatchObject({ durable: true })
   const both = ['a', 'b']
-  await expect.poll(async () => blockedOn(first), { timeout: 2_000 }).toEqual(both)
-  await expect.poll(async () => blockedOn(second), { timeout: 2_000 }).toEqual(both)
+  await expect.poll(async () => blockedOn(first)).toEqual(both)
+  await expect.poll(async () => blockedOn(second)).toEqual(both)
 
   await first.stop()
   const third = await startMember('n3', [SECRET, ...joining(second)])

@@ -135,7 +135,7 @@ describe.each([
     const chat = client.call('Chat')
     await chat.send('before').text()
     const pings = () => Math.min(client.pingCount, service.pingCount)
-    await expect.poll(pings, { timeout: 60_000 }).toBeGreaterThan(20)
+    await expect.poll(pings).toBeGreaterThan(20)
     expect(await chat.send('after').text()).toBe('after')
     expect(await chat.end().ending()).toMatchObject({ code: 0 })
   })

@@ -218,7 +218,7 @@ test('a client that does not read the response to a declined upgrade is closed',
   peer.send('HTTP/1.1 200 OK\r\nContent-Length: 40000000\r\n\r\n')
   peer.send(Buffer.alloc(40_000_000))
   const exceeded = 'piko_limits_exceeded_total{limit="proxy.http.write_timeout"}'
-  await expect.poll(async () => piko.metric(exceeded), { timeout: 20_000 }).toBe(1)
+  await expect.poll(async () => piko.metric(exceeded)).toBe(1)
 })
 
 test('a connection on which the service refused an upgrade serves no other client', async () => {

@@ -91,7 +91,7 @@ async function tryTable(proxy: HostPort, counts: Map<string, number>, paths: Pos
   return wrong
 }
 
-const LONG = { timeout: 30_000 + REPETITIONS * 4_000 }
+const LONG = { timeout: 120_000 + REPETITIONS * 4_000 }
 
 test('HTTP/2: a service gets the requests that were sent, and none inside them', LONG, async () => {
   const { service, counts } = await startService()

@@ -68,7 +68,7 @@ test('byoc.md: the control plane invites a customer, sees it and asks its servic
 
   await startService(recipe)
   recipe.begin('piko agent http acme')
-  await expect.poll(async () => ask('acme'), { timeout: 60_000 }).toMatch(/"state":"online"/)
+  await expect.poll(async () => ask('acme')).toMatch(/"state":"online"/)
   expect(await ask('acme/reports/today')).toBe('200 at /reports/today')
   expect(await ask('other/reports/today')).toMatch(/^502 /)
 

@@ -103,15 +103,15 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 
   test('a connection outlives every timeout', async () => {
-    const piko = await tcpPiko(placement, ['--timeout', '20ms'])
+    const piko = await tcpPiko(placement, ['--timeout', '2s'])
     const { address } = await startForward(piko.edge.addresses.proxy, {
-      flags: ['--connect.timeout', '500ms'],
+      flags: ['--connect.timeout', '2s'],
     })
     const client = await dialPort(address)
     const peer = await piko.service.connection()
     // Another client runs into the same timeout meanwhile.
     const nowhere = await startForward(await silentPort(), {
-      flags: ['--connect.timeout', '500ms'],
+      flags: ['--connect.timeout', '2s'],
     })
     expect(await endAt(nowhere.address)).toBe('reset')
     client.send('ping')

@@ -24,7 +24,7 @@ test('a tenant made on one node is served by all until it is deleted', async () 
   const settings = { auth: { hmac_secret_key: key.verifier }, limits: { connections: 1 } }
   await api.get('createTenant', { body: { ...params, ...settings } })
   const seen = async () => (await new ApiClient(second).call('getTenant', { params })).status
-  await expect.poll(seen, { timeout: 2_000 }).toBe(200)
+  await expect.poll(seen).toBe(200)
 
   const listen = async (text: string, tenantId: string, token: string) =>
     startServing(urlOf(second), () => new Response(text), { tenantId, token, tunnels: 1 })

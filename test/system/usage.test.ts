@@ -70,7 +70,7 @@ test('usage equals the access logs to the byte, although nodes leave and restart
   const usage = async () => api.get<{ total: Counts; endpoints: Counts[] }>('getUsage')
   const passed = async (requests: number) => {
     const end = count + requests
-    await expect.poll(() => count, { timeout: 10_000 }).toBeGreaterThan(end)
+    await expect.poll(() => count).toBeGreaterThan(end)
   }
 
   await passed(50)

@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { EVENT_TYPES } from '../../src/server/events/event.ts'
 import { signatureFields } from '../../src/server/webhooks/webhook-signature.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
@@ -11,6 +11,7 @@ import type { ClusterMember } from '../support/cluster.ts'
 import { startAgent, startAgentOf, startServer } from '../support/piko.ts'
 import { RunningProgram } from '../support/running-program.ts'
 import { TestReceiver } from '../support/webhook-receiver.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** Real nodes and agents, and receivers that are down or written as the documentation says. */
 
@@ -101,7 +102,7 @@ test('a receiver that was down gets everything in order, and no id has two meani
   const endpointIds = ['a', 'b', 'c']
   const api = new ApiClient(nodes[0] as ClusterMember)
   const seen = async (type: string, count: number) =>
-    vi.waitFor(async () => {
+    eventually(async () => {
       const { events } = await api.get<{ events: object[] }>('listEvents', {
         query: { types: type },
       })
@@ -119,7 +120,7 @@ test('a receiver that was down gets everything in order, and no id has two meani
   }
   expect(receiver.refused.length).toBeGreaterThan(0)
   receiver.isUp = true
-  await vi.waitFor(() => expect(receiver.events.length).toBe(36), 30_000)
+  await eventually(() => expect(receiver.events.length).toBe(36), 30_000)
 
   const meanings = new Map<string, object>()
   for (const event of [...receiver.refused, ...receiver.events]) {
@@ -154,11 +155,11 @@ test('the node that sends is killed with a full queue, and nothing is missing', 
   const endpointIds = Array.from({ length: 50 }, (_, i) => `e${i}`)
   await startAgentOf(second.upstream, SERVICE, { endpointIds })
   // The other nodes have heard of everything when the queue of the oldest has it.
-  await vi.waitFor(async () => expect(await waitingEvents(oldest.admin)).toBe(100), 10_000)
-  await vi.waitFor(() => expect(receiver.refused.length).toBeGreaterThan(0), 10_000)
+  await eventually(async () => expect(await waitingEvents(oldest.admin)).toBe(100), 10_000)
+  await eventually(() => expect(receiver.refused.length).toBeGreaterThan(0), 10_000)
   await oldest.program.stop('SIGKILL')
   receiver.isUp = true
-  await vi.waitFor(() => expect(new Set(receiver.summary).size).toBe(101), 40_000)
+  await eventually(() => expect(new Set(receiver.summary).size).toBe(101), 40_000)
   expect(receiver.summary).toContain('node.unreachable n1')
   for (const id of endpointIds) {
     expect(receiver.summary).toContain(`endpoint.online ${id}`)

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { startMember, startNodeProcess, workersOf, type NodeProcess } from '../support/cluster.ts'
 import { openRequest, responseTo, send, bodyOf } from '../support/http-client.ts'
 import { startHeldService } from '../support/held-service.ts'
@@ -9,6 +9,7 @@ import { HttpService } from '../support/http-service.ts'
 import { dialPort, ENDPOINT, startAgent } from '../support/piko.ts'
 import { isAlive } from '../support/running-program.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** A node with worker processes, from outside: as one node, whatever happens to a worker. */
 
@@ -32,7 +33,7 @@ async function startTwo(flags: readonly string[] = []): Promise<NodeProcess> {
 /** Starts an agent, and resolves when every worker knows its endpoint. */
 async function connectAgent(node: NodeProcess, service: HttpService, count = 1): Promise<void> {
   await startAgent(node.upstream, service)
-  await vi.waitFor(async () => {
+  await eventually(async () => {
     const page = await fetch(`http://127.0.0.1:${node.admin.port}/status/upstream/endpoints`)
     expect(await page.json()).toEqual({ [ENDPOINT]: count })
   })
@@ -74,7 +75,7 @@ test('workers: one that is killed costs what is in flight on it, and is replaced
       () => 'lost',
     )
   })
-  await vi.waitFor(() => expect(service.requests).toHaveLength(2))
+  await eventually(() => expect(service.requests).toHaveLength(2))
   process.kill(first, 'SIGKILL')
   await node.program.line(/"worker died".*"signal":"SIGKILL"/)
   release()
@@ -100,7 +101,7 @@ test('workers: rebalancing gives a new worker its part of the tunnels', async ()
   // With a tunnel at each worker, none of them hands a request to the other.
   const relayed = async () => metricOf(node, 'piko_workers_relayed_requests_total')
   const statuses = new Set<number>()
-  await vi.waitFor(async () => {
+  await eventually(async () => {
     const before = await relayed()
     const responses = await Promise.all(Array.from({ length: 10 }, async () => send(node.proxy)))
     for (const { status } of responses) statuses.add(status)
@@ -113,7 +114,7 @@ test('workers: they end with the process that started them', async () => {
   const node = await startTwo()
   const pids = await workersOf(node)
   await node.program.stop('SIGKILL')
-  await vi.waitFor(() => expect(pids.filter(isAlive)).toEqual([]), { timeout: 5_000 })
+  await eventually(() => expect(pids.filter(isAlive)).toEqual([]))
 })
 
 test('workers: a node that is told to stop finishes the requests of all', async () => {
@@ -125,7 +126,7 @@ test('workers: a node that is told to stop finishes the requests of all', async 
     request.end()
     return (await bodyOf(await responseTo(request))).toString()
   })
-  await vi.waitFor(() => expect(service.requests).toHaveLength(4))
+  await eventually(() => expect(service.requests).toHaveLength(4))
   const ended = node.program.stop('SIGTERM')
   await node.program.line(/"node leaving"/)
   release()

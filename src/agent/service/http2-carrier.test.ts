@@ -8,6 +8,7 @@ import { SocketPool } from '../../net/http/socket-pool.ts'
 import { TickFlush } from '../../net/loop/tick-flush.ts'
 import { FailureReasons } from './service-failure.ts'
 import { ServiceExchange } from './service-exchange.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 /** Requests of a tunnel at an HTTP/2 service that sends its frames as written here. */
 
@@ -61,7 +62,7 @@ async function start(respond: (request: Http2Request) => readonly Buffer[]) {
       closed,
     })
     exchange.data(Buffer.from(text, 'latin1'))
-    return { stream, exchange, closed, done: vi.waitFor(() => expect(closed).toHaveBeenCalled()) }
+    return { stream, exchange, closed, done: eventually(() => expect(closed).toHaveBeenCalled()) }
   }
   return { service, request }
 }
@@ -198,9 +199,9 @@ test('a GET is sent again when a used connection ends, a POST gets a 502', async
 test('a cancelled request is cancelled at the service', async () => {
   const { request, service } = await start(TRUNCATED)
   const { exchange, stream } = request(GET)
-  await vi.waitFor(() => expect(stream.calls.join('')).toContain('part'))
+  await eventually(() => expect(stream.calls.join('')).toContain('part'))
   exchange.reset()
-  await vi.waitFor(() => expect(service.resets).toEqual([NGHTTP2_CANCEL]))
+  await eventually(() => expect(service.resets).toEqual([NGHTTP2_CANCEL]))
 })
 
 test('a full tunnel stops the response until it drains', async () => {
@@ -211,7 +212,7 @@ test('a full tunnel stops the response until it drains', async () => {
   ])
   const { exchange, stream, done } = request(GET)
   stream.takes = false
-  await vi.waitFor(() => expect(stream.calls.join('')).toContain('one'))
+  await eventually(() => expect(stream.calls.join('')).toContain('one'))
   expect(stream.calls.join('')).not.toContain('two')
   exchange.drain()
   await done
@@ -224,7 +225,7 @@ test('a response that a leaving service truncates never ends cleanly', async () 
     frames.goAway(sent.id, NGHTTP2_NO_ERROR),
   ])
   const { stream, done } = request(GET)
-  await vi.waitFor(() => expect(stream.calls.join('')).toContain('part'))
+  await eventually(() => expect(stream.calls.join('')).toContain('part'))
   service.requests[0]?.socket.resetAndDestroy()
   await done
   expect(stream.calls.at(-1)).toBe('reset')
@@ -252,7 +253,7 @@ async function startPaused() {
   ])
   const paused = request(GET)
   paused.stream.takes = false
-  await vi.waitFor(() => expect(paused.stream.calls.join('')).toContain('one'))
+  await eventually(() => expect(paused.stream.calls.join('')).toContain('one'))
   return { request, service, ...paused }
 }
 
@@ -290,7 +291,7 @@ test('an early response frees its stream although the upload is stuck', async ()
   ])
   const { stream, exchange, done } = request(LARGE_POST)
   stream.takes = false
-  await vi.waitFor(() => expect(stream.calls.join('')).toContain('part'))
+  await eventually(() => expect(stream.calls.join('')).toContain('part'))
   stream.takes = true
   exchange.drain()
   await done

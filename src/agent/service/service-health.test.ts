@@ -1,6 +1,7 @@
 import { createServer, type AddressInfo, type Server } from 'node:net'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { ServiceHealth } from './service-health.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'setTimeout', 'clearTimeout'] })
@@ -45,7 +46,7 @@ test('ServiceHealth: a service that was down is dialled until it accepts', async
   vi.advanceTimersByTime(9_000)
   expect(accepted).not.toHaveBeenCalled()
   vi.advanceTimersByTime(1_000)
-  await vi.waitFor(() => expect(health.isUp).toBe(true))
+  await eventually(() => expect(health.isUp).toBe(true))
   vi.advanceTimersByTime(60_000)
   expect(accepted).toHaveBeenCalledTimes(1)
 })

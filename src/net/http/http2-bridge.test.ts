@@ -7,6 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { frames } from '../../../test/support/http2-frames.ts'
 import { Http2Peer } from '../../../test/support/http2-peer.ts'
 import { createHttp2Bridge } from './http2-bridge.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 const HEAD = frames.head(1, [[':status', '200']])
 
@@ -66,7 +67,7 @@ test('a whole response that is cancelled while it waits frees its stream', async
   await once(response.destroy(), 'close')
   // The session ends only when it has no streams.
   connection.write(frames.goAway(1, 0))
-  await vi.waitFor(() => expect(connection.readableEnded).toBe(true))
+  await eventually(() => expect(connection.readableEnded).toBe(true))
 })
 
 test('a whole response that waits outlasts its connection', async () => {

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { frames } from '../../../test/support/http2-frames.ts'
 import { Http2Connection } from './http2-connection.ts'
 import { Http2Pool, type Http2PoolOptions } from './http2-pool.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['performance', 'setTimeout', 'clearTimeout'] })
@@ -67,7 +68,7 @@ test('a new connection takes as many requests as the service says', async () => 
       used.add(connection)
     })
   }
-  await vi.waitFor(() => expect(streams.length).toBe(600), 10_000)
+  await eventually(() => expect(streams.length).toBe(600), 10_000)
   expect(used.size).toBe(2)
 })
 
@@ -75,7 +76,7 @@ test('a full connection is joined by another one', async () => {
   const { pool, streams } = await start({}, 1)
   const first = await obtain(pool)
   const pending = request(first)
-  await vi.waitFor(() => expect(streams.length).toBe(1))
+  await eventually(() => expect(streams.length).toBe(1))
   expect((await obtain(pool)) === first).toBe(false)
   streams[0]?.respond({}, { endStream: true })
   await once(pending.resume(), 'close')
@@ -100,11 +101,11 @@ test('a connection that stays silent until a request is cancelled is not used ag
   const { pool, streams } = await start()
   const first = await obtain(pool)
   const complete = request(first)
-  await vi.waitFor(() => expect(streams.length).toBe(1))
+  await eventually(() => expect(streams.length).toBe(1))
   streams[0]?.respond({}, { endStream: true })
   await once(complete.resume(), 'close')
   const pending = request(first)
-  await vi.waitFor(() => expect(streams.length).toBe(2))
+  await eventually(() => expect(streams.length).toBe(2))
   vi.advanceTimersByTime(5_000)
   pending.close(constants.NGHTTP2_CANCEL)
   await once(pending, 'close')
@@ -116,7 +117,7 @@ test('after 500 cancelled requests a connection only completes those in progress
   const first = await obtain(pool)
   const pending = request(first)
   const cancelled = Array.from({ length: 500 }, () => request(first))
-  await vi.waitFor(() => expect(streams.length).toBe(501))
+  await eventually(() => expect(streams.length).toBe(501))
   for (const stream of cancelled) stream.close(constants.NGHTTP2_CANCEL)
   await Promise.all(cancelled.map(async (stream) => once(stream, 'close')))
   expect((await obtain(pool)) === first).toBe(false)
@@ -126,7 +127,7 @@ test('after 500 cancelled requests a connection only completes those in progress
   expect(session?.closed).toBe(false)
   streams[0]?.respond({}, { endStream: true })
   await once(pending.resume(), 'close')
-  await vi.waitFor(() => expect(session?.closed).toBe(true))
+  await eventually(() => expect(session?.closed).toBe(true))
 })
 
 /** A connection to a service that sends nothing by itself and never closes. */
@@ -157,7 +158,7 @@ test('without SETTINGS in time the requests fail, and the next one dials again',
 test.each(['client', 'service'])('a session that the %s ends releases its socket', async (side) => {
   const { first, socket } = await startMute()
   socket.write(frames.settings())
-  await vi.waitFor(() => expect(first.isSettled).toBe(true))
+  await eventually(() => expect(first.isSettled).toBe(true))
   vi.advanceTimersByTime(10_000)
   expect(first.hasRoom).toBe(true)
   if (side === 'client') first.retire()
@@ -165,7 +166,7 @@ test.each(['client', 'service'])('a session that the %s ends releases its socket
   await once(socket, 'end')
   vi.advanceTimersByTime(10_000)
   // Only a closed socket responds with a reset.
-  await vi.waitFor(() => {
+  await eventually(() => {
     socket.write(frames.ping())
     expect(socket.destroyed).toBe(true)
   })

@@ -12,6 +12,7 @@ import { buildNode, type NodeParts } from './node-parts.ts'
 import { StreamKind } from '../peers/gossip-port.ts'
 import { serverConfig } from '../settings.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 /** How the parts of a node are connected. Nothing listens, and no membership is started. */
 
@@ -93,7 +94,7 @@ test('buildNode: a node that no session can be opened to is passed over', async 
     kind: 'request',
   } as const
   relays.upstream(peer, preamble, () => {})
-  await vi.waitFor(() => expect(table.ejections.isEjected('n2', performance.now())).toBe(true))
+  await eventually(() => expect(table.ejections.isEjected('n2', performance.now())).toBe(true))
 })
 
 test('buildNode: membership gets datagrams and syncs, relay sessions get relays', async () => {
@@ -113,10 +114,10 @@ test('buildNode: membership gets datagrams and syncs, relay sessions get relays'
   const address = `127.0.0.1:${port}`
   other.dial(address, StreamKind.sync, () => {})
   other.dial(address, StreamKind.relay, () => {})
-  await vi.waitFor(() => expect(syncAsked).toHaveBeenCalledTimes(1))
-  await vi.waitFor(() => expect(accepted).toHaveBeenCalledTimes(1))
+  await eventually(() => expect(syncAsked).toHaveBeenCalledTimes(1))
+  await eventually(() => expect(accepted).toHaveBeenCalledTimes(1))
   expect(accepted.mock.calls[0]?.[0]).toBeInstanceOf(TcpTransport)
-  await vi.waitFor(() => {
+  await eventually(() => {
     other.send(address, Buffer.from('news'))
     expect(packet.mock.calls[0]?.[1]).toEqual(Buffer.from('news'))
   })

@@ -8,6 +8,7 @@ import { RecordingLogger } from '../../log/recording-logger.ts'
 import type { CallHandler } from '../relay/call-handlers.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
 import { RecordStore, type RecordStoreOptions } from './record-store.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 /** Nodes whose gossip and calls arrive at once, unless they are cut off. */
 class FakeCluster {
@@ -102,11 +103,11 @@ test('RecordStore: a write on one node is known to all, and so is its end', asyn
   const changes: string[] = []
   third.onChange((kind, key) => changes.push(`${kind} ${key}`))
   first.put('tenant', 'acme', { domains: [] })
-  await vi.waitFor(() => expect(third.get('tenant', 'acme')?.value).toEqual({ domains: [] }))
-  await vi.waitFor(() => expect(second.get('tenant', 'acme')?.value).toEqual({ domains: [] }))
+  await eventually(() => expect(third.get('tenant', 'acme')?.value).toEqual({ domains: [] }))
+  await eventually(() => expect(second.get('tenant', 'acme')?.value).toEqual({ domains: [] }))
   second.delete('tenant', 'acme')
-  await vi.waitFor(() => expect(third.get('tenant', 'acme')).toBeUndefined())
-  await vi.waitFor(() => expect(first.list('tenant')).toEqual([]))
+  await eventually(() => expect(third.get('tenant', 'acme')).toBeUndefined())
+  await eventually(() => expect(first.list('tenant')).toEqual([]))
   expect(changes).toEqual(['tenant acme', 'tenant acme'])
 })
 
@@ -120,8 +121,8 @@ test('RecordStore: writes of two parts of a cluster end equal on both', async ()
   a.put('block', 'only a', {})
   b.put('block', 'only b', {})
   cluster.heal()
-  await vi.waitFor(() => expect(a.list('block')).toHaveLength(3), 5_000)
-  await vi.waitFor(() => expect(b.list('block')).toHaveLength(3), 5_000)
+  await eventually(() => expect(a.list('block')).toHaveLength(3), 5_000)
+  await eventually(() => expect(b.list('block')).toHaveLength(3), 5_000)
   expect(a.get('block', 'shop')).toEqual(b.get('block', 'shop'))
 })
 

@@ -15,6 +15,7 @@ import { CALL_BYTES_MAX, CallMessageReader } from './call-message.ts'
 import { NodeCalls } from './node-calls.ts'
 import { encodeCallPreamble } from './preamble.ts'
 import { RelaySessions } from './relay-sessions.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 const BUDGET = { hold: () => true }
 
@@ -152,7 +153,7 @@ test('NodeCalls: a call without response ends at its timeout on both nodes', asy
   callee.calls.handle('wait', async () => new Promise(() => {}))
   await expect(caller.calls.call('b', 'wait', null, 50)).rejects.toMatchObject({ code: 'timeout' })
   expect(caller.sessions.inFlight('b')).toBe(0)
-  await vi.waitFor(() => expect(callee.sessions.calls.inFlight).toBe(0))
+  await eventually(() => expect(callee.sessions.calls.inFlight).toBe(0))
 })
 
 test('NodeCalls: without a cluster secret no other node changes anything', async () => {

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
 import { NO_FEATURES } from '../../announcement/features.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
@@ -15,6 +15,7 @@ import type { LocalUpstream } from '../upstreams/upstream.ts'
 import type { RelayPreamble } from './preamble.ts'
 import { RelaySessions } from './relay-sessions.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 const NODE = {
   id: 'owner',
@@ -208,7 +209,7 @@ test('RelaySessions: drain waits for the requests that other nodes relayed here'
   const happened: string[] = []
   const drained = owner.drain()
   void drained.finally(() => happened.push('drained'))
-  await vi.waitFor(() => expect(relay.leadsTo('owner')).toBe(false))
+  await eventually(() => expect(relay.leadsTo('owner')).toBe(false))
   expect([happened, ends]).toEqual([[], []])
   stream.reset()
   await drained
@@ -226,6 +227,6 @@ test('RelaySessions: drop ends the requests in flight to a node at once', async 
 test('RelaySessions: a session that breaks off is told with its node', async () => {
   const { socket, ends, lost } = await requestInFlight()
   socket.destroy()
-  await vi.waitFor(() => expect(ends).toEqual(['session-lost']))
+  await eventually(() => expect(ends).toEqual(['session-lost']))
   expect(lost).toEqual(['owner'])
 })

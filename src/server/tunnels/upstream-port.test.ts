@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { RevokedTokens } from '../../auth/revoked-tokens.ts'
 import { BlockedEndpoints } from '../tenants/blocked-endpoints.ts'
 import { PortGate } from '../../auth/port-gate.ts'
@@ -26,6 +26,7 @@ import { Placement } from './placement.ts'
 import type { UpstreamLimits } from './settings.ts'
 import { PublicUrls } from './public-urls.ts'
 import { UpstreamPort } from './upstream-port.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 const LIMITS: UpstreamLimits = {
   maxConnections: 0,
@@ -167,7 +168,7 @@ class World {
 test('UpstreamPort: a listener is an upstream for as long as its tunnel lives', async () => {
   const world = await World.open()
   const listener = await world.listener()
-  await vi.waitFor(() => expect(world.registry.upstreamCount).toBe(1))
+  await eventually(() => expect(world.registry.upstreamCount).toBe(1))
   expect(await world.metric('piko_upstreams_connected_upstreams')).toBe('1')
   expect(await world.metric('piko_upstreams_registered_endpoints')).toBe('1')
   const upstream = world.registry.pick(SHOP) ?? expect.fail('no upstream')
@@ -182,19 +183,19 @@ test('UpstreamPort: a listener is an upstream for as long as its tunnel lives', 
     ),
   ).toBe('1')
   listener.close(GoAwayCode.normal, new YamuxError('closed'))
-  await vi.waitFor(() => expect(world.registry.upstreamCount).toBe(0))
-  await vi.waitFor(() => expect(world.logger.messages).toContain('upstream disconnected'))
+  await eventually(() => expect(world.registry.upstreamCount).toBe(0))
+  await eventually(() => expect(world.logger.messages).toContain('upstream disconnected'))
   expect(world.logger.messages[0]).toBe('upstream connected')
 })
 
 test('UpstreamPort: a listener that is leaving is no upstream any more', async () => {
   const world = await World.open()
   const listener = await world.listener()
-  await vi.waitFor(() => expect(world.registry.upstreamCount).toBe(1))
+  await eventually(() => expect(world.registry.upstreamCount).toBe(1))
   world.registry.pick(SHOP)?.open(SILENT)?.write(Buffer.from('GET'))
-  await vi.waitFor(() => expect(world.taken.length).toBe(1))
+  await eventually(() => expect(world.taken.length).toBe(1))
   listener.goAway()
-  await vi.waitFor(() => expect(world.registry.upstreamCount).toBe(0))
+  await eventually(() => expect(world.registry.upstreamCount).toBe(0))
   expect(world.logger.messages).toEqual(['upstream connected', 'limit exceeded'])
 })
 
@@ -202,7 +203,7 @@ test('UpstreamPort: reports a listener that connects and one that breaks off', a
   const world = await World.open()
   const listener = await world.listener()
   listener.close(GoAwayCode.normal, new YamuxError('closed'))
-  await vi.waitFor(() => expect(world.events.length).toBe(2))
+  await eventually(() => expect(world.events.length).toBe(2))
   const about = { subject: 'shop', tenantId: '' }
   expect(world.events).toEqual([
     { ...about, type: 'tunnel.connected', data: { client_ip: '127.0.0.1' } },
@@ -220,7 +221,7 @@ test('UpstreamPort: a limit of tunnels counts those that are open', async () => 
   await world.listener()
   await expect(world.listener()).rejects.toThrow('too many tunnels on this node')
   first.close(GoAwayCode.normal, new YamuxError('closed'))
-  await vi.waitFor(() => expect(world.registry.upstreamCount).toBe(1))
+  await eventually(() => expect(world.registry.upstreamCount).toBe(1))
   await world.listener()
 })
 

@@ -1,7 +1,8 @@
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import { EventBus } from '../events/event-bus.ts'
 import { WorkerPool, type PoolNode } from './worker-pool.ts'
+import { eventually } from '../../../test/support/eventually.ts'
 
 /** The pool with real processes, which run a few lines in place of a worker. */
 
@@ -46,13 +47,13 @@ test('WorkerPool: a worker that dies is replaced, and five deaths are too many',
 test('WorkerPool: a worker that cannot begin fails the start, and is not tried again', async () => {
   const { pool, logger } = poolOf('process.exit(4)')
   await expect(pool.start(NODE)).rejects.toThrow('the process ended before it responded')
-  await vi.waitFor(() => expect(logger.messages).toEqual([]))
+  await eventually(() => expect(logger.messages).toEqual([]))
 })
 
 test('WorkerPool: what a process that crashes writes is in the log', async () => {
   const { pool, logger } = poolOf(beginning("throw new Error('out of order')"))
   await pool.start(NODE)
-  await vi.waitFor(() => expect(logger.messages).toContain('Error: out of order'))
+  await eventually(() => expect(logger.messages).toContain('Error: out of order'))
 })
 
 test('WorkerPool: a worker that cannot begin with new settings changes nothing', async () => {

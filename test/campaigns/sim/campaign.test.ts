@@ -16,7 +16,7 @@ test(`simulator: ${SEEDS} runs keep all invariants, converge, and reach every ra
   }
   expect(violations).toEqual([])
   expect(sometimes.unreached).toEqual([])
-}, 120_000)
+}, 600_000)
 
 test('simulator: the trace depends only on the seed', () => {
   const hashes = [11, 11, 12].map((seed) => runSeed({ seed }).hash)

@@ -76,7 +76,7 @@ export const ROUTING_CASES: ExchangeCases = {
     await slow.head()
     await scene.serve(await named('other'))
     const stopped = leaving.stop()
-    await expect.poll(async () => (await scene.get()).body, { timeout: 30_000 }).toBe('other')
+    await expect.poll(async () => (await scene.get()).body).toBe('other')
     for (let i = 0; i < 4; i++) expect((await scene.get()).body).toBe('other')
     finish?.()
     expect((await slow.rest()).body).toBe('slow')

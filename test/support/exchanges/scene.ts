@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { expect, vi, type TestContext } from 'vitest'
+import { expect, type TestContext } from 'vitest'
 import { listen } from '../../../src/client/index.ts'
 import type { LogFields } from '../../../src/log/logger.ts'
 import { cleanUp } from '../clean-up.ts'
@@ -8,6 +8,7 @@ import { ENDPOINT, startAgent, type RunningAgent } from '../piko.ts'
 import { RawService } from '../raw-service.ts'
 import { connectClient } from './exchange-client.ts'
 import type { ExchangeClient, Protocol, SentFields } from './exchange-client.ts'
+import { eventually } from '../eventually.ts'
 
 /**
  * The way of a request to the service:
@@ -55,7 +56,7 @@ export async function startSite({ flags = [], endpointIds = [] }: SiteOptions): 
 /** Waits until a metric of a node has a value. */
 export async function reaches(node: ClusterMember, line: string, value: number): Promise<void> {
   const check = async () => expect([line, await metricOf(node, line)]).toEqual([line, value])
-  await vi.waitFor(check, { timeout: 30_000, interval: 10 })
+  await eventually(check)
 }
 
 /** Waits until no node has a request in flight. */

@@ -276,5 +276,5 @@ test.each([false, true])('Http2Connection: a lost session is collected (%s)', as
     collect()
     return socket.deref() === undefined
   }
-  await expect.poll(isCollected, { timeout: 20_000 }).toBe(true)
+  await expect.poll(isCollected).toBe(true)
 })

@@ -41,15 +41,15 @@ test('Requests appear as they end, without their secrets, and can be saved', asy
     await ask(path)
     return (await page.getByText(`GET ${path}`, { exact: true }).count()) > 0
   }
-  await expect.poll(async () => isSeen('/first'), { timeout: 10_000 }).toBe(true)
+  await expect.poll(async () => isSeen('/first')).toBe(true)
 
   // The page connects again by itself.
   proxied.cut()
-  await expect.poll(async () => isSeen('/second'), { timeout: 20_000 }).toBe(true)
+  await expect.poll(async () => isSeen('/second')).toBe(true)
 
   // A long path does not make the page wider than a telephone.
   await page.setViewportSize({ width: 360, height: 800 })
-  await expect.poll(async () => isSeen(`/${'x'.repeat(80)}`), { timeout: 10_000 }).toBe(true)
+  await expect.poll(async () => isSeen(`/${'x'.repeat(80)}`)).toBe(true)
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(360)
 
   await page.getByText('GET /second', { exact: true }).first().click()
@@ -178,7 +178,7 @@ test('A filter of the address names the requests that are shown', async () => {
     }
     return page.locator('tbody tr').count()
   }
-  await expect.poll(ask, { timeout: 10_000 }).toBeGreaterThan(0)
+  await expect.poll(ask).toBeGreaterThan(0)
   const endpoints = await page.locator('tbody td:nth-child(2)').allInnerTexts()
   expect(new Set(endpoints)).toEqual(new Set(['wanted']))
   await page.getByRole('link', { name: 'Capture requests' }).click()

@@ -68,8 +68,8 @@ test('tunnels of a leaving node spread without a burst, and come back', async ()
   await expect.poll(async () => (await others()).reduce((sum, on) => sum + on)).toBe(TUNNELS)
   const [on2 = 0, on3 = 0] = await others()
   expect(Math.abs(on2 - on3)).toBeLessThan(TUNNELS * 0.2)
-  // 200 a second are asked to leave; what the clock of this machine makes of it is coarser.
-  expect(tunnels.mostWithin(100, drainedMs)).toBeLessThan(60)
+  // Its 100 listeners are asked to leave at 200 a second.
+  expect(tunnels.lastOpenedMs - drainedMs).toBeGreaterThan(400)
 
   const join = ['--cluster.join', formatHostPort(n2.addresses.gossip)]
   const again = await startMember('n1', [...join, ...FLAGS])

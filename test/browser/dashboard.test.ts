@@ -48,7 +48,7 @@ test('First start: the commands of the page lead to the first response', async (
   // The page notices the agent.
   await page.getByText('1 endpoint').waitFor()
   await expect
-    .poll(async () => (await run(`${ask} --silent`).ended).stdout, { timeout: 10_000 })
+    .poll(async () => (await run(`${ask} --silent`).ended).stdout)
     .toContain('docker-compose.yaml')
 })
 

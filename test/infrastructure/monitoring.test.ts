@@ -150,7 +150,7 @@ test(
       ruleFiles: ALERT_FILES,
     })
     const lost = `piko_node_ready{instance="${formatHostPort(second.admin)}"}`
-    await expect.poll(async () => prometheus.count(lost), { timeout: 30_000 }).toBe(1)
+    await expect.poll(async () => prometheus.count(lost)).toBe(1)
     second.program.child.kill('SIGKILL')
 
     // Most alerts are silent here. What they compare has values all the same.

@@ -61,5 +61,5 @@ test('An endpoint is blocked and served again, and a tunnel moves, by a click', 
   await page.getByText('in 23 h').waitFor()
   expect(await status()).toBe(403)
   await page.getByRole('button', { name: 'Unblock' }).click()
-  await expect.poll(status, { timeout: 15_000 }).toBe(200)
+  await expect.poll(status).toBe(200)
 })

@@ -168,10 +168,10 @@ test.each(['proxy', 'upstream', 'admin'] as const)(
     const limit = async (name: string) =>
       metricOf(node, `piko_limits_exceeded_total{limit="${name}"}`)
     const flood = await Flood.begin(node.addresses[port], path, { connections: 30 })
-    await expect.poll(async () => limit('bad_tokens'), { timeout: 20_000 }).toBeGreaterThan(0)
+    await expect.poll(async () => limit('bad_tokens')).toBeGreaterThan(0)
     // Those that were cut off come again, and are held.
     const held = async () => limit(`${port}.limits.flood_ban`)
-    await expect.poll(held, { timeout: 20_000 }).toBeGreaterThan(0)
+    await expect.poll(held).toBeGreaterThan(0)
     flood.end()
     const fields = bearer(await goodToken())
     const success = { proxy: 502, upstream: 426, admin: 200 }[port]

@@ -1,13 +1,14 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { startNodeProcess, workersOf } from '../support/cluster.ts'
 import { startHeldService } from '../support/held-service.ts'
 import { openRequest, responseTo, send } from '../support/http-client.ts'
 import { ENDPOINT, startAgent } from '../support/piko.ts'
 import { isAlive } from '../support/running-program.ts'
 import { load } from '../support/steady-load.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** Settings that act at the start of a worker: new workers replace the old ones, under load. */
 
@@ -45,7 +46,7 @@ test('workers: a roll under load fails no request', async () => {
   const stop = load(proxy.port, ENDPOINT)
   const slow = openRequest(proxy, { path: '/slow' })
   slow.end()
-  await vi.waitFor(() => expect(service.requests.some(({ url }) => url === '/slow')).toBe(true))
+  await eventually(() => expect(service.requests.some(({ url }) => url === '/slow')).toBe(true))
 
   node.write(AFTER)
   program.child.kill('SIGHUP')

@@ -60,7 +60,7 @@ async function startNode(): Promise<RunningServer> {
 
 test('a page of another origin reads no service and takes no endpoint', async () => {
   const node = await startNode()
-  const page = await openPage(['evil.example'])
+  const page = await openPage()
   await page.goto(`http://evil.example:${await startSite()}/`)
   expect(await tryWebSocket(page, tcpRoute(node))).toBe('refused')
   expect(await opens(page, listenerRoute(node))).toBe('refused')
@@ -69,7 +69,7 @@ test('a page of another origin reads no service and takes no endpoint', async ()
 
 test('nor at ports with tokens, which a page has no way to send', async () => {
   const node = await startServer(KEYS)
-  const page = await openPage(['evil.example'])
+  const page = await openPage()
   await page.goto(`http://evil.example:${await startSite()}/`)
   expect(await opens(page, tcpRoute(node))).toBe('refused')
   expect(await opens(page, listenerRoute(node))).toBe('refused')
@@ -78,7 +78,7 @@ test('nor at ports with tokens, which a page has no way to send', async () => {
 test('a page whose name resolves to the node reads nothing of admin', async () => {
   const node = await startServer()
   const { port } = node.addresses.admin
-  const page = await openPage(['evil.example'])
+  const page = await openPage()
   const statusFor = async (path: string) =>
     page.evaluate(async (target) => (await fetch(target)).status, path)
   await page.goto(`http://evil.example:${port}/health`)
@@ -90,7 +90,7 @@ test('a page whose name resolves to the node reads nothing of admin', async () =
 
 test('a page of the port’s own host opens both routes', async () => {
   const node = await startNode()
-  const page = await openPage([])
+  const page = await openPage()
   await page.goto(`http://localhost:${node.addresses.proxy.port}/`)
   expect(await tryWebSocket(page, tcpRoute(node, 'localhost'))).toContain('the secret')
   await page.goto(`http://localhost:${node.addresses.upstream.port}/`)

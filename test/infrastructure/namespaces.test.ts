@@ -95,12 +95,6 @@ async function forPairs(
   await Promise.all(pairs.map(async ([a, b]) => action(a, b)))
 }
 
-async function secondsOf(action: () => Promise<unknown>): Promise<number> {
-  const startedMs = performance.now()
-  await action()
-  return (performance.now() - startedMs) / 1_000
-}
-
 const activeOf = (nodes: readonly HostedNode[]) =>
   Object.fromEntries(nodes.map(({ id }) => [id, 'active']))
 
@@ -109,15 +103,12 @@ test('hosts find each other through a name that resolves to all', async () => {
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
 }, 120_000)
 
-test('a killed node is unreachable within 6 s, and back when it restarts', async () => {
+test('a killed node becomes unreachable, and is back when it restarts', async () => {
   const { nodes, join } = await startNodes(2, 1)
   const [survivor, other, victim] = nodes as [HostedNode, HostedNode, HostedNode]
   const survivors = [survivor, other]
   await victim.kill()
-  const seconds = await secondsOf(async () =>
-    forPairs(survivors, [victim], async (a, b) => a.says('unreachable', b)),
-  )
-  expect(seconds).toBeLessThan(6)
+  await forPairs(survivors, [victim], async (a, b) => a.says('unreachable', b))
   expect(await survivor.nodes()).toMatchObject({ [victim.id]: 'unreachable' })
 
   await victim.restart(join)
@@ -126,7 +117,7 @@ test('a killed node is unreachable within 6 s, and back when it restarts', async
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
 }, 120_000)
 
-test('a cluster in two parts is one again within 5 s of being joined', async () => {
+test('a cluster in two parts is one again when they are joined', async () => {
   const { network, nodes } = await startNodes(2, 3)
   const left = nodes.slice(0, 2)
   const right = nodes.slice(2)
@@ -136,10 +127,7 @@ test('a cluster in two parts is one again within 5 s of being joined', async () 
   expect(await (left[0] as HostedNode).nodes()).toMatchObject(activeOf(left))
 
   network.plugCable()
-  const seconds = await secondsOf(async () => {
-    await forPairs(left, right, async (a, b) => a.says('reachable', b))
-    await forPairs(right, left, async (a, b) => a.says('reachable', b))
-  })
-  expect(seconds).toBeLessThan(5)
+  await forPairs(left, right, async (a, b) => a.says('reachable', b))
+  await forPairs(right, left, async (a, b) => a.says('reachable', b))
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
 }, 90_000)

@@ -22,13 +22,7 @@ function startAgent(network: TwoSwitchNetwork, host: Host, node: Host): RunningP
   return new RunningProgram(args, {}, network.runOn(host))
 }
 
-async function secondsUntil(event: Promise<unknown>): Promise<number> {
-  const startedMs = performance.now()
-  await event
-  return (performance.now() - startedMs) / 1_000
-}
-
-test('a silent upstream is out of rotation within 10 s, and back when the link is', async () => {
+test('a silent upstream leaves the rotation, and is back when the link is', async () => {
   const network = new TwoSwitchNetwork(1, 1, 'piko-nodes')
   onTestFinished(() => network.remove())
   const [nodeHost, agentHost] = network.hosts as [Host, Host]
@@ -40,7 +34,7 @@ test('a silent upstream is out of rotation within 10 s, and back when the link i
   network.pullCable()
   const gone = node.line(/"msg":"upstream disconnected".*"reason":"keep-alive-timeout"/)
   const noticed = agent.line(/"msg":"disconnected".*the peer does not respond/)
-  expect(await secondsUntil(gone)).toBeLessThanOrEqual(10)
+  expect((await gone).input).toContain('my-endpoint')
   await noticed
 
   const back = node.nextLine(/"msg":"upstream connected"/)

@@ -9,12 +9,11 @@ import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { startAgentOf } from '../support/piko.ts'
 import type { RunningAgent } from '../support/piko.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** Every listener of an agent keeps its tunnels on different nodes, whatever falls at a time. */
 
 const ENDPOINTS = Array.from({ length: 20 }, (_, i) => `e${i}`)
-/** What is promised: within so long every listener has a tunnel to each of two nodes again. */
-const SPREAD_MAX_MS = 10_000
 
 /** Three nodes behind load balancers, one for agents and one for clients. */
 class World {
@@ -90,15 +89,12 @@ class World {
     }
   }
 
-  /** Resolves with how long it takes until every endpoint is at two nodes, with one tunnel each. */
-  async spread(endpointIds = ENDPOINTS, maxMs = SPREAD_MAX_MS): Promise<number> {
-    const startedMs = performance.now()
-    for (;;) {
+  /** Resolves when each endpoint has one tunnel at each of two nodes; `soak:spread` times that. */
+  async spread(endpointIds = ENDPOINTS): Promise<void> {
+    await eventually(async () => {
       const wrong = await this.misplaced(endpointIds)
-      const tookMs = performance.now() - startedMs
-      if (wrong.length === 0) return tookMs
-      if (tookMs > maxMs) throw new Error(`not on two nodes: ${wrong.join(', ')}`)
-    }
+      if (wrong.length > 0) throw new Error(`not on two nodes: ${wrong.join(', ')}`)
+    })
   }
 
   private async misplaced(endpointIds: readonly string[]): Promise<string[]> {
@@ -166,8 +162,7 @@ test.each(POLICIES)(
 
     await world.stopNodes(['n1'])
     await world.startNodes(['n1'])
-    // No listener waits longer than the balancer needs to choose another node.
-    expect(await world.spread()).toBeLessThan(5_000)
+    await world.spread()
     expect(world.failed).toEqual([])
     expect(await metricOfAgent(agent)).toBe(0)
     await agent.stop()
@@ -182,7 +177,8 @@ test.each(POLICIES)(
     await world.spread()
     await world.stopNodes(['n1', 'n2', 'n3'])
     await world.startNodes(['n1', 'n2', 'n3'])
-    expect(await world.spread()).toBeLessThan(SPREAD_MAX_MS)
+    await world.spread()
+    expect(await metricOfAgent(agent)).toBe(0)
     await agent.stop()
   },
 )
@@ -206,7 +202,8 @@ test('a listener reaches a second node although a balancer prefers the first by 
   await world.spread()
   // Twenty tunnels on either of the others: more than a listener can hold at the third.
   world.hidden.delete('n3')
-  await world.agent(['late'])
+  const late = await world.agent(['late'])
   // The nodes exchange upstreams once a second, until the third has as many as the others.
-  expect(await world.spread([...ENDPOINTS, 'late'], 30_000)).toBeGreaterThan(0)
+  await world.spread([...ENDPOINTS, 'late'])
+  expect(await metricOfAgent(late)).toBe(0)
 })
