@@ -1,4 +1,4 @@
-import { availableParallelism } from 'node:os'
+import { availableParallelism, cpus } from 'node:os'
 import { spawnSync } from 'node:child_process'
 import { BenchError } from './bench-error.ts'
 
@@ -21,4 +21,9 @@ export function pinToLoadCore(): void {
 export function pinTo(cores: readonly number[]): void {
   const { status, stderr } = spawnSync('taskset', ['-acp', cores.join(','), `${process.pid}`])
   if (status !== 0) throw new BenchError(`cannot choose processor cores: ${String(stderr)}`)
+}
+
+/** The numbers of all cores, for programs that are not pinned. */
+export function allCores(): number[] {
+  return cpus().map((_, core) => core)
 }

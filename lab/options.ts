@@ -127,7 +127,7 @@ function parseContender(text: string): ContenderName {
   throw new BenchError(`no contender is called ${text}; there are ${CONTENDER_NAMES.join(', ')}`)
 }
 
-function parseCount(name: string, text: string): number {
+export function parseCount(name: string, text: string): number {
   const count = Number(text)
   if (Number.isSafeInteger(count) && count > 0) return count
   throw new BenchError(`--${name} takes a whole number above 0, not ${text}`)

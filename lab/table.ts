@@ -55,7 +55,7 @@ const STREAM_COLUMNS: readonly Column[] = [
   FAILED,
 ]
 
-const MARKS = { aim: '✓ aim', must: '✓ must', missed: '✗ MISSED' } as const
+export const MARKS = { aim: '✓ aim', must: '✓ must', missed: '✗ MISSED' } as const
 
 /** Formats a cell as a table with medians (min–max) and the results of its goals. */
 export function renderCell({ cell, rows }: CellSummary, goals: readonly GoalOutcome[]): string {
@@ -75,7 +75,7 @@ export function renderCell({ cell, rows }: CellSummary, goals: readonly GoalOutc
 
 const FIRST_WIDTH = 30
 
-function alignColumns(grid: readonly (readonly string[])[]): string[] {
+export function alignColumns(grid: readonly (readonly string[])[]): string[] {
   const widths = (grid[0] ?? []).map((_, column) =>
     Math.max(...grid.map((cells) => cells[column]?.length ?? 0), column === 0 ? FIRST_WIDTH : 0),
   )

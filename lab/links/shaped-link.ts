@@ -1,0 +1,116 @@
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
+
+export interface LinkShape {
+  /** In each direction; Infinity for a link that only delays. */
+  readonly bytesPerSecond: number
+  readonly rttMs: number
+}
+
+/** One direction of one connection. */
+interface Flow {
+  readonly from: Socket
+  readonly to: Socket
+  /** What waits for the wire; null is the end. */
+  readonly waiting: (Buffer | null)[]
+  /** Read, and not yet written. */
+  heldBytes: number
+}
+
+const PACKET_BYTES = 1_448
+const QUEUE_BYTES = 32_768
+
+/**
+ * A TCP proxy with the rate and the delay of a link. Its connections share the rate in turn, as TCP
+ * connections share a bottleneck. It loses nothing and has no slow start.
+ */
+export class ShapedLink {
+  private readonly shape: LinkShape
+
+  constructor(shape: LinkShape) {
+    this.shape = shape
+  }
+
+  /** Listens on `host`, leads to `target`, and returns the port. */
+  async open(host: string, target: { host: string; port: number }): Promise<number> {
+    const [there, back] = [new Wire(this.shape), new Wire(this.shape)]
+    const options = { noDelay: true, allowHalfOpen: true }
+    const server = createServer(options, (near) => {
+      const far = connect({ ...target, ...options })
+      there.carry(near, far)
+      back.carry(far, near)
+    })
+    await once(server.listen(0, host), 'listening')
+    return (server.address() as AddressInfo).port
+  }
+}
+
+/**
+ * One direction of a link:
+ *
+ *     flows, in turn ──▶ the rate ──▶ half of the round trip ──▶ their sockets
+ */
+class Wire {
+  private readonly shape: LinkShape
+  /** The flows with something waiting. */
+  private readonly turns: Flow[] = []
+  private readonly flying: { flow: Flow; bytes: Buffer | null; arrivesMs: number }[] = []
+  private readonly packetBytes: number
+  private readonly roomBytes: number
+  /** When the last packet has left. */
+  private freeMs = 0
+  private timer: NodeJS.Timeout | undefined
+
+  constructor(shape: LinkShape) {
+    this.shape = shape
+    const bytesPerMs = shape.bytesPerSecond / 1_000
+    this.packetBytes = Math.max(PACKET_BYTES, 2 * bytesPerMs)
+    this.roomBytes = QUEUE_BYTES + bytesPerMs * shape.rttMs
+  }
+
+  carry(from: Socket, to: Socket): void {
+    const flow: Flow = { from, to, waiting: [], heldBytes: 0 }
+    from.on('data', (bytes: Buffer) => this.put(flow, bytes))
+    from.on('end', () => this.put(flow, null))
+    from.on('error', () => to.destroy())
+  }
+
+  private put(flow: Flow, bytes: Buffer | null): void {
+    if (this.turns.length === 0) this.freeMs = Math.max(this.freeMs, performance.now())
+    if (flow.waiting.push(bytes) === 1) this.turns.push(flow)
+    flow.heldBytes += bytes?.length ?? 0
+    if (flow.heldBytes >= this.roomBytes) flow.from.pause()
+    this.advance()
+  }
+
+  private advance(): void {
+    const nowMs = performance.now()
+    while (this.turns.length > 0 && this.freeMs <= nowMs) this.send(this.turns.shift() as Flow)
+    while ((this.flying[0]?.arrivesMs ?? Infinity) <= nowMs) this.deliver()
+    const sendMs = this.turns.length > 0 ? this.freeMs : Infinity
+    const nextMs = Math.min(sendMs, this.flying[0]?.arrivesMs ?? Infinity)
+    clearTimeout(this.timer)
+    if (nextMs < Infinity) this.timer = setTimeout(() => this.advance(), nextMs - nowMs)
+  }
+
+  private send(flow: Flow): void {
+    let bytes = flow.waiting.shift() ?? null
+    if (bytes !== null && bytes.length > this.packetBytes) {
+      flow.waiting.unshift(bytes.subarray(this.packetBytes))
+      bytes = bytes.subarray(0, this.packetBytes)
+    }
+    if (flow.waiting.length > 0) this.turns.push(flow)
+    this.freeMs += ((bytes?.length ?? 0) * 1_000) / this.shape.bytesPerSecond
+    this.flying.push({ flow, bytes, arrivesMs: this.freeMs + this.shape.rttMs / 2 })
+  }
+
+  private deliver(): void {
+    const { flow, bytes } = this.flying.shift() as Wire['flying'][number]
+    if (bytes === null) return void flow.to.end()
+    flow.to.write(bytes, () => {
+      flow.heldBytes -= bytes.length
+      if (flow.heldBytes < this.roomBytes) flow.from.resume()
+    })
+  }
+}
