@@ -27,6 +27,9 @@ export const AGENT_FEATURES = {
     'Reads and removes `x-piko-trace` in the head of a request. Without a collector of its own, ' +
     'it sends its spans after the response, as a line of at most 2 KiB, except after a ' +
     'request for another protocol.',
+  'renews-token':
+    'Reads `x-piko-renew-in` in the response to a handshake, and sends its token on a stream of ' +
+    'the tunnel at that time. The node does not ask it to dial again before its token ends.',
   'serves-tls':
     'Its service has a certificate of its own: its streams are TLS connections of clients, which ' +
     'the node chooses by their ClientHello and cannot read.',

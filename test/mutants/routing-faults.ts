@@ -236,6 +236,14 @@ export const ROUTING_FAULTS: readonly Fault[] = [
     tests: ['test/system/cluster-tunnels.test.ts'],
   },
   {
+    name: 'renewed-token-cannot-be-revoked',
+    file: 'src/server/tunnels/tunnel-host.ts',
+    search: 'this.tunnel.grant = grant',
+    replace: 'void grant',
+    why: 'A revocation does not end a tunnel that has renewed its token.',
+    tests: ['test/system/token-renewal.test.ts'],
+  },
+  {
     name: 'vanished-clients-hold-up-their-node',
     file: 'src/server/proxy/tcp-route.ts',
     search: 'this.connections.start()',

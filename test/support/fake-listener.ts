@@ -68,7 +68,7 @@ export class FakeListener implements MuxConnectionHandler {
   readonly streams: Stream[] = []
   /** The received events: `asked to leave`, then `closed: <code>`. */
   readonly events: string[] = []
-  private readonly conn: MuxConnection
+  readonly conn: MuxConnection
 
   constructor() {
     const nodeEnd: MemoryTransport = new MemoryTransport(() => ownEnd)

@@ -9,7 +9,7 @@ import { startAgent, startServer } from '../support/piko.ts'
 import { startListener } from '../support/sdk.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
-/** Tunnels end with the token that they were opened with, and agents come back before. */
+/** Tunnels end with their token, unless the listener sends a fresh one before. */
 
 const key = makeSigningKey('ES256')
 const SERVER = ['--upstream.auth.ecdsa-public-key', key.verifier]
@@ -32,7 +32,7 @@ async function service(): Promise<HttpService> {
   return started
 }
 
-test('an agent with a file of tokens is back before each ends; no request is lost', async () => {
+test('an agent with a file of tokens keeps its tunnel; no request is lost', async () => {
   const node = await startServer([...SERVER, '--grace-period', '5s'])
   const file = tokenFile()
   file.write(await tokenFor(6))
@@ -53,24 +53,22 @@ test('an agent with a file of tokens is back before each ends; no request is los
     }
   }
   const clients = Array.from({ length: 4 }, client)
-  /** How many requests had a response when each token's tunnel was there. */
+  /** How many requests had a response when each token was renewed. */
   const servedBefore: number[] = []
   // Two tokens pass; the third one lasts.
-  await node.log.logged('upstream connected', 2)
+  await node.log.logged('upstream token renewed')
   servedBefore.push(served)
   file.write(await tokenFor(600))
-  await node.log.logged('upstream connected', 3)
+  await node.log.logged('upstream token renewed', 2)
   servedBefore.push(served)
-  await node.log.logged('upstream disconnected', 2)
   await expect.poll(() => served).toBeGreaterThan(servedBefore[1] as number)
   over.abort()
   await Promise.all(clients)
-  // No tunnel had to be ended by the node: the agent was always there first.
   expect({
     statuses: [...statuses],
     expired: node.log.count('upstream token expired'),
-    refused: agent.log.count('refused by the server; giving up'),
-  }).toEqual({ statuses: [200], expired: 0, refused: 0 })
+    connected: agent.log.count('connected'),
+  }).toEqual({ statuses: [200], expired: 0, connected: 1 })
   const [first, second] = servedBefore as [number, number]
   expect(first).toBeGreaterThan(0)
   expect(second).toBeGreaterThan(first)
@@ -90,7 +88,6 @@ test('a tunnel ends with its token, and the requests on it have their time', asy
   const late = send(node.addresses.proxy)
   await expect.poll(() => answer !== undefined).toBe(true)
   await node.log.logged('upstream token expired')
-  // The agent opened a second tunnel with the same token, which ends a moment later.
   const endpoints = async () => (await adminPage(node, '/status/upstream/endpoints')).text
   await expect.poll(endpoints).toBe('{}')
   expect((await send(node.addresses.proxy)).status).toBe(502)
@@ -153,7 +150,7 @@ test('an SDK listener with tokens of two seconds: no request is lost', async () 
     }
   }
   const clients = Array.from({ length: 4 }, client)
-  await node.log.logged('upstream connected', 8)
+  await node.log.logged('upstream token renewed', 4)
   over.abort()
   await Promise.all(clients)
   expect(statuses.filter((status) => status !== 200)).toEqual([])

@@ -128,7 +128,7 @@ export interface Tunnel {
   readonly received_bytes: number
   /** Bytes to the agent. */
   readonly sent_bytes: number
-  /** When its token expires. The agent connects anew before; missing without an end. */
+  /** When its token expires. The agent renews it before; missing without an end. */
   readonly token_expires_at?: string
   /** The agent was asked to connect to another node, and finishes its requests here. */
   readonly moving: boolean

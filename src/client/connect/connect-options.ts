@@ -12,7 +12,10 @@ export interface ClientLogger {
   error(message: string, fields?: Readonly<Record<string, unknown>>): void
 }
 
-/** A token, or a function that returns one and is called before every attempt to connect. */
+/**
+ * A token, or a function that returns one. The function is called before every attempt to connect,
+ * and shortly before the token of a listener's tunnel expires.
+ */
 export type TokenSource = string | (() => string | Promise<string>)
 
 /**

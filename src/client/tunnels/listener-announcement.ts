@@ -12,6 +12,7 @@ const TUNNEL_FEATURES: readonly AgentFeature[] = [
   'ends-in-order',
   'failure-reasons',
   'notices',
+  'renews-token',
 ]
 
 export interface AnnouncementOptions {

@@ -1,5 +1,3 @@
-import { AGENT_FIELD } from '../../announcement/agent-announcement.ts'
-import { HOSTS_FIELD } from '../../announcement/claimed-hosts.ts'
 import { NO_FEATURES, type Features, type NodeFeature } from '../../announcement/features.ts'
 import { MuxConnection } from '../../mux/mux-connection.ts'
 import { describeError } from '../../std/errors.ts'
@@ -8,6 +6,7 @@ import type { YamuxError } from '../../yamux/errors.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
 import { connect } from '../connect/connect.ts'
 import { connectError } from '../connect/connect-error.ts'
+import { DialFields } from './dial-fields.ts'
 import { DisconnectLog } from './disconnect-log.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { listenerUrl, shownUrl } from '../connect/piko-url.ts'
@@ -15,6 +14,7 @@ import { NO_NODE, readNodeFacts, shownFacts, type NodeFacts } from './node-facts
 import { NodeWait, type NodeWaiter } from './node-wait.ts'
 import { Redial } from './redial.ts'
 import { leave, RetiredSessions } from './retired-sessions.ts'
+import { TokenRenewal } from './token-renewal.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
 
 /**
@@ -43,9 +43,6 @@ const SESSION_CONFIG = {
   acceptStreams: true,
 } as const
 
-/** How many dials avoid a node that is stopping; it may be the only reachable one. */
-const AVOIDED_DIALS = 3
-
 /** How many tunnels to the node of a sibling are held, and serve, during the search for a node. */
 const HELD_MAX = 12
 
@@ -73,10 +70,7 @@ export class ListenerTunnel implements NodeWaiter {
   private clusterNodes = 1
   /** Whether the response to the last dial sent the listener to another node. */
   private isSentElsewhere = false
-  /** The node that is stopping, and how many dials still avoid it. */
-  private stoppingNode = { node: '', dials: 0 }
-  /** The next tunnel replaces one that its node asked the listener to leave. */
-  private isMoving = false
+  private readonly fields: DialFields
   private readonly log: DisconnectLog
   private keepsAlive = true
 
@@ -85,6 +79,7 @@ export class ListenerTunnel implements NodeWaiter {
     this.options = options
     this.handler = handler
     this.url = listenerUrl(options.url, options.endpointId)
+    this.fields = new DialFields(options)
     this.redial = new Redial(options.backoff)
     this.nodeWait = options.nodeWait ?? new NodeWait()
     this.log = new DisconnectLog(options.logger, this.about)
@@ -197,7 +192,7 @@ export class ListenerTunnel implements NodeWaiter {
     try {
       const transport = await connect(this.url, this.options, {
         signal,
-        fields: this.fields(),
+        fields: this.fields.next(this.mayHold ? this.retired.heldCount : undefined),
         answered: (fields) => this.answered(readNodeFacts(fields)),
         refused: (fields) => this.sentElsewhere(fields['x-piko-other-nodes']),
       })
@@ -206,29 +201,6 @@ export class ListenerTunnel implements NodeWaiter {
     } catch (error) {
       if (!signal.aborted) this.failed(connectError(error))
     }
-  }
-
-  private fields(): Record<string, string> {
-    const avoided = this.avoided()
-    const { announcement = '', hosts = [], wantsNodes } = this.options
-    return {
-      ...(wantsNodes !== undefined && { 'x-piko-wants-nodes': String(wantsNodes()) }),
-      ...(this.mayHold && { 'x-piko-holds': String(this.retired.heldCount) }),
-      ...(avoided.length > 0 && { 'x-piko-avoid': avoided.join(',') }),
-      ...(this.isMoving && { 'x-piko-moves': '1' }),
-      ...(hosts.length > 0 && { [HOSTS_FIELD]: hosts.join(', ') }),
-      ...(announcement !== '' && { [AGENT_FIELD]: announcement }),
-      // Tells nodes that do not read the announcement that this listener moves first.
-      'x-piko-client': 'js',
-    }
-  }
-
-  /** Nodes that this dial avoids: a node that finds its name responds 503. */
-  private avoided(): readonly string[] {
-    const { node, dials } = this.stoppingNode
-    this.stoppingNode.dials = Math.max(0, dials - 1)
-    const siblings = this.mayHold ? [] : this.siblings
-    return dials > 0 ? [...siblings, node] : siblings
   }
 
   /**
@@ -261,27 +233,33 @@ export class ListenerTunnel implements NodeWaiter {
   private opened(transport: WebSocketTransport): void {
     // Every build of this project sends its node id and supports half-close.
     const halfCloses = this.facts.node !== undefined
-    const { features } = this.facts
+    const { features, renewInMs } = this.facts
     const peerReadsReasons = features.has('failure-reasons')
     const { runtime, windowBytes = SESSION_CONFIG.windowBytes } = this.options
     const { peerAddress } = transport
     transport.keepAlive(this.keepsAlive)
+    let renewal: TokenRenewal | undefined
     const conn: MuxConnection = new MuxConnection(
       transport,
       {
         accepted: (stream) => this.handler.accepted(stream, halfCloses, peerAddress, features),
         peerGoAway: () => this.replace(conn),
-        closed: (error) => this.lost(conn, error),
+        closed: (error) => {
+          renewal?.stop()
+          this.lost(conn, error)
+        },
       },
       { runtime, config: { ...SESSION_CONFIG, windowBytes, peerReadsReasons } },
     )
+    if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)
+    renewal?.schedule(renewInMs)
     this.hasConnected = true
     // Told here too: behind a balancer by least connections, nodes may never refuse a dial.
     this.nodeWait.found(this.clusterNodes)
     if (this.isDuplicate()) return this.searchOn(conn)
     this.retireOldSessions()
     this.redial.found()
-    this.isMoving = false
+    this.fields.isMoving = false
     this.state = { kind: 'connected', conn, transport }
     this.openedMs = performance.now()
     this.log.reset()
@@ -335,8 +313,7 @@ export class ListenerTunnel implements NodeWaiter {
   private replace(conn: MuxConnection): void {
     if (!this.isCurrent(conn)) return
     this.retired.add(conn)
-    this.stoppingNode = { node: this.facts.node ?? '', dials: AVOIDED_DIALS }
-    this.isMoving = true
+    this.fields.moveFrom(this.facts.node ?? '')
     // New requests can use the other tunnels at once.
     if (this.siblings.length > 0) conn.goAway()
     this.retry(new PikoError('draining'))
@@ -345,7 +322,7 @@ export class ListenerTunnel implements NodeWaiter {
   private lost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
     this.retired.delete(conn)
     // The node counts a tunnel that broke off as lost, not as moved.
-    if (code !== 'peer-go-away') this.isMoving = false
+    if (code !== 'peer-go-away') this.fields.isMoving = false
     if (this.isCurrent(conn)) this.retry(new PikoError('connection-lost', message, { cause }))
   }
 

@@ -5,6 +5,7 @@ import { NODE_FEATURES_FIELD, nodeFeatures } from '../../announcement/node-annou
 import { NOTICE_FIELD, parseNotice } from '../../announcement/node-notice.ts'
 import { OTHER_MACHINES_FIELD, parseOtherMachines } from '../../announcement/other-machines.ts'
 import { PUBLIC_URL_FIELD, parsePublicUrl } from '../../announcement/public-url.ts'
+import { parseRenewIn, RENEW_IN_FIELD } from '../../announcement/token-renewal.ts'
 
 /** What a node says about itself and its cluster in the response to a handshake. */
 export interface NodeFacts {
@@ -19,6 +20,8 @@ export interface NodeFacts {
   readonly publicUrl: string | undefined
   /** The number of other machines that serve the endpoint. */
   readonly otherMachines: number
+  /** When the node wants a fresh token on the tunnel; infinite: never. */
+  readonly renewInMs: number
 }
 
 export const NO_NODE: NodeFacts = {
@@ -28,6 +31,7 @@ export const NO_NODE: NodeFacts = {
   notice: undefined,
   publicUrl: undefined,
   otherMachines: 0,
+  renewInMs: Number.POSITIVE_INFINITY,
 }
 
 export function readNodeFacts(fields: IncomingHttpHeaders): NodeFacts {
@@ -40,6 +44,7 @@ export function readNodeFacts(fields: IncomingHttpHeaders): NodeFacts {
     notice: parseNotice(fields[NOTICE_FIELD]),
     publicUrl: parsePublicUrl(fields[PUBLIC_URL_FIELD]),
     otherMachines: parseOtherMachines(fields[OTHER_MACHINES_FIELD]),
+    renewInMs: parseRenewIn(fields[RENEW_IN_FIELD]),
   }
 }
 

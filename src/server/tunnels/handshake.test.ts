@@ -207,6 +207,15 @@ test('Handshake: a registration has everything that is known of the listener', a
   })
 })
 
+test('Handshake: the next token of a tunnel is refused for a block or another tenant', async () => {
+  const world = new World({ identity: { grant: GRANT } })
+  const registration = await world.register('/piko/v1/upstream/shop')
+  const next = (changed) => world.handshake.reauthorize({ ...registration, ...changed }, 'Bearer x')
+  expect(next({})).toMatchObject({ grant: GRANT, expiresAtMs: 1_000 })
+  expect(next({ routeKey: 'blocked' })).toMatchObject({ error: 'endpoint is blocked' })
+  expect(next({ tenantId: 'acme' })).toMatchObject({ error: 'unknown tenant' })
+})
+
 test('Handshake: a listener that announces nothing waits for the end of its tunnel', async () => {
   const world = new World({ liveNodes: 2 })
   const registration = await world.register('/piko/v1/upstream/shop')

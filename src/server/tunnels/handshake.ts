@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http'
 import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
 import { HOSTS_FIELD, parseHosts } from '../../announcement/claimed-hosts.ts'
-import { findCredentials } from '../../auth/credentials.ts'
+import { findCredentials, type Credentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
-import { allows, type Grant } from '../../auth/grant.ts'
+import { allows } from '../../auth/grant.ts'
 import { ANY_HOST, covers } from '../../auth/host-grant.ts'
 import { whenKnown, type Identity, type PortGate } from '../../auth/port-gate.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
@@ -16,8 +16,10 @@ import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import { endpointIdFlaw, routeKeyOf } from '../tenants/route-key.ts'
 import { movesFirst, type AgentAnnouncements } from './agent-announcements.ts'
 import type { Placement } from './placement.ts'
+import { tokenTerm } from './token-expiry.ts'
 import type { TunnelLimits } from './tunnel-limits.ts'
 import type { TunnelSet } from './tunnel-set.ts'
+import type { AdmittedToken } from './tunnel-token.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
 /** Fields of a request; node:http drops the rest without an error. */
@@ -25,6 +27,8 @@ export const FIELDS_MAX = 1_000
 
 /** The route that listeners register at, and the protocol's first name for it. */
 const LISTENER_ROUTE = /^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\/([^/?]+)(?:\?.*)?$/
+
+const BLOCKED: UpstreamError = { status: 503, error: 'endpoint is blocked' }
 
 /** A listener that may register for the endpoint. */
 export interface Authorized {
@@ -35,7 +39,7 @@ export interface Authorized {
 }
 
 /** A listener that gets a tunnel, as it is known from its request. */
-export interface Registration {
+export interface Registration extends AdmittedToken {
   /** As the listener names it. */
   readonly endpointId: string
   readonly hosts: readonly string[]
@@ -43,10 +47,8 @@ export interface Registration {
   readonly routeKey: RouteKey
   /** '' outside of tenants. */
   readonly tenantId: string
-  /** What its token permits; undefined without one. */
-  readonly grant: Grant | undefined
-  /** When its tunnel has to be opened anew, in milliseconds since 1970. */
-  readonly expiresAtMs: number
+  /** The listener sends fresh tokens on the tunnel. */
+  readonly renewsToken: boolean
   readonly clientIp: string
   readonly clientPort: number
   readonly agent: AgentAnnouncement
@@ -111,11 +113,32 @@ export class Handshake {
     if (violation !== undefined) return violation
     const endpointId = endpointOf(request.url as string)
     if (typeof endpointId !== 'string') return endpointId
-    const { gate, origins } = this.options
-    const foreignOrigin = origins.refusal(request)
+    const foreignOrigin = this.options.origins.refusal(request)
     if (foreignOrigin !== undefined) return { status: 403, error: foreignOrigin }
     const credentials = findCredentials(rawHeaders, peerAddress(request.socket))
-    const hosts = parseHosts(request.headers[HOSTS_FIELD])
+    return this.admit(credentials, endpointId, parseHosts(request.headers[HOSTS_FIELD]))
+  }
+
+  /** Decides about the next token of an open tunnel, by the rules for its first one. */
+  reauthorize(
+    { endpointId, hosts, routeKey, tenantId, clientIp }: Registration,
+    authorization: string,
+  ): AdmittedToken | UpstreamError | Promise<AdmittedToken | UpstreamError> {
+    const credentials = { ...findCredentials(['authorization', authorization], clientIp), tenantId }
+    return whenKnown(this.admit(credentials, endpointId, hosts), (authorized) => {
+      if ('error' in authorized) return authorized
+      if (authorized.identity.tenantId !== tenantId) return DENIALS['unknown-tenant']
+      return this.options.blocked.has(routeKey) ? BLOCKED : this.tokenOf(authorized.identity)
+    })
+  }
+
+  /** `hosts` is undefined when the listener's list is malformed. */
+  private admit(
+    credentials: Credentials,
+    endpointId: string,
+    hosts: readonly string[] | undefined,
+  ): Authorized | UpstreamError | Promise<Authorized | UpstreamError> {
+    const { gate } = this.options
     return whenKnown(gate.admit(credentials), (identity) => {
       if ('refused' in identity) return DENIALS[identity.refused]
       const { grant, tenantId } = identity
@@ -137,15 +160,15 @@ export class Handshake {
     request: IncomingMessage,
     { endpointId, hosts, identity }: Authorized,
   ): Registration | UpstreamError {
-    const { placement, limits, announcements, quotas, gate, blocked } = this.options
-    const { tenantId, grant } = identity
+    const { placement, limits, announcements, quotas, blocked } = this.options
+    const { tenantId } = identity
     const clientIp = peerAddress(request.socket)
     const about = { 'endpoint-id': endpointId, 'client-ip': clientIp }
     const agent = announcements.read(request.headers, about)
     const routeKey = routeKeyOf(this.namespaceOf(tenantId), endpointId)
     placement.dialled(request.headers)
     // Its agent goes on trying, so that it is back soon after the block ends.
-    if (blocked.has(routeKey)) return { status: 503, error: 'endpoint is blocked' }
+    if (blocked.has(routeKey)) return BLOCKED
     const elsewhere = this.whyElsewhere(request, routeKey, agent)
     if (elsewhere !== undefined) {
       const fields = placement.elsewhereFields(this.isLeaving)
@@ -157,13 +180,14 @@ export class Handshake {
     if (typeof release === 'string') {
       return { status: 429, error: `too many ${release} of the tenant` }
     }
+    const token = this.tokenOf(identity)
     return {
       endpointId,
       hosts,
       routeKey,
       tenantId,
-      grant,
-      expiresAtMs: gate.expiryOf(identity),
+      ...token,
+      renewsToken: agent.features.has('renews-token') && Number.isFinite(token.expiresAtMs),
       clientIp,
       clientPort: request.socket.remotePort ?? 0,
       agent,
@@ -172,6 +196,10 @@ export class Handshake {
       isMove: placement.isMove(request.headers),
       release,
     }
+  }
+
+  private tokenOf(identity: Identity): AdmittedToken {
+    return { grant: identity.grant, ...tokenTerm(this.options.gate.expiryOf(identity)) }
   }
 
   /** Only a token can permit a host. Tenants sign theirs, so the node's settings limit them. */

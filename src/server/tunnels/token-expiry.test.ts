@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { TokenExpiry } from './token-expiry.ts'
+import { TokenExpiry, tokenTerm } from './token-expiry.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -7,7 +7,7 @@ afterEach(() => void vi.useRealTimers())
 /** The events of a token that expires after this time. */
 function watched(afterMs: number): { events: string[]; expiry: TokenExpiry } {
   const events: string[] = []
-  const expiry = new TokenExpiry(Date.now() + afterMs, {
+  const expiry = new TokenExpiry(tokenTerm(Date.now() + afterMs), {
     expiring: () => events.push('expiring'),
     expired: () => events.push('expired'),
   })
@@ -42,7 +42,7 @@ test('TokenExpiry: tokens that expire together are renewed at different moments'
   const startMs = Date.now()
   const renewedMs = new Set<number>()
   for (let i = 0; i < 50; i++) {
-    void new TokenExpiry(startMs + 100_000, {
+    void new TokenExpiry(tokenTerm(startMs + 100_000), {
       expiring: () => renewedMs.add(Date.now()),
       expired: () => {},
     })

@@ -1,6 +1,6 @@
 /** Handles the end of a token. */
 export interface TokenExpiryHandler {
-  /** The token expires soon: the listener has to dial again with a fresh one. */
+  /** The token expires soon: it is time for a fresh one. */
   expiring(): void
   /** The token has expired. Last. */
   expired(): void
@@ -18,26 +18,38 @@ const LEAD_SHARE_MAX = 0.6
 /** Timers of Node hold 31 bits of milliseconds. */
 const TIMER_MAX_MS = 2 ** 31 - 1
 
+/** The times of a token, in milliseconds since 1970; infinite for a token without an end. */
+export interface TokenTerm {
+  readonly renewAtMs: number
+  readonly expiresAtMs: number
+}
+
 /**
- * Watches the token that a tunnel was opened with. Tunnels whose tokens expire together are not
- * renewed together: each draws a moment of its own before the end.
+ * The times of a token that is admitted now. Tunnels whose tokens expire together are not renewed
+ * together: each draws a moment of its own before the end.
  */
+export function tokenTerm(expiresAtMs: number): TokenTerm {
+  const leftMs = expiresAtMs - Date.now()
+  const shareMs = Math.max(LEAD_MIN_MS, leftMs * LEAD_SHARE)
+  const leadMs = Math.min(LEAD_MAX_MS, leftMs * LEAD_SHARE_MAX, shareMs)
+  return { renewAtMs: expiresAtMs - leadMs * (0.5 + Math.random() / 2), expiresAtMs }
+}
+
+/** The whole milliseconds from now until the token is to be renewed. */
+export function renewInMs({ renewAtMs }: TokenTerm): number {
+  return Math.max(0, Math.round(renewAtMs - Date.now()))
+}
+
+/** Watches the times of one token. */
 export class TokenExpiry {
-  private readonly expiresAtMs: number
-  private readonly handler: TokenExpiryHandler
+  readonly term: TokenTerm
   private timer: NodeJS.Timeout | undefined
 
-  /** `expiresAtMs` counts from 1970; infinity is no end. */
-  constructor(expiresAtMs: number, handler: TokenExpiryHandler) {
-    this.expiresAtMs = expiresAtMs
-    this.handler = handler
-    const leftMs = expiresAtMs - Date.now()
-    const shareMs = Math.max(LEAD_MIN_MS, leftMs * LEAD_SHARE)
-    const leadMs = Math.min(LEAD_MAX_MS, leftMs * LEAD_SHARE_MAX, shareMs)
-    const renewAtMs = expiresAtMs - leadMs * (0.5 + Math.random() / 2)
-    this.at(renewAtMs, () => {
+  constructor(term: TokenTerm, handler: TokenExpiryHandler) {
+    this.term = term
+    this.at(term.renewAtMs, () => {
+      this.at(term.expiresAtMs, () => handler.expired())
       handler.expiring()
-      this.at(this.expiresAtMs, () => this.handler.expired())
     })
   }
 

@@ -5,19 +5,20 @@ import type { MuxShared } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
+import type { Stream } from '../../yamux/session.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import { noteSessionLimit } from '../limits/session-limit.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { shownAgent } from './agent-announcements.ts'
 import type { EndpointNameAdvice } from './endpoint-name-advice.ts'
-import type { Registration } from './handshake.ts'
+import type { Handshake, Registration } from './handshake.ts'
 import type { EndpointMachines } from './endpoint-machines.ts'
-import { TokenExpiry, type TokenExpiryHandler } from './token-expiry.ts'
 import type { TunnelEnd, TunnelEvents } from './tunnel-events.ts'
 import type { TunnelLimits } from './tunnel-limits.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
+import { TunnelToken, type AdmittedToken, type TunnelTokenHandler } from './tunnel-token.ts'
 import { Tunnel, type TunnelHandler } from './tunnel.ts'
 
 /** Counts how long tunnels are connected. */
@@ -27,6 +28,7 @@ export interface TunnelUsage {
 }
 
 export interface TunnelHostOptions {
+  readonly handshake: Pick<Handshake, 'reauthorize'>
   readonly registry: EndpointRegistry
   readonly tunnels: TunnelSet
   readonly limits: TunnelLimits
@@ -70,15 +72,15 @@ export class TunnelHost {
 
 /**
  * A tunnel with everything that counts it: the registry of upstreams, the set of tunnels, the
- * limits, the expiry of its token. All of it ends with the tunnel.
+ * limits, its token. All of it ends with the tunnel.
  */
-class RegisteredTunnel implements TunnelHandler, TokenExpiryHandler {
+class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly host: TunnelHost
   private readonly registration: Registration
   /** Fields of every line that is logged of the tunnel. */
   private readonly about: Readonly<Record<string, string>>
   private readonly tunnel: Tunnel
-  private readonly expiry: TokenExpiry
+  private readonly token: TunnelToken
   private readonly uncount: () => void
   private readonly unregister: () => void
   private readonly endSharing: () => void
@@ -109,6 +111,7 @@ class RegisteredTunnel implements TunnelHandler, TokenExpiryHandler {
       ...(tenantId !== '' && { 'tenant-id': tenantId }),
     }
     this.uncount = limits.opened(clientIp)
+    this.token = new TunnelToken(registration, registration.renewsToken, this)
     this.tunnel = new Tunnel(transport, this, {
       runtime,
       requests: host.requests,
@@ -117,11 +120,11 @@ class RegisteredTunnel implements TunnelHandler, TokenExpiryHandler {
       agent,
       movesFirst,
       config: sessionConfig,
+      acceptsStreams: registration.renewsToken,
       tokenExpiresAtMs: registration.expiresAtMs,
       tenantId,
       grant: registration.grant,
     })
-    this.expiry = new TokenExpiry(registration.expiresAtMs, this)
     this.unregister = registry.add(routeKey, this.tunnel)
     tunnels.add(this.tunnel, registration.isSoleTunnel && movesFirst)
     logger.info('upstream connected', { ...this.about, ...shownAgent(agent) })
@@ -162,7 +165,7 @@ class RegisteredTunnel implements TunnelHandler, TokenExpiryHandler {
     this.endUse()
     noteSessionLimit(exceeded, error, clientIp)
     if (error.code === 'flood') guard.ban(clientIp)
-    this.expiry.stop()
+    this.token.stop()
     tunnels.remove(this.tunnel)
     logger.info('upstream disconnected', { ...this.about, reason: error.code })
     this.reportEnd({
@@ -170,6 +173,29 @@ class RegisteredTunnel implements TunnelHandler, TokenExpiryHandler {
       wasAskedToMove: this.isRenewing || this.tunnel.isLeaving,
       hasExpired: this.hasExpired,
     })
+  }
+
+  accepted(stream: Stream): void {
+    this.token.accepted(stream)
+  }
+
+  check(authorization: string): ReturnType<TunnelTokenHandler['check']> {
+    return this.host.options.handshake.reauthorize(this.registration, authorization)
+  }
+
+  renewed({ grant, expiresAtMs }: AdmittedToken): void {
+    const isLonger = expiresAtMs > this.tunnel.tokenExpiresAtMs
+    this.tunnel.grant = grant
+    this.tunnel.tokenExpiresAtMs = expiresAtMs
+    if (isLonger) this.host.options.logger.info('upstream token renewed', this.about)
+  }
+
+  renewalRefused(reason: string): void {
+    this.host.options.logger.warn('upstream token not renewed', { ...this.about, reason })
+  }
+
+  violated(): void {
+    this.tunnel.end()
   }
 
   expiring(): void {

@@ -44,6 +44,7 @@ class TunnelPair {
       full: () => events.push('full'),
       serviceUnreachable: () => events.push('service unreachable'),
       cut: (streamCount) => events.push(`cut with ${streamCount}`),
+      accepted: (stream) => stream.reset(),
       closed: ({ code }) => events.push(`closed: ${code}`),
     }
     this.tunnel = new Tunnel(this.listener.nodeEnd, handler, {
@@ -54,6 +55,7 @@ class TunnelPair {
       requests: this.requests,
       movesFirst,
       config: tunnelSessionConfig(LIMITS, { hold: () => true }, 262_144),
+      acceptsStreams: false,
       tokenExpiresAtMs: Number.POSITIVE_INFINITY,
       tenantId: '',
       grant: undefined,

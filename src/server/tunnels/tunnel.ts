@@ -34,6 +34,8 @@ export interface TunnelHandler {
   serviceUnreachable(): void
   /** The tunnel ends with so many requests on it, so that the listener dials another node. */
   cut(streamCount: number): void
+  /** The listener opened a stream; without `acceptsStreams` never. */
+  accepted(stream: Stream): void
   /** The tunnel is gone. Exactly once, last. */
   closed(error: YamuxError): void
 }
@@ -60,6 +62,8 @@ export interface TunnelOptions {
   /** Whether the listener, asked to leave, opens its next tunnel before it closes this one. */
   readonly movesFirst: boolean
   readonly config: TunnelSessionConfig
+  /** Whether the listener may open streams, as it does to renew its token. */
+  readonly acceptsStreams: boolean
   /** When its token expires, in milliseconds since 1970; infinite without an end. */
   readonly tokenExpiresAtMs: number
   /** '' outside of tenants. */
@@ -84,7 +88,7 @@ export interface TunnelRecord {
   readonly rttMs: number | undefined
 }
 
-/** A listener's tunnel as an upstream: only this side opens streams, one per request. */
+/** A listener's tunnel as an upstream: this side opens one stream for each request. */
 export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   readonly routeKey: RouteKey
   readonly remoteAddress: string
@@ -93,10 +97,11 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   readonly openedMs = performance.now()
   /** Unique among all tunnels of a cluster. */
   readonly id = randomBytes(ID_BYTES).toString('hex')
-  readonly tokenExpiresAtMs: number
+  /** Of its present token, as is `grant`. */
+  tokenExpiresAtMs: number
   /** '' outside of tenants. */
   readonly tenantId: string
-  readonly grant: Grant | undefined
+  grant: Grant | undefined
   private readonly conn: MuxConnection
   private readonly handler: TunnelHandler
   private readonly requests: Counter
@@ -128,6 +133,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
       runtime,
       config: {
         ...(movesFirst ? config.own : config.foreign),
+        acceptStreams: options.acceptsStreams,
         peerReadsEnded: options.agent.features.has('ends-in-order'),
         peerReadsReasons: options.agent.features.has('failure-reasons'),
       },
@@ -249,7 +255,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   accepted(stream: Stream): void {
-    stream.reset()
+    this.handler.accepted(stream)
   }
 
   serviceUnreachable(): void {

@@ -1,5 +1,6 @@
 import type { IncomingMessage, Server } from 'node:http'
 import type { Socket } from 'node:net'
+import { RENEW_IN_FIELD } from '../../announcement/token-renewal.ts'
 import { whenKnown, type PortGate } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -36,6 +37,7 @@ import type { ClaimedHosts } from './claimed-hosts.ts'
 import { EndpointNameAdvice, type CaseVariants } from './endpoint-name-advice.ts'
 import { FIELDS_MAX, Handshake, type Authorized } from './handshake.ts'
 import type { Placement } from './placement.ts'
+import { renewInMs } from './token-expiry.ts'
 import { TunnelEvents } from './tunnel-events.ts'
 import { TunnelHost, type TunnelUsage } from './tunnel-host.ts'
 import type { PublicUrls } from './public-urls.ts'
@@ -129,6 +131,7 @@ export class UpstreamPort {
     this.handshake = new Handshake({ ...options, tunnels, limits: tunnelLimits, announcements })
     this.host = new TunnelHost({
       ...options,
+      handshake: this.handshake,
       tunnels,
       nameAdvice,
       endpointMachines,
@@ -235,6 +238,7 @@ export class UpstreamPort {
       ...noticeTo(agent, advice),
       ...this.publicUrls.fieldOf(registration),
       ...this.endpointMachines.fieldFor(routeKey, agent),
+      ...(registration.renewsToken && { [RENEW_IN_FIELD]: String(renewInMs(registration)) }),
     }
     this.acceptor.accept(request, { socket, head, fields }, (transport) =>
       this.host.open(transport, registration),

@@ -38,7 +38,7 @@ export const tunnel = object('Tunnel', 'A connection of a listener to a node.', 
   received_bytes: integer('Bytes from the agent.'),
   sent_bytes: integer('Bytes to the agent.'),
   token_expires_at: optional(
-    time('When its token expires. The agent connects anew before; missing without an end.'),
+    time('When its token expires. The agent renews it before; missing without an end.'),
   ),
   moving: flag('The agent was asked to connect to another node, and finishes its requests here.'),
 })

@@ -1,0 +1,97 @@
+import {
+  parseRenewalAnswer,
+  RENEWAL_BYTES_MAX,
+  RENEWAL_PAUSE_MS,
+} from '../../announcement/token-renewal.ts'
+import type { MuxConnection } from '../../mux/mux-connection.ts'
+import { ShortMessage } from '../../mux/short-message.ts'
+import { describeError } from '../../std/errors.ts'
+import { authorizationFields } from '../connect/authorization-fields.ts'
+import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
+
+/** A longer wait is interrupted to ask the node again: in an hour, clocks drift by under 1 s. */
+const WAIT_MAX_MS = 3_600_000
+
+/** After the token function failed, or the tunnel had no room for a stream. */
+const RETRY_MS = 1_000
+
+const UNREAD = { data() {}, end() {}, drain() {}, reset() {} }
+
+export type TokenRenewalOptions = Pick<
+  ListenerTunnelOptions,
+  'token' | 'connectTimeoutMs' | 'logger' | 'endpointId'
+>
+
+/**
+ * Sends the node the listener's present token whenever the node wants it, so that the session and
+ * its streams outlive the token of the handshake (announcement/token-renewal.ts).
+ */
+export class TokenRenewal {
+  private readonly conn: MuxConnection
+  private readonly options: TokenRenewalOptions
+  private readonly stopped = new AbortController()
+  private timer: NodeJS.Timeout | undefined
+  private hasFailed = false
+
+  constructor(conn: MuxConnection, options: TokenRenewalOptions) {
+    this.conn = conn
+    this.options = options
+  }
+
+  /** Renews the token after this time; never if it is infinite. */
+  schedule(renewInMs: number): void {
+    const { isClosed, peerGone } = this.conn.session
+    if (renewInMs === Number.POSITIVE_INFINITY || isClosed || peerGone) return
+    this.timer =
+      renewInMs > WAIT_MAX_MS
+        ? setTimeout(() => this.send(''), WAIT_MAX_MS / 2)
+        : setTimeout(() => void this.renew(), Math.max(renewInMs, RENEWAL_PAUSE_MS))
+    this.timer.unref()
+  }
+
+  /** The session has ended. */
+  stop(): void {
+    clearTimeout(this.timer)
+    this.stopped.abort()
+  }
+
+  private async renew(): Promise<void> {
+    const { token, connectTimeoutMs: timeoutMs } = this.options
+    const { signal } = this.stopped
+    try {
+      const { authorization } = await authorizationFields(token, { timeoutMs, signal })
+      if (authorization === undefined) return this.failed('the token is empty')
+      if (authorization.length > RENEWAL_BYTES_MAX) return this.failed('the token is too long')
+      this.hasFailed = false
+      this.send(authorization)
+    } catch (error) {
+      if (!signal.aborted) this.failed(describeError(error))
+    }
+  }
+
+  private failed(reason: string): void {
+    if (!this.hasFailed) this.warn(reason)
+    this.hasFailed = true
+    this.schedule(RETRY_MS)
+  }
+
+  private send(authorization: string): void {
+    const stream = this.conn.open(UNREAD)
+    if (stream === undefined) return this.schedule(RETRY_MS)
+    stream.attach(new ShortMessage(stream, RENEWAL_BYTES_MAX, (text) => this.answered(text)))
+    if (authorization !== '') stream.write(Buffer.from(authorization, 'latin1'))
+    stream.end()
+  }
+
+  private answered(text: string | undefined): void {
+    if (text === undefined) return this.schedule(RETRY_MS)
+    const answer = parseRenewalAnswer(text)
+    if ('error' in answer) this.warn(answer.error)
+    else this.schedule(answer.renewInMs)
+  }
+
+  private warn(reason: string): void {
+    const { logger, endpointId } = this.options
+    logger?.warn('token not renewed', { 'endpoint-id': endpointId, reason })
+  }
+}
