@@ -25,6 +25,13 @@ interface PortCertificate {
   readonly file?: string
 }
 
+export interface PortTlsOptions {
+  readonly logger: Logger
+  readonly metrics: Metrics
+  /** Processes with the same one resume each other's sessions. */
+  readonly ticketSecret: string
+}
+
 /** The TLS of a node's ports: read at the start, renewed together, and measured. */
 export class PortTls {
   private readonly ports = new Map<SecuredPort, ServerTls>()
@@ -32,14 +39,16 @@ export class PortTls {
   private readonly client: ClientTlsFiles
   private readonly logger: Logger
   private readonly failures: Family<Counter>
+  private readonly ticketSecret: string
   private logged = { secondOf: 0, count: 0 }
 
   /** Throws a TlsError that names the port when a file cannot be used. */
   constructor(
     config: Pick<ServerConfig, SecuredPort>,
-    { logger, metrics }: { logger: Logger; metrics: Metrics },
+    { logger, metrics, ticketSecret }: PortTlsOptions,
   ) {
     this.logger = logger
+    this.ticketSecret = ticketSecret
     const { client } = config.admin.tls
     this.client = new ClientTlsFiles(client, 'admin: tls: client', logger)
     for (const port of PORTS) {
@@ -117,7 +126,8 @@ export class PortTls {
       tls: inPlace(`${port}: tls: certs`, () => namedTls({ ...pair, clientCas })),
     }))
     const others = further.map(({ tls }) => tls)
-    const tls = inPlace(`${port}: tls`, () => new ServerTls(files, others))
+    const tickets = { secret: this.ticketSecret, port }
+    const tls = inPlace(`${port}: tls`, () => new ServerTls(files, others, tickets))
     this.ports.set(port, tls)
     this.certificates.push({ port, tls }, ...further)
   }

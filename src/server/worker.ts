@@ -116,13 +116,14 @@ export class Worker {
   }
 
   private async begin(orders: WorkerOrders): Promise<void> {
-    const { settings, nodeId, count, path, gossipPath, isLeaving } = orders
+    const { settings, nodeId, ticketSecret, count, path, gossipPath, isLeaving } = orders
     const config = receivedSettings(settings as ServerConfig)
     const log = openLog(config.log)
     this.folder = dirname(path)
     const { primary } = this
     const parts = buildWorker({ ...config, cluster: { ...config.cluster, nodeId } }, log.logger, {
       count,
+      ticketSecret,
       announcerFor: (table) =>
         new WorkerAnnouncer(table, (changes) => primary.tell('keysChanged', changes)),
       banned: (port, address) => primary.tell('banned', { port, address }),

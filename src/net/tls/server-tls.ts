@@ -13,6 +13,7 @@ import {
   readAuthorities,
   readCertificate,
 } from './pem-files.ts'
+import { TICKET_PERIOD_MS, ticketKeys, type TicketScope } from './ticket-keys.ts'
 import { MIN_TLS_VERSION, TLS_CIPHERS } from './tls-versions.ts'
 
 /** Paths of PEM files; '' where there is none. */
@@ -34,17 +35,21 @@ const HANDSHAKE_TIMEOUT_MS = 10_000
 export class ServerTls {
   private readonly files: ServerTlsFiles
   private readonly others: readonly ServerTls[]
+  private readonly tickets: TicketScope | undefined
   private readonly servers = new Set<Server>()
+  /** The period of the ticket keys that all servers have. */
+  private ticketPeriod = 0
   private current: Loaded
   private context: SecureContext | undefined
 
   /**
-   * `others` are for the host names in their certificates. Throws a TlsError when a file cannot be
-   * used.
+   * `others` are for the host names in their certificates. Without `tickets` a server resumes only
+   * its own sessions. Throws a TlsError when a file cannot be used.
    */
-  constructor(files: ServerTlsFiles, others: readonly ServerTls[] = []) {
+  constructor(files: ServerTlsFiles, others: readonly ServerTls[] = [], tickets?: TicketScope) {
     this.files = files
     this.others = others
+    this.tickets = tickets
     this.current = load(files)
   }
 
@@ -85,10 +90,15 @@ export class ServerTls {
     return found.context
   }
 
-  /** Makes the server use renewed certificates. */
+  /** Makes the server use renewed certificates, and the ticket keys of the present period. */
   keep(server: Server): void {
     this.servers.add(server)
     server.once('close', () => this.servers.delete(server))
+    this.setTicketKeys()
+    // Not by a timer: the clock may jump, and all nodes have to follow it.
+    server.prependListener('connection', () => {
+      if (presentPeriod() !== this.ticketPeriod) this.setTicketKeys()
+    })
   }
 
   /**
@@ -106,8 +116,20 @@ export class ServerTls {
     this.current = next
     this.context = undefined
     for (const server of this.servers) server.setSecureContext(contextOf(next))
+    this.setTicketKeys()
     return true
   }
+
+  private setTicketKeys(): void {
+    this.ticketPeriod = presentPeriod()
+    if (this.tickets === undefined) return
+    const keys = ticketKeys(this.tickets, this.current, this.ticketPeriod)
+    for (const server of this.servers) server.setTicketKeys(keys)
+  }
+}
+
+function presentPeriod(): number {
+  return Math.floor(Date.now() / TICKET_PERIOD_MS)
 }
 
 interface Loaded extends LoadedCertificate {

@@ -1,4 +1,4 @@
-import { randomInt } from 'node:crypto'
+import { randomBytes, randomInt } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { Authentication } from '../../auth/authentication.ts'
 import type { Logger } from '../../log/logger.ts'
@@ -24,6 +24,8 @@ export type Foundation = ReturnType<typeof buildFoundation>
 export interface NodeProcesses extends OtherProcesses, Pick<OtherWorkers, 'forwardCall' | 'merge'> {
   /** How many processes serve, if not this one alone. */
   readonly count?: number
+  /** The primary process's secret for TLS session tickets. */
+  readonly ticketSecret?: string
   /** A connection to another worker; undefined for the address of another node. */
   readonly dialWorker?: ((address: string) => Socket | undefined) | undefined
 }
@@ -48,6 +50,9 @@ export function buildFoundation(
   const youngGc = YoungGenerationGc.collected()
   const nodeId = cluster.nodeId || cluster.nodeIdPrefix + randomNodeId()
   const events = new EventBus(nodeId)
+  const ticketSecret =
+    processes.ticketSecret ??
+    (cluster.secret.isSet ? cluster.secret.reveal() : randomBytes(32).toString('hex'))
   return {
     config,
     logger,
@@ -55,7 +60,8 @@ export function buildFoundation(
     nodeId,
     events,
     metrics,
-    tls: new PortTls(config, { logger: logger.child('tls'), metrics }),
+    ticketSecret,
+    tls: new PortTls(config, { logger: logger.child('tls'), metrics, ticketSecret }),
     authentication,
     webPages: new WebPageGuard(config, authentication.refusals),
     blocked: new BlockedEndpoints(),

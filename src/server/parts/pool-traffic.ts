@@ -38,10 +38,11 @@ export class PoolTraffic implements Traffic {
 
   /** Starts the workers. Resolves when they can take connections. */
   async start({ membership, records, usage, calls }: LaterParts): Promise<void> {
-    const { nodeId, events, limits } = this.foundation
+    const { nodeId, events, limits, ticketSecret } = this.foundation
     records.onChange((kind, key) => this.pool.recordsChanged(records.latest(kind, key)))
     await this.pool.start({
       nodeId,
+      ticketSecret,
       events,
       limits,
       calls,

@@ -27,6 +27,8 @@ export interface WorkerOrders {
   /** The settings of this worker (server/worker-settings.ts). */
   readonly settings: object
   readonly nodeId: string
+  /** With it, workers resume each other's TLS sessions. */
+  readonly ticketSecret: string
   /** The number of workers. */
   readonly count: number
   /** The Unix sockets for relay sessions of this worker, and for the streams of the gossip port. */

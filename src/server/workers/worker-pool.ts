@@ -34,6 +34,7 @@ export interface WorkerPoolOptions {
 /** The parts of the primary process that its workers use. */
 export interface PoolNode {
   readonly nodeId: string
+  readonly ticketSecret: string
   readonly announcer: Announcer
   readonly events: Pick<EventBus, 'emit'>
   readonly limits: Pick<NodeLimits, 'ban'>
@@ -215,9 +216,9 @@ export class WorkerPool {
       tenants: [],
     }
     void process.ended.then((end) => this.ended(worker, end, isReplacement))
-    const { nodeId, records } = node
+    const { nodeId, ticketSecret, records } = node
     try {
-      const orders = { nodeId, count: this.count, path, gossipPath: this.gossipPath }
+      const orders = { nodeId, ticketSecret, count: this.count, path, gossipPath: this.gossipPath }
       await channel.ask('begin', { ...orders, settings, isLeaving: node.isLeaving() })
     } catch (error) {
       process.kill()

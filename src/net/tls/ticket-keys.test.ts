@@ -1,0 +1,92 @@
+import { once } from 'node:events'
+import { copyFileSync } from 'node:fs'
+import { createServer } from 'node:tls'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
+import { visitTls } from '../../../test/support/tls-visit.ts'
+import { ServerTls } from './server-tls.ts'
+import { TICKET_PERIOD_MS } from './ticket-keys.ts'
+
+const authority = new TestAuthority()
+const stranger = new TestAuthority('Another CA')
+const files = { ...authority.issue(), clientCas: authority.cert }
+const named = { ...authority.issue({ names: ['DNS:a.org'] }), clientCas: authority.cert }
+const scope = { secret: 'secret', port: 'proxy' }
+
+async function listen(changed = {}, changedScope = {}) {
+  const others = [new ServerTls(named)]
+  const tls = new ServerTls({ ...files, ...changed }, others, { ...scope, ...changedScope })
+  const server = createServer(tls.serverOptions, (socket) => socket.resume().end('hello'))
+  tls.keep(server)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  return { tls, port: server.address().port }
+}
+
+/** Stops the clock of the keys, so that no test sees a period end by chance. */
+function setClock(nowMs = Date.now()) {
+  vi.setSystemTime(nowMs)
+  onTestFinished(() => void vi.useRealTimers())
+}
+
+describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
+  const anonymous = { ca: authority.pem, maxVersion }
+  const client = { ...anonymous, ...readCertificate(authority.issue()) }
+  const resumes = async (from, to, options = client) => {
+    const { session } = await visitTls(from.port, options)
+    expect(session).toBeDefined()
+    return (await visitTls(to.port, { ...options, session })).isResumed
+  }
+
+  test('ticketKeys: equal servers share sessions, under every name', async () => {
+    setClock()
+    const [one, other] = [await listen(), await listen()]
+    expect(await resumes(one, other)).toBe(true)
+    expect(await resumes(one, other, { ...client, servername: 'a.org' })).toBe(true)
+  })
+
+  test.each([
+    ['port', {}, { port: 'admin' }],
+    ['secret', {}, { secret: 'other' }],
+    ['private key', authority.issue(), {}],
+    ['set of authorities', { clientCas: stranger.cert }, {}],
+  ])('ticketKeys: a ticket fails with another %s', async (_, changed, changedScope) => {
+    expect(await resumes(await listen(), await listen(changed, changedScope))).toBe(false)
+  })
+
+  test('ticketKeys: a ticket admits no client that the port refuses', async () => {
+    const [open, one, other] = [await listen({ clientCas: '' }), await listen(), await listen()]
+    const refused = { ...anonymous, ...readCertificate(stranger.issue()) }
+    for (const { session } of [
+      await visitTls(open.port, anonymous),
+      await visitTls(one.port, refused),
+    ]) {
+      expect((await visitTls(other.port, { ...anonymous, session })).isServed).toBe(false)
+    }
+  })
+
+  test('ticketKeys: tickets end with their period, and servers share the next keys', async () => {
+    const startMs = Date.now() - (Date.now() % TICKET_PERIOD_MS)
+    setClock(startMs)
+    const [one, other] = [await listen(), await listen()]
+    const { session } = await visitTls(one.port, client)
+    setClock(startMs + TICKET_PERIOD_MS - 1)
+    expect((await visitTls(other.port, { ...client, session })).isResumed).toBe(true)
+    setClock(startMs + TICKET_PERIOD_MS)
+    expect((await visitTls(other.port, { ...client, session })).isResumed).toBe(false)
+    expect(await resumes(one, other)).toBe(true)
+  })
+
+  test('ticketKeys: a replaced authority ends its sessions, and new ones are shared', async () => {
+    setClock()
+    const clientCas = new TestAuthority().cert
+    copyFileSync(authority.cert, clientCas)
+    const [one, other] = [await listen({ clientCas }), await listen({ clientCas })]
+    const { session } = await visitTls(one.port, client)
+    copyFileSync(stranger.cert, clientCas)
+    for (const { tls } of [one, other]) expect(tls.renew(Date.now())).toBe(true)
+    expect((await visitTls(one.port, { ...client, session })).isServed).toBe(false)
+    const next = { ...anonymous, ...readCertificate(stranger.issue()) }
+    expect(await resumes(one, other, next)).toBe(true)
+  })
+})
