@@ -10,6 +10,8 @@ export interface RequestCell {
   readonly fields: readonly string[]
   /** Requests per second. Without it, each response is followed by the next request. */
   readonly rate?: number
+  /** TLS on both hops: on kept connections, or with a handshake for each request. */
+  readonly tls?: 'kept' | 'full' | 'resumed'
 }
 
 /** One body of a GiB on one connection. `down` is a download. */
@@ -56,9 +58,22 @@ export const ANSWER_SIZES: readonly number[] = Object.values(SIZES)
 /** The cells with design goals. */
 const DEFAULT_CELLS = '100B@1,100B@32,100B@256,browser,64KiB@32,1MiB@32,1000/s,4000/s,down,up'
 
+const SMALL = { kind: 'requests', sizeBytes: 100, connections: 32, fields: [] } as const
+const TLS_CELLS: readonly RequestCell[] = [
+  { ...SMALL, name: 'tls@1', tls: 'kept', connections: 1 },
+  { ...SMALL, name: 'tls@32', tls: 'kept' },
+  { ...SMALL, name: 'tls-full', tls: 'full' },
+  { ...SMALL, name: 'tls-resumed', tls: 'resumed' },
+]
+
+export function hasTls(cell: Cell): boolean {
+  return cell.kind === 'requests' && cell.tls !== undefined
+}
+
 const SIZE_NAMES = Object.keys(SIZES).join(', ')
 const OTHER_NAMES = ['browser', ...RATES.map((rate) => `${rate}/s`), 'down', 'up'].join(', ')
-export const CELLS_HELP = `${SIZE_NAMES} @ ${CONNECTIONS.join(', ')}; ${OTHER_NAMES}`
+const TLS_NAMES = TLS_CELLS.map(({ name }) => name).join(', ')
+export const CELLS_HELP = `${SIZE_NAMES} @ ${CONNECTIONS.join(', ')}; ${OTHER_NAMES}; ${TLS_NAMES}`
 
 /** Reads `100B@32,1MiB@256,down`, or `all`. Throws a BenchError. */
 export function parseCells(text = DEFAULT_CELLS): readonly Cell[] {
@@ -67,7 +82,7 @@ export function parseCells(text = DEFAULT_CELLS): readonly Cell[] {
 
 function allCells(): Cell[] {
   const streams = [streamCell('down'), streamCell('up')]
-  return [...allRequestCells(), BROWSER_CELL, ...RATES.map(pacedCell), ...streams]
+  return [...allRequestCells(), BROWSER_CELL, ...RATES.map(pacedCell), ...streams, ...TLS_CELLS]
 }
 
 function parseCell(name: string): Cell {
@@ -110,6 +125,7 @@ export function cellTitle(cell: Cell): string {
   if (cell.kind === 'stream') return `1 GiB in one stream, ${cell.direction}`
   if (cell === BROWSER_CELL) return 'GET 100B with the head of a browser, 32 connections'
   if (cell.rate !== undefined) return `GET 100B, ${cell.rate} per second`
-  const [size] = cell.name.split('@')
+  if (cell.tls === 'full' || cell.tls === 'resumed') return `GET 100B, ${cell.tls} TLS handshake`
+  const [size] = cell.tls === 'kept' ? ['100B with TLS'] : cell.name.split('@')
   return `GET ${size}, ${cell.connections} connection${cell.connections === 1 ? '' : 's'}`
 }

@@ -1,13 +1,15 @@
 import { resolve } from 'node:path'
 import { unreachable } from '../src/std/assert.ts'
+import type { TlsSetup } from '../test/support/tls-setup.ts'
 import { BenchError } from './bench-error.ts'
+import { hasTls } from './cells.ts'
 import type { Cell } from './cells.ts'
 import { CORE } from './cores.ts'
 import { freePorts } from './free-ports.ts'
 import { hasGoal } from './goals.ts'
 import { startHop } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
-import { commandsOf, ourCommands, peerCommands, serverPorts } from './piko-pair.ts'
+import { commandsOf, ourCommands, peerCommands, serverPorts, withTls } from './piko-pair.ts'
 import type { PairCommands } from './piko-pair.ts'
 import type { ProcessGroup, Running } from './process-group.ts'
 import { withDescendants } from './process-usage.ts'
@@ -18,6 +20,7 @@ import { isInstalled } from './requirements.ts'
 export interface Contender {
   readonly name: ContenderName
   readonly port: number
+  readonly isTls?: boolean
   /** The header that names the endpoint, if the path needs one. */
   readonly header: string | undefined
   readonly processes: readonly Running[]
@@ -44,9 +47,18 @@ export function chooseContenders(options: BenchOptions): readonly ContenderName[
  * a goal for them, to keep the run short.
  */
 export function takesPart(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
+  if (hasTls(cell) && ['direct', 'http2', 'peer'].includes(name)) return false
   if (name === 'http2' && (cell.kind === 'stream' || cell.rate !== undefined)) return false
   if (name !== 'relayed' && name !== 'http2') return true
   return options.contenders !== undefined || hasGoal(cell, name)
+}
+
+export interface StarterOptions {
+  readonly originPort: number
+  /** Distinguishes the log files of several starters in one run. */
+  readonly prefix: string
+  /** With it, every hop before the last has TLS. */
+  readonly tls: TlsSetup | undefined
 }
 
 /** Starts contenders that lead to one origin. */
@@ -55,17 +67,18 @@ export class ContenderStarter {
   private readonly options: BenchOptions
   private readonly originPort: number
   private readonly prefix: string
+  private readonly tls: TlsSetup | undefined
 
-  /** `prefix` distinguishes the log files of several starters in one run. */
   constructor(
     group: ProcessGroup,
     options: BenchOptions,
-    { originPort, prefix }: { originPort: number; prefix: string },
+    { originPort, prefix, tls }: StarterOptions,
   ) {
     this.group = group
     this.options = options
     this.originPort = originPort
     this.prefix = prefix
+    this.tls = tls
   }
 
   async start(name: ContenderName): Promise<Contender> {
@@ -100,12 +113,15 @@ export class ContenderStarter {
       startHop(this.group, this.logName(`${name}-${index + 1}`), CORE.proxies, {
         port,
         targetPort: targets[index] as number,
+        certificate: this.tls?.server,
+        isTargetTls: this.tls !== undefined && index < hops - 1,
       }),
     )
     return this.ready({ name, port: first, header: undefined, processes })
   }
 
-  private async pair(name: ContenderName, commands: PairCommands): Promise<Contender> {
+  private async pair(name: ContenderName, plain: PairCommands): Promise<Contender> {
+    const commands = withTls(plain, this.tls)
     const ports = await serverPorts()
     const { header } = commands
     const processes = [
@@ -116,7 +132,8 @@ export class ContenderStarter {
   }
 
   /** The load uses one node, and the agent is connected to the other. */
-  private async relayed(name: ContenderName, commands: PairCommands): Promise<Contender> {
+  private async relayed(name: ContenderName, plain: PairCommands): Promise<Contender> {
+    const commands = withTls(plain, this.tls)
     const [owner, edge] = await Promise.all([serverPorts(), serverPorts()])
     const { header } = commands
     const processes = [
@@ -127,7 +144,8 @@ export class ContenderStarter {
     return this.ready({ name, port: edge.proxy, header, processes })
   }
 
-  private async ready(contender: Omit<Contender, 'pids'>): Promise<Contender> {
+  private async ready(started: Omit<Contender, 'pids'>): Promise<Contender> {
+    const contender = { ...started, isTls: this.tls !== undefined }
     await answering(contender)
     return { ...contender, pids: withDescendants(contender.processes.map(({ pid }) => pid)) }
   }

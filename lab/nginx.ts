@@ -1,5 +1,6 @@
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { CertificateFiles } from '../test/support/certificates.ts'
 import { ANSWER_SIZES, STREAM_BYTES } from './cells.ts'
 import type { Cores, ProcessGroup, Running } from './process-group.ts'
 
@@ -22,6 +23,14 @@ export function startOrigin(group: ProcessGroup, cores: Cores, port: number): Ru
   ])
 }
 
+interface Hop {
+  readonly port: number
+  readonly targetPort: number
+  /** With it, the port has TLS. */
+  readonly certificate: CertificateFiles | undefined
+  readonly isTargetTls: boolean
+}
+
 /**
  * Starts one reverse proxy with a minimal configuration: keep-alive in both directions, no logs.
  */
@@ -29,13 +38,18 @@ export function startHop(
   group: ProcessGroup,
   name: string,
   core: number,
-  { port, targetPort }: { port: number; targetPort: number },
+  { port, targetPort, certificate, isTargetTls }: Hop,
 ): Running {
+  const tls = certificate && [
+    `ssl_certificate ${certificate.cert}; ssl_certificate_key ${certificate.key};`,
+    'ssl_protocols TLSv1.3; proxy_ssl_protocols TLSv1.3;',
+  ]
   return startNginx(group, name, core, [
     `upstream target { server 127.0.0.1:${targetPort};`,
     'keepalive 512; keepalive_requests 1000000; }',
-    `server { listen 127.0.0.1:${port} backlog=1024; client_max_body_size 0;`,
-    'location / { proxy_pass http://target; proxy_http_version 1.1;',
+    `server { listen 127.0.0.1:${port} ${tls ? 'ssl' : ''} backlog=1024; client_max_body_size 0;`,
+    ...(tls ?? []),
+    `location / { proxy_pass ${isTargetTls ? 'https' : 'http'}://target; proxy_http_version 1.1;`,
     'proxy_set_header Connection ""; proxy_request_buffering off; proxy_max_temp_file_size 0; } }',
   ])
 }

@@ -1,4 +1,5 @@
 import { resolve } from 'node:path'
+import type { TlsSetup } from '../test/support/tls-setup.ts'
 import { freePorts } from './free-ports.ts'
 import { words } from './options.ts'
 import type { BenchOptions, PeerCommands } from './options.ts'
@@ -48,6 +49,24 @@ export function commandsOf(
       ...agentFlags,
     ],
     header: `x-piko-endpoint: ${ENDPOINT_ID}`,
+  }
+}
+
+/** The same commands with TLS on the proxy port and on the tunnel, if there is a setup. */
+export function withTls(plain: PairCommands, tls: TlsSetup | undefined): PairCommands {
+  if (tls === undefined) return plain
+  const { cert, key } = tls.server
+  const flags = ['proxy', 'upstream'].flatMap((port) => [
+    `--${port}.tls.cert=${cert}`,
+    `--${port}.tls.key=${key}`,
+  ])
+  return {
+    server: (ports, join) => [...plain.server(ports, join), ...flags],
+    agent: (ports, backendPort) => [
+      ...plain.agent(ports, backendPort).map((word) => word.replace(/^http:/, 'https:')),
+      ...tls.clientFlags('--connect.tls'),
+    ],
+    header: plain.header,
   }
 }
 

@@ -1,4 +1,5 @@
 import { get } from 'node:http'
+import { get as getTls } from 'node:https'
 import { connect } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BenchError } from './bench-error.ts'
@@ -8,6 +9,7 @@ import type { Running } from './process-group.ts'
 interface Target {
   readonly name: string
   readonly port: number
+  readonly isTls?: boolean
   readonly processes: readonly Running[]
 }
 
@@ -18,7 +20,7 @@ const RETRY_MS = 50
 export async function answering(
   target: Target & { readonly header: string | undefined },
 ): Promise<void> {
-  return until(target, async () => statusOf(target.port, target.header), '200')
+  return until(target, async () => statusOf(target, target.header), '200')
 }
 
 /** Waits until a port accepts connections. Throws a BenchError with the last log lines. */
@@ -46,10 +48,11 @@ async function dial(port: number): Promise<string> {
   })
 }
 
-async function statusOf(port: number, header: string | undefined): Promise<string> {
+async function statusOf({ port, isTls }: Target, header: string | undefined): Promise<string> {
+  const options = { port, host: '127.0.0.1', path: '/100', headers: headersOf(header) }
   return new Promise((resolve) => {
-    const request = get(
-      { port, host: '127.0.0.1', path: '/100', headers: headersOf(header), agent: false },
+    const request = (isTls === true ? getTls : get)(
+      { ...options, agent: false, rejectUnauthorized: false },
       (response) => {
         response.resume()
         resolve(String(response.statusCode))

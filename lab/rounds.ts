@@ -1,7 +1,9 @@
+import { TlsSetup } from '../test/support/tls-setup.ts'
 import { answering } from './readiness.ts'
+import { hasTls } from './cells.ts'
 import type { Cell } from './cells.ts'
 import { ContenderStarter, takesPart } from './contender.ts'
-import type { Contender } from './contender.ts'
+import type { Contender, StarterOptions } from './contender.ts'
 import { CORE } from './cores.ts'
 import { freePorts } from './free-ports.ts'
 import { startOrigin } from './nginx.ts'
@@ -68,29 +70,31 @@ export class Rounds {
 
   async run(countSyscalls: boolean): Promise<CellResult[]> {
     const isUpload = (cell: Cell): boolean => cell.kind === 'stream' && cell.direction === 'up'
-    const downloads = this.options.cells.filter((cell) => !isUpload(cell))
+    const downloads = this.options.cells.filter((cell) => !isUpload(cell) && !hasTls(cell))
     const uploads = this.options.cells.filter(isUpload)
     return [
       ...(await this.phase('origin', downloads, countSyscalls)),
+      ...(await this.phase('tls', this.options.cells.filter(hasTls), countSyscalls)),
       ...(await this.phase('sink', uploads, false)),
     ]
   }
 
   /** Runs the cells of one origin with their own contenders. */
   private async phase(
-    origin: 'origin' | 'sink',
+    origin: 'origin' | 'tls' | 'sink',
     cells: readonly Cell[],
     countSyscalls: boolean,
   ): Promise<CellResult[]> {
     if (cells.length === 0) return []
     const { port } = await freePorts('port')
     const running =
-      origin === 'origin' ? startOrigin(this.group, CORE.load, port) : startSink(this.group, port)
+      origin === 'sink' ? startSink(this.group, port) : startOrigin(this.group, CORE.load, port)
     await answering({ name: origin, port, header: undefined, processes: [running] })
     const names = this.names.filter((name) =>
       cells.some((cell) => takesPart(this.options, name, cell)),
     )
-    const contenders = await this.startAll(names, { originPort: port, prefix: `${origin}-` })
+    const tls = origin === 'tls' ? new TlsSetup('TLS', this.group.folder) : undefined
+    const contenders = await this.startAll(names, { originPort: port, prefix: `${origin}-`, tls })
     const asks = cells.some(({ kind }) => kind === 'requests')
     if (asks) for (const contender of contenders) await compile(contender)
     const results: CellResult[] = []
@@ -104,9 +108,9 @@ export class Rounds {
 
   private async startAll(
     names: readonly ContenderName[],
-    { originPort, prefix }: { originPort: number; prefix: string },
+    options: StarterOptions,
   ): Promise<Contender[]> {
-    const starter = new ContenderStarter(this.group, this.options, { originPort, prefix })
+    const starter = new ContenderStarter(this.group, this.options, options)
     const contenders: Contender[] = []
     for (const name of names) contenders.push(await starter.start(name))
     return contenders

@@ -2,6 +2,7 @@ import { STREAM_BYTES } from './cells.ts'
 import type { Cell, RequestCell } from './cells.ts'
 import type { Contender } from './contender.ts'
 import { h2load } from './h2load.ts'
+import { handshakeLoad } from './handshake-load.ts'
 import { pacedLoad } from './paced-load.ts'
 import { cpuUs, peakRssBytes, resetPeak } from './process-usage.ts'
 import { streamLoad } from './stream-load.ts'
@@ -61,7 +62,8 @@ export async function requestLoad(
   cell: RequestCell,
   seconds: number,
 ): Promise<LoadResult> {
-  const { rate } = cell
+  const { rate, tls } = cell
+  if (tls === 'full' || tls === 'resumed') return handshakeLoad(contender, cell, seconds)
   if (rate !== undefined) return pacedLoad(contender, cell, { rate, seconds })
   return (contender.name === 'http2' ? h2load : wrkLoad)(contender, cell, seconds)
 }

@@ -21,7 +21,7 @@ const REPORT = fileURLToPath(new URL('wrk-report.lua', import.meta.url))
 
 /** Runs wrk against a contender for some seconds, on the cores of this process. */
 export async function wrkLoad(
-  contender: Pick<Contender, 'port' | 'header'>,
+  contender: Pick<Contender, 'port' | 'header' | 'isTls'>,
   cell: RequestCell,
   seconds: number,
   threads = 1,
@@ -37,9 +37,10 @@ export async function wrkLoad(
 
 /** The fields and the URL of the requests, as wrk and h2load take them. */
 export function requestArgs(
-  { port, header }: Pick<Contender, 'port' | 'header'>,
+  { port, header, isTls }: Pick<Contender, 'port' | 'header' | 'isTls'>,
   { sizeBytes, fields }: RequestCell,
 ): string[] {
   const lines = header === undefined ? fields : [...fields, header]
-  return [...lines.flatMap((line) => ['-H', line]), `http://127.0.0.1:${port}/${sizeBytes}`]
+  const scheme = isTls === true ? 'https' : 'http'
+  return [...lines.flatMap((line) => ['-H', line]), `${scheme}://127.0.0.1:${port}/${sizeBytes}`]
 }

@@ -32,11 +32,12 @@ export class TestAuthority {
   readonly cert: string
   /** The same certificate as text. */
   readonly pem: string
-  private readonly directory = mkdtempSync(join(tmpdir(), 'piko-certificates-'))
+  private readonly directory: string
   private readonly signer: { issuer: string; issuerKey: KeyObject }
   private count = 0
 
-  constructor(name = 'Test CA') {
+  constructor(name = 'Test CA', folder = tmpdir()) {
+    this.directory = mkdtempSync(join(folder, 'piko-certificates-'))
     const { publicKey, privateKey } = newKeys()
     this.signer = { issuer: name, issuerKey: privateKey }
     this.pem = signCertificate({ subject: name, publicKey, ...this.signer, ...twoDays() })

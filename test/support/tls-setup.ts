@@ -13,11 +13,15 @@ export type TlsMode = 'plain' | 'TLS' | 'mTLS'
 export class TlsSetup {
   readonly mode: TlsMode
   readonly scheme: 'http' | 'https'
-  readonly authority = new TestAuthority()
-  readonly server: CertificateFiles = this.authority.issue()
-  readonly client: CertificateFiles = this.authority.issue({ names: ['DNS:client'] })
+  readonly authority: TestAuthority
+  readonly server: CertificateFiles
+  readonly client: CertificateFiles
 
-  constructor(mode: TlsMode) {
+  /** The files are below `folder`, if it is given. */
+  constructor(mode: TlsMode, folder?: string) {
+    this.authority = new TestAuthority(undefined, folder)
+    this.server = this.authority.issue()
+    this.client = this.authority.issue({ names: ['DNS:client'] })
     this.mode = mode
     this.scheme = mode === 'plain' ? 'http' : 'https'
   }

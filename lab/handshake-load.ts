@@ -1,0 +1,51 @@
+import { connect, createSecureContext } from 'node:tls'
+import type { RequestCell } from './cells.ts'
+import type { Contender } from './contender.ts'
+import type { LoadResult } from './wrk-load.ts'
+
+/** One key exchange for all contenders: groups differ several times in cost. */
+const secureContext = createSecureContext({ ecdhCurve: 'X25519' })
+
+/** A connection that is silent for so long has failed. */
+const TIMEOUT_MS = 10_000
+
+/**
+ * Sends each request on a new TLS connection. wrk cannot be told whether to resume sessions. A
+ * handshake that ignores the offered ticket counts as failed.
+ */
+export async function handshakeLoad(
+  { port, header }: Contender,
+  { sizeBytes, connections, tls }: RequestCell,
+  seconds: number,
+): Promise<LoadResult> {
+  const fields = ['Host: 127.0.0.1', 'Connection: close', ...(header === undefined ? [] : [header])]
+  const head = [`GET /${sizeBytes} HTTP/1.1`, ...fields, '', ''].join('\r\n')
+  const startMs = performance.now()
+  const counts = { requests: 0, failed: 0 }
+  const client = async (): Promise<void> => {
+    let session: Buffer | undefined
+    while (performance.now() < startMs + seconds * 1_000) {
+      const { isGood, ticket } = await visit(port, head, session)
+      if (tls === 'resumed') session = ticket ?? session
+      counts.requests += 1
+      if (!isGood) counts.failed += 1
+    }
+  }
+  await Promise.all(Array.from({ length: connections }, client))
+  return { ...counts, durationUs: (performance.now() - startMs) * 1_000 }
+}
+
+async function visit(port: number, head: string, session: Buffer | undefined) {
+  const options = { host: '127.0.0.1', port, secureContext, rejectUnauthorized: false }
+  const socket = connect({ ...options, ...(session && { session }) }).setNoDelay()
+  const outcome: { isGood: boolean; ticket?: Buffer } = { isGood: false }
+  socket.on('session', (ticket: Buffer) => (outcome.ticket = ticket))
+  socket.once('data', (first: Buffer) => {
+    const isAsOffered = session === undefined || socket.isSessionReused()
+    outcome.isGood = isAsOffered && first.toString('latin1', 9, 12) === '200'
+  })
+  socket.on('error', () => (outcome.isGood = false))
+  socket.setTimeout(TIMEOUT_MS, () => socket.destroy()).write(head)
+  await new Promise((resolve) => socket.once('close', resolve))
+  return outcome
+}
