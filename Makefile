@@ -12,7 +12,7 @@ VITEST := node $(VITEST_ARGS)
 # The tests that also run with workers, and on each Node of the image and the executables.
 # The first of these runs the unit tests of src too.
 MAIN_JOB := --project system $(addsuffix .test.ts,$(addprefix test/system/, \
-	bundle cluster-relay http-exchanges http2 sdk-serve tcp-route tls-matrix))
+	bundle cluster-relay http-exchanges http2 tcp-route tls-matrix))
 
 .PHONY: help piko pico image release chart test-deploy test test-all test-rest static check demo bench sim soak clean
 

@@ -88,13 +88,14 @@ export function beginServer(flags: readonly string[], yaml = ''): StartingServer
   return { started: server.start(), log, stop }
 }
 
-/** `PIKO_TEST_WORKERS=2` runs the nodes of all tests with two workers; after `npm run build`. */
+/** `PIKO_TEST_WORKERS=2` runs the nodes of all tests with two workers; after `make piko`. */
+export const WORKERS = Number(process.env['PIKO_TEST_WORKERS'] ?? 1)
+
 function testWorkers(logger: LogWatch): WorkerPool | undefined {
-  const count = Number(process.env['PIKO_TEST_WORKERS'] ?? 1)
-  if (count === 1) return undefined
+  if (WORKERS === 1) return undefined
   const env = { ...process.env, PIKO_WORKER: 'server' }
   const program = { file: process.execPath, args: ['build/piko.cjs', 'server'], env }
-  return new WorkerPool({ count, program, logger })
+  return new WorkerPool({ count: WORKERS, program, logger })
 }
 
 export interface AgentOptions {

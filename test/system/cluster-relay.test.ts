@@ -8,7 +8,7 @@ import { countConnections } from '../support/counted-connections.ts'
 import { bodyOf, openRequest, responseTo, send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import type { ServiceListener } from '../support/http-service.ts'
-import { ENDPOINT, dialPort, startAgent } from '../support/piko.ts'
+import { ENDPOINT, dialPort, startAgent, WORKERS } from '../support/piko.ts'
 import { RawService } from '../support/raw-service.ts'
 
 /** Whatever passes through a node passes through two: requests that land where no upstream is. */
@@ -68,8 +68,8 @@ test('many requests share one connection between two nodes', async () => {
   await send(edge.addresses.proxy)
   await Promise.all(Array.from({ length: 30 }, async () => send(edge.addresses.proxy)))
   for (let i = 0; i < 10; i++) await send(edge.addresses.proxy)
-  // None if the nodes had called each other before.
-  expect(toOwner.count).toBeLessThanOrEqual(1)
+  // None if the nodes had called each other before; one for each worker.
+  expect(toOwner.count).toBeLessThanOrEqual(WORKERS)
   expect(await metricOf(edge, 'piko_upstreams_remote_requests_total{node_id="n1"}')).toBe(41)
   expect(await metricOf(owner, 'piko_upstreams_upstream_requests_total')).toBe(41)
 })

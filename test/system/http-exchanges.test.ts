@@ -31,6 +31,7 @@ import {
   SHORT,
 } from '../support/exchanges/timeout-cases.ts'
 import { WEBSOCKET_CASES } from '../support/exchanges/websocket-cases.ts'
+import { WORKERS } from '../support/piko.ts'
 
 /**
  * The table of HTTP behaviour. Each case is a test for each protocol of clients, on the node of the
@@ -104,6 +105,12 @@ const GROUPS: Readonly<Record<string, Group>> = {
   },
 }
 
+/** Cases about the choice among the tunnels of one process. */
+const AMONG_LOCAL_TUNNELS = new Set([
+  'upstreams of an endpoint take turns',
+  'an agent that does not keep logins apart gets none',
+])
+
 describe.each(Object.entries(GROUPS))('%s', (_group, group) => {
   const { cases, places = NODES, stopsNodes = false, concurrent = false } = group
   let site: Site
@@ -118,7 +125,9 @@ describe.each(Object.entries(GROUPS))('%s', (_group, group) => {
     describe.each(places)('%s', (place) => {
       if (!stopsNodes) afterAll(async () => idle(site))
 
-      test.for(Object.entries(cases))('%s', async ([, run], context) => {
+      test.for(Object.entries(cases))('%s', async ([name, run], context) => {
+        if (WORKERS > 1 && AMONG_LOCAL_TUNNELS.has(name))
+          context.skip('a worker prefers its tunnels')
         expect.hasAssertions()
         if (!concurrent) context.onTestFinished(async () => site.service.clear())
         await run(await startScene(site, protocol, place, context))

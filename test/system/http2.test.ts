@@ -117,7 +117,7 @@ test('HTTP/2: errors of Piko are trailers for gRPC', async () => {
     'grpc-status': '14',
     'grpc-message': 'no available upstreams',
   })
-  expect(JSON.stringify(node.log.everything())).toContain('HTTP/2.0')
+  expect(JSON.stringify(await node.log.entry('request', () => true))).toContain('HTTP/2.0')
   expect(await metricOf(node, 'piko_proxy_protocol_requests_total{proto="HTTP/2.0"}')).toBe(1)
 })
 
@@ -175,5 +175,6 @@ test('HTTP/2: a client that cancels too many requests is disconnected and banned
   for (let i = 0; i < 40; i++) openStream(session).close(8)
   expect((await ended)[0]).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM)
   await closed
+  await node.log.logged('limit exceeded')
   expect(node.log.fieldsOf('limit exceeded')).toMatchObject([{ limit: 'flood' }])
 })
