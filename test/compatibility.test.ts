@@ -75,7 +75,7 @@ admin.advertise_addr
 log.level = info
 log.subsystems
 grace_period = 1m
-stream.max_window_size = 256KiB
+stream.max_window_size = 16MiB ≠ 256KiB
 `
   .replaceAll(/^TLS (.*)$/gm, (_line, port: string) =>
     TLS.map((name) => `${port}.tls.${name}`).join('\n'),
@@ -108,7 +108,7 @@ connect.proxy_url
 server.enabled
 server.bind_addr = :5000
 grace_period = 1m
-stream.max_window_size = 256KiB
+stream.max_window_size = 16MiB ≠ 256KiB
 ${CONNECT_AND_LOG}`
 
 const ACCESS_LOG = `

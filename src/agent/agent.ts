@@ -278,7 +278,7 @@ export class Agent implements Reloadable<AgentConfig> {
       token: () => this.config.connect.token.reveal(),
       adviceOn: (reason: PikoError) =>
         adviceField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
-      windowBytes: this.config.stream.maxWindowSize,
+      windowBytesMax: this.config.stream.maxWindowSize,
       announcement: listenerAnnouncement({
         listenerId,
         name: name === '' ? undefined : name,

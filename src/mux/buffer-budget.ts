@@ -1,3 +1,4 @@
+import { GROWN_SHARE } from '../yamux/config.ts'
 import type { HeldBudget } from '../yamux/config.ts'
 
 /** Above this share of the budget, streams that hold more than FAIR_BYTES are reset. */
@@ -17,6 +18,7 @@ const FAIR_BYTES = 64 * 1024
 export class BufferBudget implements HeldBudget {
   private readonly bytesMax: number
   private held = 0
+  private grown = 0
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
@@ -30,5 +32,12 @@ export class BufferBudget implements HeldBudget {
     this.held += byteCount
     if (this.held <= this.bytesMax * PRESSURE) return true
     return this.held <= this.bytesMax && streamBytes <= FAIR_BYTES
+  }
+
+  grow(byteCount: number): boolean {
+    const isAfforded = this.held + this.grown + byteCount <= this.bytesMax * GROWN_SHARE
+    if (byteCount > 0 && !isAfforded) return false
+    this.grown += byteCount
+    return true
   }
 }

@@ -1,18 +1,26 @@
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { DEFAULT_SESSION_CONFIG } from '../yamux/config.ts'
 import { MuxConnection, MuxShared } from './mux-connection.ts'
 import type { MuxConnectionHandler } from './mux-connection.ts'
 import type { Transport } from './transport.ts'
+import { TypeAndFlags } from '../yamux/frame.ts'
+import { frameOf, Recorder } from '../../test/support/yamux-world.ts'
 
 /** Accepts all bytes at once and counts the messages. */
 class Wire implements Transport {
   readonly overwrites = false
   readonly bufferedBytes = 0
   messages = 0
+  /** The frames of each message, which have no payload. */
+  readonly frames: number[][] = []
 
   start(): void {}
 
-  send(): void {
+  send(pieces: readonly Uint8Array[]): void {
+    const bytes = Buffer.concat(pieces)
+    this.frames.push(
+      Array.from({ length: bytes.length / 12 }, (_, i) => bytes.readUInt32BE(12 * i)),
+    )
     this.messages += 1
   }
 
@@ -58,4 +66,39 @@ test('MuxConnection: it is idle when its last stream was finished behind its FIN
   stream?.finish()
   conn.tick(performance.now())
   expect(idle).toHaveBeenCalledTimes(1)
+})
+
+/** A connection in virtual time that has accepted stream 2. */
+function accepting() {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const wire = new Wire()
+  const streams = []
+  const accepted = (stream) => void (streams.push(stream), stream.attach(new Recorder()))
+  const config = { ...DEFAULT_SESSION_CONFIG, role: 'client', acceptStreams: true } as const
+  const conn = new MuxConnection(wire, { ...owner, accepted }, { runtime: new MuxShared(), config })
+  conn.bytes(frameOf('WindowUpdate|SYN 2 0'))
+  return { wire, conn, stream: streams[0] }
+}
+
+const { ack, fin, rst } = TypeAndFlags
+
+test('MuxConnection: an ACK and the FIN that closes a stream leave a little later', () => {
+  const { wire, conn, stream } = accepting()
+  conn.bytes(frameOf('WindowUpdate|FIN 2 0'))
+  stream.end()
+  vi.advanceTimersByTime(1)
+  expect(wire.frames).toEqual([])
+  vi.advanceTimersByTime(4)
+  expect(wire.frames).toEqual([[ack, fin]])
+})
+
+test.each([
+  ['a reset', (stream) => stream.reset(), rst],
+  ['a FIN that the peer may be waiting for', (stream) => stream.end(), fin],
+])('MuxConnection: an ACK leaves at once in front of %s', (_, act, frame) => {
+  const { wire, stream } = accepting()
+  act(stream)
+  vi.advanceTimersByTime(1)
+  expect(wire.frames).toEqual([[ack, frame]])
 })

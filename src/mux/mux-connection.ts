@@ -1,10 +1,12 @@
 import type { SessionConfig } from '../yamux/config.ts'
 import { YamuxError } from '../yamux/errors.ts'
+import { TypeAndFlags } from '../yamux/frame.ts'
 import type { GoAwayCode } from '../yamux/frame.ts'
 import { Session } from '../yamux/session.ts'
 import type { SessionHost, Stream, StreamHandler } from '../yamux/session.ts'
 import type { Ticking } from '../net/loop/coarse-timer.ts'
 import { CoarseTimer } from '../net/loop/coarse-timer.ts'
+import { DelayedFlush } from '../net/loop/delayed-flush.ts'
 import { FrameBatch } from './frame-batch.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
 import { SlabPool } from './slab-pool.ts'
@@ -16,6 +18,7 @@ import { TickFlush } from '../net/loop/tick-flush.ts'
 export class MuxShared {
   readonly slabs = new SlabPool()
   readonly tick = new TickFlush()
+  readonly delayed = new DelayedFlush()
   readonly timer = new CoarseTimer()
   readonly youngGc: YoungGenerationGc
 
@@ -48,6 +51,10 @@ const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
 /**
  * One tunnel: a yamux session on a transport. Frames are gathered in a batch and sent at the end of
  * the tick. A full socket slows down the session, and thereby the source of each stream.
+ *
+ * An ACK, and the FIN that closes a stream, are worth no packet of their own: they leave with the
+ * next frame, or after a few milliseconds. They keep their place among the frames, so a reset never
+ * overtakes the ACK that tells it from a refusal.
  */
 export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   readonly session: Session
@@ -58,6 +65,8 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private readonly runtime: MuxShared
   private readonly batch: FrameBatch
   private readonly stopTicking: () => void
+  /** ACKs and FINs that follow the batch, as pairs of their type and flags, and their stream id. */
+  private readonly riders: number[] = []
   private onIdle: (() => void) | undefined
   private flushing = false
   private congested = false
@@ -109,16 +118,27 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   // SessionHost: called by the session.
 
   control(typeAndFlags: number, streamId: number, value: number): void {
-    this.batch.control(typeAndFlags, streamId, value)
-    this.scheduleFlush()
+    if (typeAndFlags === TypeAndFlags.ack || typeAndFlags === TypeAndFlags.fin) {
+      this.riders.push(typeAndFlags, streamId)
+    } else {
+      this.boardRiders()
+      this.batch.control(typeAndFlags, streamId, value)
+    }
+    if (typeAndFlags === TypeAndFlags.ack) this.runtime.delayed.add(this)
+    else this.scheduleFlush()
   }
 
   data(flags: number, streamId: number, payload: Uint8Array): void {
     this.runtime.youngGc.add(payload.length)
+    this.boardRiders()
     // The type of a data frame is 0, so its first word is its flags alone.
     this.batch.data(flags, streamId, payload)
     this.scheduleFlush()
     if (this.batch.byteLength + this.transport.bufferedBytes > CONGESTED_BYTES) this.congest()
+  }
+
+  clockMs(): number {
+    return performance.now()
   }
 
   accepted(stream: Stream): void {
@@ -143,7 +163,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
    */
   closed(error: YamuxError): void {
     this.stopTicking()
-    this.batch.flush()
+    this.flushDelayed()
     // A flooding peer would continue while its last frames are pending, so they are dropped.
     if (error.code === 'flood') this.transport.destroy()
     else this.transport.close()
@@ -191,11 +211,36 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   /** At the end of a tick, sends all frames that streams wrote in it as one message. */
   flushTick(): void {
     this.flushing = false
-    this.batch.flush()
+    if (this.batch.byteLength > 0 || this.endsOpenStream()) this.flushDelayed()
+    else if (this.riders.length > 0) this.runtime.delayed.add(this)
     if (this.onIdle !== undefined) this.checkIdle()
     const { bufferedBytes } = this.transport
     if (bufferedBytes === 0) this.drained()
     else if (bufferedBytes > BUFFERED_BYTES_MAX) this.giveUp()
+  }
+
+  /** Sends all frames, also those that are not urgent. */
+  flushDelayed(): void {
+    this.boardRiders()
+    this.batch.flush()
+  }
+
+  /** Whether a FIN waits that the peer needs before it can answer. */
+  private endsOpenStream(): boolean {
+    const { riders, session } = this
+    for (let i = 0; i < riders.length; i += 2) {
+      if (riders[i] === TypeAndFlags.fin && session.has(riders[i + 1] as number)) return true
+    }
+    return false
+  }
+
+  private boardRiders(): void {
+    const { riders, batch } = this
+    if (riders.length === 0) return
+    for (let i = 0; i < riders.length; i += 2) {
+      batch.control(riders[i] as number, riders[i + 1] as number, 0)
+    }
+    riders.length = 0
   }
 
   private checkIdle(): void {

@@ -15,6 +15,7 @@ import type { Stream, StreamHandler } from '../yamux/stream.ts'
 import { MuxConnection, MuxShared } from './mux-connection.ts'
 import { spliceStreams } from './stream-splice.ts'
 import { TcpTransport } from './tcp-transport.ts'
+import { INITIAL_WINDOW_BYTES } from '../yamux/frame.ts'
 
 /*
  * The path of TCP connections through a forward, nodes and an agent, on sockets without a network:
@@ -289,6 +290,7 @@ class Path {
 
   constructor(network: Network, hops: number) {
     this.network = network
+    this.runtime.delayed.add = (delaying) => network.soon(() => delaying.flushDelayed())
     for (let hop = 0; hop < hops; hop++) this.addHop(hop, hop === hops - 1)
   }
 
@@ -332,8 +334,7 @@ class Path {
         ] as const)
       : ([new TcpTransport(near), new TcpTransport(far)] as const)
     const handler = { peerGoAway: () => {}, closed: () => {} }
-    const windowBytes = DEFAULT_SESSION_CONFIG.windowBytes * (1 + this.network.below(2))
-    const config = { ...DEFAULT_SESSION_CONFIG, windowBytes, peerReadsEnded: true }
+    const config = { ...DEFAULT_SESSION_CONFIG, peerReadsEnded: true }
     this.openers.push(
       new MuxConnection(
         transports[0],
@@ -440,7 +441,7 @@ function check(path: Path, seed: number): void {
         error: undefined,
       })
       seen.whole += 1
-      if (received > DEFAULT_SESSION_CONFIG.windowBytes) seen.longer += 1
+      if (received > INITIAL_WINDOW_BYTES) seen.longer += 1
     }
   })
   expect({ seed, open: path.openStreams.filter((count) => count > 0) }).toEqual({ seed, open: [] })

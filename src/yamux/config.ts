@@ -1,4 +1,10 @@
-import { INITIAL_WINDOW_BYTES } from './frame.ts'
+import { INITIAL_FLIGHT_BYTES } from './flight-limit.ts'
+
+/**
+ * Windows grow only while their growth and the held bytes take less than this share of a limit, so
+ * that readers that stop at a large window cannot use it up.
+ */
+export const GROWN_SHARE = 1 / 4
 
 /** A limit on received bytes that several sessions share. */
 export interface HeldBudget {
@@ -7,6 +13,8 @@ export interface HeldBudget {
    * `streamBytes`. Returns false if that stream must be reset.
    */
   hold(byteCount: number, streamBytes: number): boolean
+  /** Counts the growth of a window, or its return if negative. Returns false to refuse it. */
+  grow(byteCount: number): boolean
 }
 
 /** The configuration of a session. */
@@ -18,11 +26,10 @@ export interface SessionConfig {
   readonly role: 'client' | 'server'
   /** Whether the peer may open streams. If not, each of its SYNs gets RST. */
   readonly acceptStreams: boolean
-  /**
-   * The bytes that the peer may send on a stream before they are consumed: INITIAL_WINDOW_BYTES or
-   * more.
-   */
-  readonly windowBytes: number
+  /** The size up to which the window of a stream grows: INITIAL_WINDOW_BYTES or more. */
+  readonly windowBytesMax: number
+  /** The bytes that may be in flight until the link is measured; Infinity for no limit at all. */
+  readonly initialFlightBytes: number
   /** The maximum number of open streams, counting those of both sides. */
   readonly streamsMax: number
   /**
@@ -45,7 +52,7 @@ export interface SessionConfig {
   readonly keepAliveIntervalMs: number
   /** After a ping, this time without a byte ends the session. */
   readonly keepAliveTimeoutMs: number
-  /** The maximum interval of pings that measure the round trip time. Without it, there are none. */
+  /** The maximum interval of pings that measure the round trip time, from the start on. */
   readonly rttIntervalMs?: number
   /** From the first attempt to send until the peer's ACK, including the wait for a slot. */
   readonly openTimeoutMs: number
@@ -64,13 +71,14 @@ export interface SessionConfig {
   readonly peerHalfCloses?: boolean
   /** Whether the peer reads why a stream was reset (reset-text.ts). */
   readonly peerReadsReasons?: boolean
-  /** Streams with unsent bytes are reset after the transport accepted nothing for this time. */
+  /** Streams with unsent bytes are reset after the link carried nothing for this time. */
   readonly writeStallTimeoutMs: number
 }
 
 /** Defaults for all settings except the two that depend on the program. */
 export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams'> = {
-  windowBytes: INITIAL_WINDOW_BYTES,
+  windowBytesMax: 16 * 1024 * 1024,
+  initialFlightBytes: INITIAL_FLIGHT_BYTES,
   streamsMax: 10_000,
   streamIdMax: 0x7f_ff_ff_ff,
   heldBytesMax: 256 * 1024 * 1024,

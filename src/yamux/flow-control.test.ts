@@ -30,13 +30,21 @@ test('SendWindow: allows the last byte and asserts on one more', () => {
   expect(() => window.take(1)).toThrow('keeps to its window')
 })
 
+/** A window whose clock advances by `stepMs` with each look, so that it grows and shrinks. */
+function windowOf(stepsMs: Iterator<number>): ReceiveWindow {
+  let nowMs = 0
+  const clockMs = () => (nowMs += stepsMs.next().value)
+  return new ReceiveWindow({ rttMs: 50, windowBytesMax: 2 ** 22, clockMs, growWindow: () => true })
+}
+
+const STEPS_MS = fc.infiniteStream(fc.constantFrom(0, 10, 150, 5_000))
+
 test('ReceiveWindow: available, held and owed bytes always add up to its size', () => {
-  const sizes = fc.integer({ min: 1, max: 1_000 })
-  const steps = fc.array(fc.tuple(fc.boolean(), fc.integer({ min: 0, max: 1_200 })))
+  const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(400_000)), { size: 'large' })
   fc.assert(
-    fc.property(sizes, steps, (sizeBytes, moves) => {
-      const window = new ReceiveWindow(sizeBytes)
-      let left = sizeBytes
+    fc.property(STEPS_MS, steps, (stepsMs, moves) => {
+      const window = windowOf(stepsMs)
+      let left = INITIAL_WINDOW_BYTES
       let held = 0
       let owed = 0
       for (const [isReceiving, byteCount] of moves) {
@@ -48,38 +56,40 @@ test('ReceiveWindow: available, held and owed bytes always add up to its size', 
           held += byteCount
         } else {
           const count = Math.min(byteCount, held)
+          const isDue = (owed + count) * 2 >= INITIAL_WINDOW_BYTES + window.grownBytes
           const credit = window.consume(count)
+          expect(credit > 0).toBe(isDue)
           held -= count
-          owed += count
-          expect(credit).toBe(owed * 2 >= sizeBytes ? owed : 0)
+          owed = isDue ? 0 : owed + count
           left += credit
-          owed -= credit
         }
         expect(window.heldBytes).toBe(held)
-        expect(left + held + owed).toBe(sizeBytes)
+        expect(left + held + owed).toBe(INITIAL_WINDOW_BYTES + window.grownBytes)
       }
     }),
   )
 })
 
-test('ReceiveWindow: consuming all bytes always leaves credit for the peer', () => {
+test('ReceiveWindow: consuming all bytes always leaves credit, up to the largest window', () => {
   fc.assert(
-    fc.property(fc.integer({ min: 1, max: 1_000 }), fc.infiniteStream(fc.nat()), (size, shares) => {
-      const window = new ReceiveWindow(size)
-      let credit = size
+    fc.property(STEPS_MS, fc.infiniteStream(fc.nat()), (stepsMs, shares) => {
+      const window = windowOf(stepsMs)
+      let credit = INITIAL_WINDOW_BYTES
       for (let round = 0; round < 50; round++) {
         const count = 1 + (shares.next().value % credit)
         expect(window.reserve(count)).toBe(true)
         window.deliver(count)
         credit += window.consume(count) - count
         expect(credit).toBeGreaterThan(0)
+        expect(credit).toBeLessThanOrEqual(2 ** 22)
+        expect(window.grownBytes).toBeGreaterThanOrEqual(0)
       }
     }),
   )
 })
 
 test('ReceiveWindow: asserts if more is consumed than was delivered', () => {
-  const window = new ReceiveWindow(10)
+  const window = windowOf([].values())
   window.reserve(2)
   window.deliver(2)
   expect(() => window.consume(3)).toThrow('only delivered bytes')

@@ -20,6 +20,19 @@ export class SendWindow {
   }
 }
 
+/** A window lasts for this many round trips at the speed of its reader. */
+const WINDOW_ROUND_TRIPS = 4
+
+/** What a window needs from its session to fit its size. */
+export interface WindowHost {
+  /** The round trip time of the link; 0 while it is unknown. */
+  readonly rttMs: number
+  readonly windowBytesMax: number
+  clockMs(): number
+  /** Asks for memory beyond the initial window, or returns it if negative. False: there is none. */
+  growWindow(byteCount: number): boolean
+}
+
 /**
  * The bytes that the peer may still send on a stream, and the credit that it gets next.
  *
@@ -29,17 +42,26 @@ export class SendWindow {
  *            ◀──────────────── window update, once owed ≥ sizeBytes / 2 ─┘
  *
  * Bytes move to the right only, and return by a window update. This limits the bytes of a stream
- * that this process holds.
+ * that this process holds. After each window's worth, the size follows the speed of the reader:
+ * more credit makes it grow, and less makes it shrink.
  */
 export class ReceiveWindow {
-  readonly sizeBytes: number
-  private left: number
+  private readonly host: WindowHost
+  private sizeBytes = INITIAL_WINDOW_BYTES
+  private left = INITIAL_WINDOW_BYTES
   private held = 0
   private owed = 0
+  /** The bytes that were consumed since the window update at `timedFromMs`. */
+  private timedBytes = 0
+  private timedFromMs: number | undefined
 
-  constructor(sizeBytes: number) {
-    this.sizeBytes = sizeBytes
-    this.left = sizeBytes
+  constructor(host: WindowHost) {
+    this.host = host
+  }
+
+  /** The size beyond the initial one. */
+  get grownBytes(): number {
+    return this.sizeBytes - INITIAL_WINDOW_BYTES
   }
 
   /** Bytes that were delivered and not consumed. */
@@ -65,10 +87,29 @@ export class ReceiveWindow {
     this.held -= byteCount
     this.owed += byteCount
     if (this.owed * 2 < this.sizeBytes) return 0
-    const credit = this.owed
+    const growth = this.growthAfter(this.owed)
+    const credit = this.owed + growth
+    this.sizeBytes += growth
     this.left += credit
     this.owed = 0
     return credit
+  }
+
+  /** Times a whole window, so that the pause of a reader that takes bursts is always included. */
+  private growthAfter(consumedBytes: number): number {
+    const { host, sizeBytes, timedFromMs } = this
+    this.timedBytes += consumedBytes
+    if (timedFromMs !== undefined && this.timedBytes < sizeBytes) return 0
+    const nowMs = host.clockMs()
+    const bytesPerMs = this.timedBytes / Math.max(1, nowMs - (timedFromMs ?? -Infinity))
+    this.timedBytes = 0
+    this.timedFromMs = nowMs
+    const wantedBytes = Math.floor(bytesPerMs * host.rttMs * WINDOW_ROUND_TRIPS)
+    let growth = Math.min(wantedBytes, 4 * sizeBytes, host.windowBytesMax) - sizeBytes
+    if (growth < 0) {
+      growth = wantedBytes < sizeBytes / 4 ? -Math.min(this.grownBytes, sizeBytes >>> 2) : 0
+    }
+    return growth !== 0 && host.growWindow(growth) ? growth : 0
   }
 }
 

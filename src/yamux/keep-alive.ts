@@ -4,6 +4,9 @@ export type Pulse = 'quiet' | 'ping' | 'dead'
 /** Ticks come once a second. A much longer gap means that this process was suspended. */
 const TICK_MS_MAX = 2_000
 
+/** A side that receives payload is silent for no longer, plus a tick: less than any peer waits. */
+const RECEIPT_MS = 2_000
+
 /**
  * Detects a dead peer by its silence. Any byte counts, not only the response to a ping, which may
  * wait behind a megabyte of data on a slow line. So a busy session sends no pings, and the pings
@@ -12,12 +15,17 @@ const TICK_MS_MAX = 2_000
  *     heard ── intervalMs of silence ──▶ ping ── timeoutMs of silence ──▶ dead
  *       ▲                                 │
  *       └──────────── any byte ───────────┘
+ *
+ * The ping of a side that only sends waits behind its own payload. Therefore the side that receives
+ * the payload pings too, unless it has sent something else.
  */
 export class KeepAlive {
   private readonly intervalMs: number
   private readonly timeoutMs: number
   private heardMs: number
   private tickedMs: number
+  private spokeMs: number
+  private hasNewPayload = false
   private isWaiting = false
   /** The time since the ping, without time during which this process was suspended. */
   private waitedMs = 0
@@ -27,6 +35,7 @@ export class KeepAlive {
     this.timeoutMs = timeoutMs
     this.heardMs = nowMs
     this.tickedMs = nowMs
+    this.spokeMs = nowMs
   }
 
   heard(nowMs: number): void {
@@ -34,14 +43,25 @@ export class KeepAlive {
     this.isWaiting = false
   }
 
+  heardPayload(): void {
+    this.hasNewPayload = true
+  }
+
+  /** This side has sent something at that time. */
+  spoke(atMs: number): void {
+    this.spokeMs = Math.max(this.spokeMs, atMs)
+  }
+
   tick(nowMs: number): Pulse {
+    const owesReceipt = this.hasNewPayload && nowMs - this.spokeMs >= RECEIPT_MS
+    this.hasNewPayload = false
     const elapsedMs = Math.min(nowMs - this.tickedMs, TICK_MS_MAX)
     this.tickedMs = nowMs
     if (this.isWaiting) {
       this.waitedMs += elapsedMs
       return this.waitedMs >= this.timeoutMs ? 'dead' : 'quiet'
     }
-    if (nowMs - this.heardMs < this.intervalMs) return 'quiet'
+    if (nowMs - this.heardMs < this.intervalMs) return owesReceipt ? 'ping' : 'quiet'
     this.isWaiting = true
     this.waitedMs = 0
     return 'ping'

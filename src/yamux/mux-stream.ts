@@ -2,7 +2,8 @@ import { assert } from '../std/assert.ts'
 import type { SessionConfig } from './config.ts'
 import { YamuxError } from './errors.ts'
 import { isMereView, ReceiveWindow } from './flow-control.ts'
-import { Flag, INITIAL_WINDOW_BYTES, TypeAndFlags, ResetReason } from './frame.ts'
+import type { WindowHost } from './flow-control.ts'
+import { Flag, TypeAndFlags, ResetReason } from './frame.ts'
 import type { FrameWriter } from './frame.ts'
 import type { Opener, AckBacklog } from './ack-backlog.ts'
 import type { SendScheduler } from './send-scheduler.ts'
@@ -18,11 +19,16 @@ export type HoldRefusal = 'held-too-much' | 'budget-spent'
 
 /** Writes the frames of a stream, and reports streams that this side reset. */
 export interface StreamWriter extends FrameWriter {
+  /**
+   * The time on the clock of `nowMs`, for measurements of the link that begin in a call of a
+   * stream. Without it they use the last `nowMs`.
+   */
+  clockMs?(): number
   gaveUp?(error: YamuxError): void
 }
 
 /** Shared by the streams of a session. */
-export interface StreamHost {
+export interface StreamHost extends WindowHost {
   readonly config: SessionConfig
   readonly writer: StreamWriter
   readonly gate: AckBacklog
@@ -72,7 +78,7 @@ export class MuxStream implements Stream, Opener, SenderStream {
     this.id = id
     this.state = state
     this.sender = new StreamSender(this, host.line)
-    this.receiveWindow = new ReceiveWindow(host.config.windowBytes)
+    this.receiveWindow = new ReceiveWindow(host)
   }
 
   get isClosed(): boolean {
@@ -231,12 +237,12 @@ export class MuxStream implements Stream, Opener, SenderStream {
 
   // Calls of the session.
 
-  /** The owner accepted the stream: sends ACK with the credit above the initial window. */
+  /** The owner accepted the stream: sends ACK. */
   acknowledge(): void {
     if (this.state !== 'offered') return
     assert(this.handler !== undefined, 'an accepted stream is given a handler at once')
     this.advance('ackSent')
-    this.host.writer.control(TypeAndFlags.ack, this.id, this.windowDelta)
+    this.host.writer.control(TypeAndFlags.ack, this.id, 0)
   }
 
   /** Resets the stream for a reason of this side, and reports it to the user. */
@@ -268,16 +274,10 @@ export class MuxStream implements Stream, Opener, SenderStream {
 
   // Calls of the sender.
 
-  /**
-   * Whether a data frame may be sent. The first one carries SYN, unless a window update must grant
-   * the credit of a larger window before.
-   */
+  /** Whether a data frame may be sent. The first one carries SYN. */
   ensureOpened(): boolean {
     if (this.state === 'offered') this.acknowledge()
-    if (this.state !== 'idle') return true
-    if (!this.claimSlot()) return false
-    if (this.windowDelta > 0) this.sendSyn()
-    return true
+    return this.state !== 'idle' || this.claimSlot()
   }
 
   sendData(payload: Uint8Array): void {
@@ -321,13 +321,9 @@ export class MuxStream implements Stream, Opener, SenderStream {
     return this.tinyFrames > TINY_FRAMES_MAX ? 'held-too-much' : refusal
   }
 
-  private get windowDelta(): number {
-    return this.host.config.windowBytes - INITIAL_WINDOW_BYTES
-  }
-
   private sendSyn(): void {
     this.advance('synSent')
-    this.host.writer.control(TypeAndFlags.syn, this.id, this.windowDelta)
+    this.host.writer.control(TypeAndFlags.syn, this.id, 0)
   }
 
   private sendRst(reason: number = ResetReason.none, text = ''): void {
@@ -391,6 +387,7 @@ export class MuxStream implements Stream, Opener, SenderStream {
     this.advance(event)
     this.sender.abandon()
     this.host.hold(-this.receiveWindow.heldBytes, 0)
+    this.host.growWindow(-this.receiveWindow.grownBytes)
     this.host.forget(this.id, this.isFinished)
     this.host.gate.leave(this)
     this.releaseSlot()

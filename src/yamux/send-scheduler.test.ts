@@ -2,6 +2,8 @@ import { expect, test } from 'vitest'
 import { SendScheduler } from './send-scheduler.ts'
 import type { Sender } from './send-scheduler.ts'
 
+const UNLIMITED = { isReached: false }
+
 /** Joins `line` for a number of turns and logs each. */
 function sender(line: SendScheduler, log: string[], name: string, turns: number): Sender {
   let left = turns
@@ -18,7 +20,7 @@ function sender(line: SendScheduler, log: string[], name: string, turns: number)
 }
 
 test('SendScheduler: streams take turns, one share each, until all are done', () => {
-  const line = new SendScheduler(60_000)
+  const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
   sender(line, log, 'a', 3)
@@ -30,7 +32,7 @@ test('SendScheduler: streams take turns, one share each, until all are done', ()
 })
 
 test('SendScheduler: a full transport interrupts the round, which then continues in order', () => {
-  const line = new SendScheduler(60_000)
+  const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
   sender(line, log, 'a', 2)
@@ -50,7 +52,7 @@ test('SendScheduler: a full transport interrupts the round, which then continues
 })
 
 test('SendScheduler: a turn that reports free space starts no nested round', () => {
-  const line = new SendScheduler(60_000)
+  const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
   const nested: Sender = {
@@ -69,7 +71,7 @@ test('SendScheduler: a turn that reports free space starts no nested round', () 
 })
 
 test('SendScheduler: reports a stall only if the transport accepts nothing', () => {
-  const line = new SendScheduler(60_000)
+  const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
   sender(line, log, 'a', 1)
@@ -82,7 +84,7 @@ test('SendScheduler: reports a stall only if the transport accepts nothing', () 
 })
 
 test('SendScheduler: a stream that left gets no turn', () => {
-  const line = new SendScheduler(60_000)
+  const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
   line.leave(sender(line, log, 'a', 1))

@@ -1,23 +1,26 @@
-/** A stream that waits for the transport. */
+import type { FlightLimit } from './flight-limit.ts'
+
+/** A stream that waits for the link. */
 export interface Sender {
-  /** Sends one share, and joins again if more is left. */
+  /** Sends one frame, and joins again if more is left. */
   takeTurn(): void
-  /** The transport accepted nothing for too long. */
+  /** The link carried nothing for too long. */
   stalled(): void
 }
 
 /**
- * Shares the transport fairly among the streams that wait for it: one share each, in turn.
+ * Shares the link fairly among the streams that wait for it: one frame each, in turn.
  *
  *              ┌──────── wants more: to the back ─────────┐
  *              ▼                                          │
- *     join ─▶ [ stream ][ stream ][ stream ] ─ front ─▶ takeTurn ─▶ transport
+ *     join ─▶ [ stream ][ stream ][ stream ] ─ front ─▶ takeTurn ─▶ link
  *                                                   until it is full
  *
- * It runs until all streams are served or the transport is full. So a stream that finds no other
- * one waiting, and the transport free, may send at once.
+ * The link is full at the limit of bytes in flight, or when the transport takes no more. A stream
+ * that finds no other one waiting, and the link free, may send at once.
  */
 export class SendScheduler {
+  readonly flight: FlightLimit
   private readonly line = new Set<Sender>()
   private readonly stallTimeoutMs: number
   private congested = false
@@ -25,7 +28,8 @@ export class SendScheduler {
   /** The time at which the full transport last accepted bytes. */
   private movedMs = 0
 
-  constructor(stallTimeoutMs: number) {
+  constructor(flight: FlightLimit, stallTimeoutMs: number) {
+    this.flight = flight
     this.stallTimeoutMs = stallTimeoutMs
   }
 
@@ -34,9 +38,18 @@ export class SendScheduler {
     return this.congested
   }
 
-  /** Whether a stream must wait: the transport is full, or others wait already. */
+  /** Whether the link is full. */
+  get isFull(): boolean {
+    return this.congested || this.flight.isReached
+  }
+
+  /** Whether a stream must wait: the link is full, or others wait already. */
   get isBusy(): boolean {
-    return this.congested || this.line.size > 0
+    return this.isFull || this.line.size > 0
+  }
+
+  has(sender: Sender): boolean {
+    return this.line.has(sender)
   }
 
   join(sender: Sender): void {
@@ -56,16 +69,19 @@ export class SendScheduler {
 
   /** Reports a stall to the waiting streams. */
   tick(nowMs: number): void {
-    if (!this.congested || nowMs - this.movedMs < this.stallTimeoutMs) return
+    const { congested, flight } = this
+    const sinceMs = congested ? this.movedMs : flight.pings.awaitedSinceMs
+    if (!this.isFull || nowMs - sinceMs < this.stallTimeoutMs) return
     for (const sender of this.line) sender.stalled()
   }
 
-  /* A loop over a Set includes members that are added meanwhile, at its end. */
-  private run(): void {
+  /** Serves the waiting streams until the link is full. */
+  run(): void {
     if (this.isRunning) return
     this.isRunning = true
+    // A loop over a Set includes members that are added meanwhile, at its end.
     for (const sender of this.line) {
-      if (this.congested) break
+      if (this.isFull) break
       this.line.delete(sender)
       sender.takeTurn()
     }

@@ -146,9 +146,13 @@ class Side implements SessionHost {
     this.peerName = role === 'client' ? 'server' : 'client'
     this.random = random
     this.capacityBytes = 1_000 + randomBelow(random, 400_000)
-    const windowBytes = INITIAL_WINDOW_BYTES + (random() < 0.5 ? 0 : 50_000)
+    const initialFlightBytes = random() < 0.3 ? Infinity : 16_384
     const limits = { unackedMax: 1 + randomBelow(random, 4), streamsMax: 12, acceptStreams: true }
-    this.session = new Session({ ...DEFAULT_SESSION_CONFIG, ...limits, windowBytes, role }, this, 0)
+    this.session = new Session(
+      { ...DEFAULT_SESSION_CONFIG, ...limits, initialFlightBytes, role },
+      this,
+      0,
+    )
   }
 
   chance(probability: number): boolean {

@@ -47,12 +47,6 @@ test('open: flushOpen sends SYN as a window update of 0', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|SYN 2 0'])
 })
 
-test('open: a larger window is granted with SYN, before the first data', () => {
-  const world = new World({ windowBytes: 300_000 })
-  world.open()[0].write(bytesOf('hi'))
-  expect(world.takeSent()).toEqual(['WindowUpdate|SYN 2 37856', 'Data 2 hi'])
-})
-
 test('open: the credit of a SYN adds to the window', () => {
   const world = new World()
   world.peer('WindowUpdate|SYN 1 100')
@@ -67,10 +61,10 @@ test('open: accepts SYN on a data frame with its payload', () => {
   expect(world.recorders[0]?.events).toEqual(['data hello'])
 })
 
-test('accept: sends one ACK at once, with the credit of a larger window', () => {
-  const world = new World({ windowBytes: 300_000 })
+test('accept: sends one ACK', () => {
+  const world = new World()
   world.peer('WindowUpdate|SYN 1 0')
-  expect(world.takeSent()).toEqual(['WindowUpdate|ACK 1 37856'])
+  expect(world.takeSent()).toEqual(['WindowUpdate|ACK 1 0'])
   world.streams[0]?.write(bytesOf('answer'))
   expect(world.takeSent()).toEqual(['Data 1 answer'])
 })
@@ -293,8 +287,8 @@ test('half-closed: is reset after 5 min without a frame of the peer', () => {
   stream.end()
   world.pass(299_000)
   world.peer('Data 2 x')
-  world.takeSent()
   world.pass(299_000)
+  world.takeSent()
   expect(events).toEqual(['data x'])
   world.pass(1_000)
   expect(events).toEqual(['data x', 'half-close-timeout'])
@@ -515,8 +509,19 @@ test('SYN ids may arrive out of order, because Go openers race to send', () => {
 test('ping: is answered at once with the same value, even if the transport is full', () => {
   const world = new World()
   world.session.setCongested(true)
-  world.peer('Ping|SYN 0 3735928559')
-  expect(world.takeSent()).toEqual(['Ping|ACK 0 3735928559'])
+  world.peer('Ping|SYN 0 7')
+  expect(world.takeSent()).toEqual(['Ping|ACK 0 7'])
+})
+
+/** The value of this side's nth ping, which asks for the peer's clock. */
+const nth = (count: number) => 2 ** 31 + count
+
+test('ping: one that asks for the clock gets it as the stream id, never 0', () => {
+  const world = new World()
+  world.peer(`Ping|SYN 0 ${nth(1)}`)
+  world.nowMs = 1_500.7
+  world.peer(`Ping|SYN 0 ${nth(2)}`)
+  expect(world.takeSent()).toEqual([`Ping|ACK 1 ${nth(1)}`, `Ping|ACK 1501 ${nth(2)}`])
 })
 
 test('ping: is sent after 30 s of silence, and 10 s later the session ends', () => {
@@ -525,7 +530,7 @@ test('ping: is sent after 30 s of silence, and 10 s later the session ends', () 
   world.pass(29_000)
   expect(world.takeSent()).toEqual([])
   world.pass(1_000)
-  expect(world.takeSent()).toEqual(['Ping|SYN 0 1'])
+  expect(world.takeSent()).toEqual([`Ping|SYN 0 ${nth(1)}`])
   world.pass(9_000)
   expect(world.session.isClosed).toBe(false)
   world.pass(1_000)
@@ -535,11 +540,10 @@ test('ping: is sent after 30 s of silence, and 10 s later the session ends', () 
 
 test('ping: the round trip time is measured at an interval, even of a busy peer', () => {
   const world = new World({ rttIntervalMs: 15_000 })
-  world.pass(1_000)
-  expect(world.takeSent()).toEqual(['Ping|SYN 0 1'])
+  expect(world.takeSent()).toEqual([`Ping|SYN 0 ${nth(1)}`])
   expect(world.session.rttMs).toBeUndefined()
   world.nowMs += 40
-  world.peer('Ping|ACK 0 1')
+  world.peer(`Ping|ACK 0 ${nth(1)}`)
   expect(world.session.rttMs).toBe(40)
   for (let second = 1; second < 15; second++) {
     world.pass(1_000)
@@ -547,7 +551,7 @@ test('ping: the round trip time is measured at an interval, even of a busy peer'
   }
   expect(world.takeSent()).toEqual([])
   world.pass(1_000)
-  expect(world.takeSent()).toEqual(['Ping|SYN 0 2'])
+  expect(world.takeSent()).toEqual([`Ping|SYN 0 ${nth(2)}`])
   expect(world.session.rttMs).toBe(40)
 })
 

@@ -64,24 +64,29 @@ export class Session {
   private isOver = false
   private isPeerGone = false
   private isGoingAway = false
-  private pings = 0
-  private pingedMs = 0
   private readonly rttIntervalMs: number
-  /** When the peer is pinged for the round trip time. */
-  private rttDueMs: number
-  /** The round trip time of the last ping, in milliseconds; undefined before the first pong. */
-  rttMs: number | undefined
-  /** The same over all pings, the last ones weighing most (RFC 6298 §2). */
-  smoothedRttMs: number | undefined
+  /** The payload that had been sent at the last tick. */
+  private tickedSentBytes = 0
 
   constructor(config: SessionConfig, host: SessionHost, nowMs: number) {
-    assert(config.windowBytes >= INITIAL_WINDOW_BYTES, 'a window is never below the initial one')
+    assert(config.windowBytesMax >= INITIAL_WINDOW_BYTES, 'a window is never below the initial one')
     this.host = host
     this.acceptsStreams = config.acceptStreams
     this.rttIntervalMs = config.rttIntervalMs ?? Number.POSITIVE_INFINITY
-    this.rttDueMs = config.rttIntervalMs === undefined ? Number.POSITIVE_INFINITY : nowMs
     this.streams = new StreamSet(config, host, nowMs)
     this.keepAlive = new KeepAlive(config.keepAliveIntervalMs, config.keepAliveTimeoutMs, nowMs)
+    // Ahead of all payload, so that it measures the empty link.
+    if (config.rttIntervalMs !== undefined) this.streams.flight.mark(nowMs)
+  }
+
+  /** The round trip time of the last ping; undefined before the first pong. */
+  get rttMs(): number | undefined {
+    return this.streams.flight.pings.rttMs
+  }
+
+  /** The same over all pings, the last ones weighing most. */
+  get smoothedRttMs(): number | undefined {
+    return this.streams.flight.pings.smoothedRttMs
   }
 
   /** Streams with something in flight, of both sides. Finished streams do not count. */
@@ -135,12 +140,16 @@ export class Session {
     if (this.isOver) return
     this.streams.nowMs = nowMs
     this.flood.tick()
+    const { sentBytes, pings } = this.streams.flight
+    this.keepAlive.spoke(sentBytes > this.tickedSentBytes ? nowMs : pings.sentMs)
+    this.tickedSentBytes = sentBytes
     const pulse = this.keepAlive.tick(nowMs)
     if (pulse === 'dead') {
       this.fail(new YamuxError('keep-alive-timeout'))
       return
     }
-    if (pulse === 'ping' || nowMs >= this.rttDueMs) this.ping(nowMs)
+    const isRttDue = nowMs - pings.sentMs >= this.rttIntervalMs
+    if (pulse === 'ping' || isRttDue) this.streams.flight.mark(nowMs)
     if (this.streams.size > 0) this.streams.tick(nowMs)
   }
 
@@ -161,6 +170,11 @@ export class Session {
    */
   setCongested(congested: boolean): void {
     if (!this.isOver) this.streams.line.setCongested(congested, this.streams.nowMs)
+  }
+
+  /** Whether the stream is open in at least one direction. */
+  has(streamId: number): boolean {
+    return this.streams.get(streamId) !== undefined
   }
 
   /** Refuses new streams of the peer and announces that. Open ones continue. */
@@ -188,7 +202,7 @@ export class Session {
       case FrameType.windowUpdate:
         return this.streamFrame(typeAndFlags, streamId, length)
       case FrameType.ping:
-        return this.pinged(typeAndFlags, length)
+        return this.pinged(typeAndFlags, streamId, length)
       case FrameType.goAway:
         return this.peerLeaves(length)
       default:
@@ -247,6 +261,7 @@ export class Session {
   }
 
   private payload(): void {
+    this.keepAlive.heardPayload()
     if (this.resetting !== undefined) return this.resetPayload(this.resetting)
     const stream = this.receiver
     if (stream === undefined) return
@@ -287,13 +302,15 @@ export class Session {
     }
   }
 
-  private pinged(typeAndFlags: number, value: number): void {
-    if ((typeAndFlags & Flag.syn) !== 0) {
-      if (this.count('ping')) this.host.control(TypeAndFlags.pong, 0, value)
-    } else if (value === this.pings) {
-      this.rttMs = this.streams.nowMs - this.pingedMs
-      const before = this.smoothedRttMs ?? this.rttMs
-      this.smoothedRttMs = before + (this.rttMs - before) / 8
+  /** The stream id of a pong may be the peer's clock (pings.ts). */
+  private pinged(typeAndFlags: number, streamId: number, value: number): void {
+    const { flight, line, nowMs } = this.streams
+    if ((typeAndFlags & Flag.syn) === 0) {
+      flight.answered(value, streamId, nowMs)
+      line.run()
+    } else if (this.count('ping')) {
+      this.keepAlive.spoke(nowMs)
+      flight.pings.answer(value, nowMs)
     }
   }
 
@@ -326,13 +343,6 @@ export class Session {
 
   private fail(error: YamuxError): void {
     this.close(goAwayCodeOf(error), error)
-  }
-
-  private ping(nowMs: number): void {
-    this.pings = (this.pings + 1) >>> 0
-    this.pingedMs = nowMs
-    this.rttDueMs = nowMs + this.rttIntervalMs
-    this.host.control(TypeAndFlags.ping, 0, this.pings)
   }
 }
 

@@ -1,6 +1,7 @@
 import { assert } from '../std/assert.ts'
 import { ByteQueue } from '../std/byte-queue.ts'
 import { SendWindow } from './flow-control.ts'
+import { HEADER_BYTES } from './frame.ts'
 import type { Sender, SendScheduler } from './send-scheduler.ts'
 
 /** What a sender needs from its stream. */
@@ -11,20 +12,20 @@ export interface SenderStream {
   sendFin(): void
   /** All written bytes were sent, and more may be written. */
   drained(): void
-  /** Bytes have waited for the transport for too long. */
+  /** Bytes have waited for the link for too long. */
   stalled(): void
 }
 
-/** Longer writes become several frames, so that a full transport is noticed between them. */
-const FRAME_BYTES_MAX = 65_536
-
-/** The number of bytes that a stream sends in one turn. */
-const TURN_BYTES = 65_536
+/**
+ * A stream that has not had to wait may send this much in each round trip ahead of the waiting
+ * ones, as a new flow does in fq_codel (RFC 8290 §4.1): a request, a keystroke, an event.
+ */
+const SPARSE_BYTES = 2_048
 
 /**
  * The outgoing half of a stream. Bytes wait for three things, in this order:
  *
- *     write ──▶ ( queue ) ──▶ slot? ─────▶ transport? ────▶ window? ──▶ data frame
+ *     write ──▶ ( queue ) ──▶ slot? ─────▶ link? ─────────▶ window? ──▶ data frame
  *     end ─────▶ after it     AckBacklog   SendScheduler   SendWindow
  *                             resume       takeTurn        granted      ◀── what ends the wait
  *
@@ -40,8 +41,11 @@ export class StreamSender implements Sender {
   private phase: 'open' | 'ending' | 'ended' = 'open'
   /** The last `write` returned false, so `drained` must follow. */
   private wantsDrain = false
-  /** The stream waits for a slot for its SYN, not for the transport. */
+  /** The stream waits for a slot for its SYN, not for the link. */
   private isHeld = false
+  /** The rest of SPARSE_BYTES. It is renewed when the session has delivered `renewalBytes`. */
+  private sparseBytes = 0
+  private renewalBytes = 0
 
   constructor(stream: SenderStream, line: SendScheduler) {
     this.stream = stream
@@ -90,12 +94,15 @@ export class StreamSender implements Sender {
   /** Continues after a wait for a slot or for credit. */
   resume(): void {
     this.isHeld = false
-    if (!this.line.isBusy) this.pump(Infinity)
+    this.pumpOutOfTurn()
     this.settle()
   }
 
   takeTurn(): void {
-    this.pump(TURN_BYTES)
+    const { flight } = this.line
+    this.pump(flight.frameBytes)
+    this.sparseBytes = 0
+    this.renewalBytes = flight.sentBytes
     if (this.queue.byteLength > 0) this.joinLine()
     else this.settle()
   }
@@ -106,12 +113,31 @@ export class StreamSender implements Sender {
 
   /** Whether nothing is queued and the next byte could be sent. */
   private get isWritable(): boolean {
-    return this.queue.byteLength === 0 && this.window.available > 0 && !this.line.isCongested
+    if (this.queue.byteLength > 0 || this.window.available === 0) return false
+    return !this.line.isFull || this.mayOvertake()
   }
 
   private enqueue(bytes: Uint8Array): void {
     this.queue.push(bytes)
-    if (!this.line.isBusy) this.pump(Infinity)
+    this.pumpOutOfTurn()
+  }
+
+  /** Sends what need not wait in the line. */
+  private pumpOutOfTurn(): void {
+    if (!this.line.isBusy) return this.pump(Infinity)
+    if (this.line.has(this) || !this.mayOvertake()) return
+    const { byteLength } = this.queue
+    this.pump(this.sparseBytes, true)
+    this.sparseBytes -= byteLength - this.queue.byteLength
+  }
+
+  private mayOvertake(): boolean {
+    const { flight, isCongested } = this.line
+    if (flight.deliveredBytes >= this.renewalBytes) {
+      this.sparseBytes = SPARSE_BYTES
+      this.renewalBytes = flight.sentBytes + 1
+    }
+    return this.sparseBytes > 0 && !isCongested
   }
 
   /** Whether more may be written. If not, `drained` follows. */
@@ -125,7 +151,7 @@ export class StreamSender implements Sender {
   private leavesWhole(byteCount: number): boolean {
     return (
       byteCount > 0 &&
-      byteCount <= FRAME_BYTES_MAX &&
+      byteCount <= this.line.flight.frameBytes &&
       this.queue.byteLength === 0 &&
       !this.line.isBusy &&
       this.mayOpen() &&
@@ -133,13 +159,15 @@ export class StreamSender implements Sender {
     )
   }
 
-  private pump(bytesMax: number): void {
+  private pump(bytesMax: number, isSparse = false): void {
+    const { line } = this
     let left = bytesMax
-    while (left > 0 && this.queue.byteLength > 0 && !this.line.isCongested) {
+    while (left > 0 && this.queue.byteLength > 0 && !(isSparse ? line.isCongested : line.isFull)) {
       if (!this.mayOpen() || this.window.available === 0) return
-      const payload = this.queue.shift(Math.min(left, this.window.available, FRAME_BYTES_MAX))
+      const frameBytes = Math.min(left, this.window.available, line.flight.frameBytes)
+      const payload = this.queue.shift(frameBytes)
       left -= payload.length
-      this.sendData(payload)
+      this.sendData(payload, isSparse)
     }
   }
 
@@ -148,9 +176,10 @@ export class StreamSender implements Sender {
     return !this.isHeld
   }
 
-  private sendData(payload: Uint8Array): void {
+  private sendData(payload: Uint8Array, isSparse = false): void {
     this.window.take(payload.length)
     this.stream.sendData(payload)
+    this.line.flight.sent(HEADER_BYTES + payload.length, isSparse)
   }
 
   private sendFin(): void {

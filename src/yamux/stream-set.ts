@@ -1,21 +1,27 @@
 import { IdMap } from '../std/id-map.ts'
+import { GROWN_SHARE } from './config.ts'
 import type { SessionConfig } from './config.ts'
 import type { YamuxError } from './errors.ts'
 import { MuxStream } from './mux-stream.ts'
 import type { HoldRefusal, StreamHost, StreamWriter } from './mux-stream.ts'
 import { AckBacklog } from './ack-backlog.ts'
+import { FlightLimit } from './flight-limit.ts'
+import type { FlightHost } from './flight-limit.ts'
 import { SendScheduler } from './send-scheduler.ts'
 
 /** The open streams of a session by id, and the parts that they share. */
-export class StreamSet implements StreamHost {
+export class StreamSet implements StreamHost, FlightHost {
   readonly config: SessionConfig
   readonly writer: StreamWriter
   readonly gate: AckBacklog
+  readonly flight: FlightLimit
   readonly line: SendScheduler
   nowMs: number
   private readonly byId = new IdMap<MuxStream>()
   private nextId: number
   private heldBytes = 0
+  /** The sum of all windows beyond their initial size. */
+  private grownBytes = 0
   private finishedCount = 0
 
   constructor(config: SessionConfig, writer: StreamWriter, nowMs: number) {
@@ -23,7 +29,8 @@ export class StreamSet implements StreamHost {
     this.writer = writer
     this.nowMs = nowMs
     this.gate = new AckBacklog(config.unackedMax)
-    this.line = new SendScheduler(config.writeStallTimeoutMs)
+    this.flight = new FlightLimit(this, config.initialFlightBytes)
+    this.line = new SendScheduler(this.flight, config.writeStallTimeoutMs)
     this.nextId = config.role === 'client' ? 1 : 2
   }
 
@@ -87,6 +94,27 @@ export class StreamSet implements StreamHost {
     const isAfforded = budget?.hold(byteCount, streamBytes) ?? true
     if (this.heldBytes > heldBytesMax) return 'held-too-much'
     return isAfforded ? undefined : 'budget-spent'
+  }
+
+  get rttMs(): number {
+    return this.flight.creditRttMs
+  }
+
+  get windowBytesMax(): number {
+    return this.config.windowBytesMax
+  }
+
+  clockMs(): number {
+    return this.writer.clockMs?.() ?? this.nowMs
+  }
+
+  growWindow(byteCount: number): boolean {
+    if (byteCount === 0) return true
+    const { budget, heldBytesMax } = this.config
+    const isAfforded = this.heldBytes + this.grownBytes + byteCount <= heldBytesMax * GROWN_SHARE
+    if ((byteCount > 0 && !isAfforded) || budget?.grow(byteCount) === false) return false
+    this.grownBytes += byteCount
+    return true
   }
 
   finished(): void {

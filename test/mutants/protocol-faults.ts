@@ -48,10 +48,26 @@ export const PROTOCOL_FAULTS: readonly Fault[] = [
   {
     name: 'one-stream-holds-the-line',
     file: 'src/yamux/stream-sender.ts',
-    search: 'this.pump(TURN_BYTES)',
+    search: 'this.pump(flight.frameBytes)',
     replace: 'this.pump(Infinity)',
     why: 'A download on a tunnel stops all other requests on it.',
     tests: [SESSION],
+  },
+  {
+    name: 'flight-limit-never-shrinks',
+    file: 'src/yamux/flight-limit.ts',
+    search: 'this.limitBytes = Math.min(this.limitBytes, wantedBytes)',
+    replace: 'void wantedBytes',
+    why: 'On a link that has become slow, small requests wait behind megabytes.',
+    tests: ['src/yamux/flight-limit.test.ts'],
+  },
+  {
+    name: 'receiver-stays-silent',
+    file: 'src/yamux/keep-alive.ts',
+    search: "owesReceipt ? 'ping' : 'quiet'",
+    replace: "'quiet'",
+    why: 'A sender on a slow link takes its healthy peer for dead.',
+    tests: ['src/yamux/flight-limit.test.ts'],
   },
   {
     name: 'bytes-held-uncounted',

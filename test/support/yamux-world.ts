@@ -75,7 +75,8 @@ export class World implements SessionHost {
   private readonly sent: string[] = []
 
   constructor(config: Partial<SessionConfig> = {}) {
-    const role = { role: 'server', acceptStreams: true } as const
+    // The limit of bytes in flight has tests of its own, on a simulated link.
+    const role = { role: 'server', acceptStreams: true, initialFlightBytes: Infinity } as const
     this.session = new Session({ ...DEFAULT_SESSION_CONFIG, ...role, ...config }, this, 0)
   }
 

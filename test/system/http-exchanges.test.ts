@@ -126,8 +126,8 @@ describe.each(Object.entries(GROUPS))('%s', (_group, group) => {
       if (!stopsNodes) afterAll(async () => idle(site))
 
       test.for(Object.entries(cases))('%s', async ([name, run], context) => {
-        if (WORKERS > 1 && AMONG_LOCAL_TUNNELS.has(name))
-          context.skip('a worker prefers its tunnels')
+        const { skip } = context
+        if (WORKERS > 1 && AMONG_LOCAL_TUNNELS.has(name)) skip('a worker prefers its tunnels')
         expect.hasAssertions()
         if (!concurrent) context.onTestFinished(async () => site.service.clear())
         await run(await startScene(site, protocol, place, context))

@@ -178,6 +178,8 @@ const message = (payload: Uint8Array): Uint8Array =>
 
 test('a WebSocket message that is too big ends its tunnel, and says so', async () => {
   const { node, wire } = await listener(['--upstream.limits.max-message-bytes', '600KiB'])
+  // The node begins with a ping.
+  await wire.bytes(14)
   wire.send(message(Buffer.alloc(600 * 1024 + 1)))
   const close = Buffer.from(await wire.rest(), 'latin1')
   expect([close[0], close.readUInt16BE(2)]).toEqual([0x88, 1009])

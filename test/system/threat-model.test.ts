@@ -188,6 +188,8 @@ test('An agent gets requests of its own endpoint only, and cannot open a stream'
   const agent = await dialPort(node.addresses.upstream)
   agent.send(REGISTER())
   await agent.until('\r\n\r\n')
+  // The node begins with a ping.
+  await agent.bytes(14)
   // A SYN of stream 1 gets an RST: agents open nothing.
   agent.send(frame('000100010000000100000000'))
   expect((await agent.bytes(14)).subarray(2).toString('hex')).toBe('000100080000000100000000')

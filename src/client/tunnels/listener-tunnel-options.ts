@@ -15,7 +15,7 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly runtime: MuxShared
   readonly backoff?: BackoffOptions
   /** The receive window of one stream, at least 256 KiB, which is the default. */
-  readonly windowBytes?: number
+  readonly windowBytesMax?: number
   readonly logger?: ClientLogger | undefined
   /** The nodes of the listener's other tunnels, which this one avoids. */
   readonly siblings?: () => readonly string[]

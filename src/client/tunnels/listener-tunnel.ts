@@ -235,7 +235,7 @@ export class ListenerTunnel implements NodeWaiter {
     const halfCloses = this.facts.node !== undefined
     const { features, renewInMs } = this.facts
     const peerReadsReasons = features.has('failure-reasons')
-    const { runtime, windowBytes = SESSION_CONFIG.windowBytes } = this.options
+    const { runtime, windowBytesMax = SESSION_CONFIG.windowBytesMax } = this.options
     const { peerAddress } = transport
     transport.keepAlive(this.keepsAlive)
     let renewal: TokenRenewal | undefined
@@ -249,7 +249,7 @@ export class ListenerTunnel implements NodeWaiter {
           this.lost(conn, error)
         },
       },
-      { runtime, config: { ...SESSION_CONFIG, windowBytes, peerReadsReasons } },
+      { runtime, config: { ...SESSION_CONFIG, windowBytesMax, peerReadsReasons } },
     )
     if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)
     renewal?.schedule(renewInMs)

@@ -47,7 +47,7 @@ export function buildTunnels(
     passesTls: config.proxy.tls.passthrough !== 'off',
     limits: config.upstream.limits,
     ...foundation.limits.forPort('upstream'),
-    windowBytes: config.stream.maxWindowSize,
+    windowBytesMax: config.stream.maxWindowSize,
   })
   return { upstream, placement, claimedHosts }
 }

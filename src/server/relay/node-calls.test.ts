@@ -17,7 +17,7 @@ import { encodeCallPreamble } from './preamble.ts'
 import { RelaySessions } from './relay-sessions.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 
-const BUDGET = { hold: () => true }
+const BUDGET = { hold: () => true, grow: () => true }
 
 interface Member {
   readonly calls: NodeCalls

@@ -49,7 +49,7 @@ function relaySessions({ to, registry, lost, dialled }: SessionsOptions = {}): R
       dialled?.push(address)
       return new TcpTransport(connect(to as HostPort))
     },
-    budget: { hold: () => true },
+    budget: { hold: () => true, grow: () => true },
     limited: () => {},
     isAuthenticated: false,
   })

@@ -23,7 +23,12 @@ import { RelayedLogins } from './relayed-logins.ts'
 import { RelayedRequest, type RelayParts, type RelayWorkers } from './relayed-request.ts'
 
 /** Between nodes a silent peer is noticed sooner than by gossip. */
-const TIMING = { ...DEFAULT_SESSION_CONFIG, keepAliveIntervalMs: 2_000, keepAliveTimeoutMs: 4_000 }
+const TIMING = {
+  ...DEFAULT_SESSION_CONFIG,
+  keepAliveIntervalMs: 2_000,
+  keepAliveTimeoutMs: 4_000,
+  rttIntervalMs: 30_000,
+}
 const DIALER_CONFIG = { ...TIMING, role: 'client', acceptStreams: false } as const
 const OWNER_CONFIG = { ...TIMING, role: 'server', acceptStreams: true } as const
 

@@ -18,13 +18,13 @@ const RTT_INTERVAL_MS = 30_000
 export function tunnelSessionConfig(
   limits: UpstreamLimits,
   budget: HeldBudget,
-  windowBytes: number,
+  windowBytesMax: number,
 ): TunnelSessionConfig {
   const foreign = {
     ...DEFAULT_SESSION_CONFIG,
     role: 'server',
     acceptStreams: false,
-    windowBytes,
+    windowBytesMax,
     streamsMax: limits.maxStreamsPerTunnel,
     unackedMax: limits.maxUnackedStreams,
     heldBytesMax: limits.maxBufferedBytes,

@@ -54,7 +54,7 @@ class TunnelPair {
       agent,
       requests: this.requests,
       movesFirst,
-      config: tunnelSessionConfig(LIMITS, { hold: () => true }, 262_144),
+      config: tunnelSessionConfig(LIMITS, { hold: () => true, grow: () => true }, 262_144),
       acceptsStreams: false,
       tokenExpiresAtMs: Number.POSITIVE_INFINITY,
       tenantId: '',

@@ -98,8 +98,8 @@ class World {
       limits: LIMITS,
       guard: this.guard(),
       exceeded: new ExceededLimits(metrics, logger),
-      budget: { hold: () => true },
-      windowBytes: 262_144,
+      budget: { hold: () => true, grow: () => true },
+      windowBytesMax: 262_144,
     })
   }
 

@@ -82,7 +82,7 @@ export interface UpstreamPortOptions {
   /** Shared with the relay sessions, which hold responses as well. */
   readonly budget: HeldBudget
   /** How many bytes may be in flight to this side on one stream of a tunnel. */
-  readonly windowBytes: number
+  readonly windowBytesMax: number
 }
 
 const PASSES_NO_TLS = 'clients of this node get no TLS connections: proxy.tls.passthrough is off'
@@ -137,7 +137,7 @@ export class UpstreamPort {
       endpointMachines,
       events: new TunnelEvents(options.emit),
       limits: tunnelLimits,
-      sessionConfig: tunnelSessionConfig(limits, options.budget, options.windowBytes),
+      sessionConfig: tunnelSessionConfig(limits, options.budget, options.windowBytesMax),
     })
     this.acceptor = new WebSocketAcceptor(
       ({ headers }) => ({ ...placement.fields(), ...announcements.responseFields(headers) }),

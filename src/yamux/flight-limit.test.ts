@@ -1,0 +1,135 @@
+import { describe, expect, test } from 'vitest'
+import { SimulatedLink } from '../../test/support/simulated-link.ts'
+
+/** Sessions on links with a rate and a delay, in virtual time. */
+
+const GRID = [32, 2_000, 20_000, 200_000]
+  .flatMap((kbits) => [2, 40, 200, 600].map((rttMs) => ({ kbits, rttMs })))
+  .filter(({ kbits, rttMs }) => kbits * rttMs < 100_000_000)
+
+/** Long enough for many round trips and frames. */
+const durationOf = ({ kbits, rttMs }) => Math.max(50 * rttMs, kbits < 100 ? 120_000 : 4_000)
+
+/** The time of the smallest limit on the link, the round trip and its queue. */
+const fairRequestMs = ({ kbits, rttMs }) => (4_096 * 8) / kbits + 2 * rttMs + 70
+
+function mostPerSecond(timesMs: readonly number[]): number {
+  return Math.max(
+    ...timesMs.map((atMs, i) => timesMs.findLastIndex((t) => t < atMs + 1_000) - i + 1),
+  )
+}
+
+describe.each(GRID)('FlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
+  test.each([
+    ['one transfer', 1, false],
+    ['eight transfers', 8, false],
+    ['eighty transfers to a Go-like peer', 80, true],
+  ])('%s fill the link, and a small request passes', (_, count, goLike) => {
+    const link = new SimulatedLink({ ...shape, goLike })
+    for (let i = 0; i < count; i++) link.node.pour()
+    // Each new stream may send its first bytes at once.
+    link.run(durationOf(shape) / 2 + (count * 2_048 * 8) / shape.kbits)
+    const { toAgent, requestMs } = link.measure(durationOf(shape))
+    expect(link.errors).toEqual([])
+    expect(toAgent).toBeGreaterThan(0.9)
+    expect(requestMs).toBeLessThan(fairRequestMs(shape))
+    expect(mostPerSecond(link.node.pingsMs)).toBeLessThanOrEqual(100)
+  })
+
+  test('both directions carry a transfer at once, and a small request passes', () => {
+    const link = new SimulatedLink(shape)
+    link.agent.pour()
+    link.run(durationOf(shape) / 4)
+    link.node.pour()
+    link.run(durationOf(shape) / 2)
+    const { toAgent, toNode, requestMs } = link.measure(durationOf(shape))
+    expect(link.errors).toEqual([])
+    expect(Math.min(toAgent, toNode)).toBeGreaterThan(0.6)
+    expect(requestMs).toBeLessThan(2 * fairRequestMs(shape))
+  })
+})
+
+test.each([false, true])('FlightLimit: follows a link that changes (Go-like: %s)', (goLike) => {
+  const link = new SimulatedLink({ kbits: 20_000, rttMs: 40, goLike })
+  for (let i = 0; i < 8; i++) link.node.pour()
+  link.run(5_000)
+  const changes = [
+    { kbits: 500, rttMs: 40 },
+    { kbits: 20_000, rttMs: 40 },
+    { kbits: 20_000, rttMs: 240 },
+    { kbits: 5_000, rttMs: 40 },
+  ]
+  for (const shape of changes) {
+    link.node.bytesPerSecond = shape.kbits * 125
+    link.node.delayMs = shape.rttMs - link.agent.delayMs
+    link.run(15_000)
+    const { toAgent, requestMs } = link.measure(15_000)
+    expect({ shape, isUsed: toAgent > 0.85 }).toEqual({ shape, isUsed: true })
+    expect(requestMs).toBeLessThan(fairRequestMs(shape))
+  }
+  expect(link.errors).toEqual([])
+})
+
+test('FlightLimit: the queue of a Go-like peer on the way back does not starve a transfer', () => {
+  const link = new SimulatedLink({ kbits: 2_000, rttMs: 40, goLike: true })
+  link.agent.pour()
+  link.run(3_000)
+  link.node.pour()
+  link.run(15_000)
+  const { toAgent, toNode } = link.measure(60_000)
+  expect(Math.min(toAgent, toNode)).toBeGreaterThan(0.4)
+})
+
+test('FlightLimit: small exchanges cause no pings', () => {
+  const link = new SimulatedLink({ kbits: 2_000, rttMs: 40 })
+  link.measure(10_000)
+  // One of each side measures the link at the start.
+  expect([link.node.pingsMs, link.agent.pingsMs]).toEqual([[0], [0]])
+})
+
+test('FlightLimit: small requests that fill the link leave a share to a transfer', () => {
+  const link = new SimulatedLink({ kbits: 100, rttMs: 40 })
+  link.node.pour()
+  link.run(5_000)
+  let answers = 0
+  const ask = (): void => link.node.ask(() => (answers++, ask()))
+  for (let i = 0; i < 250; i++) ask()
+  link.run(10_000)
+  const before = link.agent.receivedBytes - answers
+  link.run(30_000)
+  expect((link.agent.receivedBytes - answers - before) / 30 / 12_500).toBeGreaterThan(0.15)
+})
+
+test('Session: a sender whose own pings wait behind its payload hears from the receiver', () => {
+  const link = new SimulatedLink({
+    kbits: 32,
+    rttMs: 600,
+    config: { initialFlightBytes: Infinity },
+  })
+  link.node.pour()
+  link.run(120_000)
+  expect(link.errors).toEqual([])
+  expect(link.agent.receivedBytes).toBeGreaterThan(400_000)
+})
+
+test('Session: both ends notice within 10 s that a full link has died', () => {
+  const link = new SimulatedLink({ kbits: 2_000, rttMs: 40 })
+  link.node.pour()
+  link.run(5_500)
+  link.node.delayMs = Infinity
+  link.agent.delayMs = Infinity
+  link.run(10_000)
+  expect(link.node.errors).toContain('keep-alive-timeout')
+  expect(link.agent.errors).toContain('keep-alive-timeout')
+})
+
+test('Session: a stream is reset when its peer talks but answers no ping', () => {
+  const link = new SimulatedLink({ kbits: 2_000, rttMs: 40, goLike: true })
+  link.node.delayMs = Infinity
+  link.node.pour()
+  for (let i = 0; i < 70; i++) {
+    link.agent.ask(() => {})
+    link.run(1_000)
+  }
+  expect(link.node.errors).toEqual(['write-stalled'])
+})
