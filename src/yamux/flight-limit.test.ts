@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { SimulatedLink } from '../../test/support/simulated-link.ts'
+import { Recorder } from '../../test/support/yamux-world.ts'
 
 /** Sessions on links with a rate and a delay, in virtual time. */
 
@@ -132,4 +133,13 @@ test('Session: a stream is reset when its peer talks but answers no ping', () =>
     link.run(1_000)
   }
   expect(link.node.errors).toEqual(['write-stalled'])
+})
+
+test('Session: a finished stream delivers what waits for a slow link', () => {
+  const link = new SimulatedLink({ kbits: 32, rttMs: 600 })
+  const stream = link.node.session.open(new Recorder(), 0)
+  stream.write(new Uint8Array(100_000))
+  stream.finish()
+  link.run(60_000)
+  expect(link.agent.receivedBytes).toBe(100_000)
 })

@@ -287,6 +287,7 @@ export class MuxStream implements Stream, Opener, SenderStream {
       flags = Flag.syn
     }
     this.host.writer.data(flags, this.id, payload)
+    if (this.isFinishing) this.renewHalfClose()
   }
 
   /** Sends FIN in its own frame: Go peers process the FIN of a data frame before its payload. */
