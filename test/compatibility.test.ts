@@ -46,7 +46,7 @@ cluster.gossip.interval = 100ms
 cluster.gossip.max_packet_size = 1400
 proxy.bind_addr = :8000
 proxy.advertise_addr
-proxy.timeout = 30s
+proxy.timeout = 2m10s ≠ 30s
 proxy.access_log.level = info
 proxy.access_log.disable
 proxy.access_log.request_headers.allow_list
@@ -117,7 +117,7 @@ access_log.disable
 `
 
 const HTTP_LISTENER = `
-timeout = 10s
+timeout = 2m ≠ 10s
 ${ACCESS_LOG}
 access_log.request_headers.allow_list
 access_log.request_headers.block_list

@@ -259,7 +259,7 @@ export class Agent implements Reloadable<AgentConfig> {
   }
 
   private tunnelOptions(
-    { endpointId, hosts, affinity, weight, priority, labels }: ListenerConfig,
+    { endpointId, hosts, affinity, weight, priority, labels, ...listener }: ListenerConfig,
     listenerId: string,
     features: readonly AgentFeature[],
   ) {
@@ -286,6 +286,7 @@ export class Agent implements Reloadable<AgentConfig> {
         affinity: parseAffinityMode(affinity),
         share: { weight, priority },
         labels: new Map(labels),
+        timeoutMs: listener.protocol === 'http' ? listener.timeoutMs : undefined,
       }),
       ...(tenantId !== '' && { tenantId }),
     }

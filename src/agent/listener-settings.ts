@@ -4,9 +4,11 @@ import { duration, flag, integer } from '../config/schema/number-fields.ts'
 import { list, section } from '../config/schema/section.ts'
 import { CLAIMED_HOSTS_MAX } from '../announcement/claimed-hosts.ts'
 import { choice, text } from '../config/schema/text-fields.ts'
+import { AGENT_TIMEOUT_MS } from '../http1/response-timeout.ts'
 import { accessLogSection, connectionLogSection } from '../log/access-log-settings.ts'
 import { labelList } from '../net/label-settings.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
+import { DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
 import { clientTlsSection } from '../net/tls/settings.ts'
 import {
   isTcpServiceAddress,
@@ -113,11 +115,12 @@ export const listenerFields = {
   ...balancingFields,
   timeoutMs: duration({
     basic: true,
-    default: '10s',
+    default: `${AGENT_TIMEOUT_MS}ms`,
     required: true,
     help:
       'How long the service may take to begin its response, counted from the last byte of the ' +
-      'request; then the client gets a 504.',
+      'request that it took; then the client gets a 504. At the default value, a grpc-timeout of ' +
+      'up to 1h extends it. For tcp and tls listeners: the time to connect, by default 10s.',
   }),
   accessLog: accessLogSection,
   httpClient: httpClientSection,
@@ -153,6 +156,7 @@ export const listenerSection = section(
     ...listenerFields,
   },
   {
+    defaults: ({ protocol }) => (protocol === 'http' ? {} : { timeoutMs: DIAL_TIMEOUT_MS }),
     *check({ protocol, addr, affinity, proxyProtocol: header }) {
       if (protocol === 'http') {
         if (header !== 'none') yield { at: 'proxyProtocol', text: HEADER_FOR_TCP }
@@ -171,7 +175,7 @@ export const tcpListenerFields = {
   hosts: hostsSetting,
   timeoutMs: duration({
     basic: true,
-    default: '10s',
+    default: `${DIAL_TIMEOUT_MS}ms`,
     required: true,
     help: 'How long the service may take to accept a connection. Open ones have no limit.',
   }),

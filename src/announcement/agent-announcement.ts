@@ -46,6 +46,8 @@ export interface AgentAnnouncement extends ListenerShare {
   readonly labels: ReadonlyMap<string, string>
   /** The affinity that the listener asks for (affinity-mode.ts). */
   readonly affinity: AffinityMode
+  /** How long the listener waits for a response of its service, if it announced that. */
+  readonly timeoutMs?: number | undefined
 }
 
 /** For agents that announce nothing: those of the deployed Piko and of builds before the field. */
@@ -75,6 +77,7 @@ function fieldText({
   affinity,
   weight,
   priority,
+  timeoutMs,
   ...texts
 }: AgentAnnouncement): string {
   const members: [string, Member['value'], ReadonlyMap<string, string>?][] = [
@@ -87,6 +90,7 @@ function fieldText({
   if (affinity.kind !== 'none') members.push(['affinity', formatAffinityMode(affinity)])
   if (weight !== DEFAULT_SHARE.weight) members.push(['weight', weight])
   if (priority !== DEFAULT_SHARE.priority) members.push(['priority', priority])
+  if (timeoutMs !== undefined) members.push(['timeout', Math.ceil(timeoutMs)])
   if (labels.size > 0) members.push(['labels', true, labels])
   const told = members.filter(([, value]) => value !== '')
   return serializeDictionary(
@@ -119,7 +123,8 @@ export function parseAgent(field: string): AgentAnnouncement | { readonly flaw: 
   }
   const flawed = Object.entries(agent).find(([, value]) => value === undefined)?.[0]
   if (flawed !== undefined) return { flaw: `${MEMBER_NAMES[flawed] ?? flawed} is malformed` }
-  return agent as AgentAnnouncement
+  const timeoutMs = members.get('timeout')?.value
+  return { ...agent, ...(typeof timeoutMs === 'number' && { timeoutMs }) } as AgentAnnouncement
 }
 
 const MEMBER_NAMES: Readonly<Record<string, string>> = { listenerId: 'id' }

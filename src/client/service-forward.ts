@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { pipeline } from 'node:stream'
 import type { ServiceFailure } from '../announcement/service-failure.ts'
-import { describeServiceFailure } from '../net/socket/dial-failure.ts'
+import { describeServiceFailure, DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
 import {
   type ServiceDialer,
   type SocketAddress,
@@ -15,9 +15,6 @@ import type { Stream } from '../yamux/session.ts'
 import type { Connection } from './connection.ts'
 import { readTls } from './connect/connect-target.ts'
 import { PikoError } from './connect/piko-error.ts'
-
-/** How long a service may take to accept a connection. */
-const SERVICE_TIMEOUT_MS = 10_000
 
 /** A service behind a listener, and how to connect to it. */
 export interface ForwardedService {
@@ -48,7 +45,7 @@ export class ServiceForward {
       service: this.service.address,
       dialer: this.service.dialer,
       halfCloses,
-      timeoutMs: SERVICE_TIMEOUT_MS,
+      timeoutMs: DIAL_TIMEOUT_MS,
       closed: (closed, failure) => {
         this.connections.delete(closed)
         if (failure !== undefined) this.failed(failure)

@@ -291,17 +291,55 @@ test('forwarding → over: a response that is not HTTP is a 502, and is reported
   expect(socket().isDestroyed).toBe(true)
 })
 
-test('forwarding → over: no response in time is a 504; each byte of the body renews it', () => {
+test('forwarding → over: no response in time is a 504, counted from the end of the body', () => {
   const { receive, exchange, stream, closed } = start()
   expect(exchange.dueMs).toBe(Number.POSITIVE_INFINITY)
   receive(POST)
   expect(exchange.dueMs - performance.now()).toBe(10_000)
   vi.advanceTimersByTime(9_000)
-  receive('bo')
+  receive('body')
   expect(exchange.dueMs - performance.now()).toBe(10_000)
   exchange.expired()
   expect(stream.calls).toEqual([expect.stringMatching(/^HTTP\/1.1 504 /), 'end'])
   expect(closed).toHaveBeenCalledTimes(1)
+})
+
+test('forwarding: the time does not run while the client owes a part of the body', () => {
+  const { receive, exchange, stream } = start()
+  receive('POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n')
+  vi.advanceTimersByTime(10_000)
+  exchange.expired()
+  expect(stream.calls).toEqual([])
+  receive('0\r\n\r\n')
+  expect(exchange.dueMs - performance.now()).toBe(10_000)
+})
+
+test('forwarding: a service has more time when it takes bytes, and is late when it stops', () => {
+  const { receive, exchange, stream, socket, pool } = start()
+  receive(POST)
+  vi.advanceTimersByTime(9_000)
+  pool.user?.drained()
+  expect(exchange.dueMs - performance.now()).toBe(10_000)
+  socket().needsDrain = true
+  exchange.expired()
+  expect(stream.calls[0]).toMatch(/^HTTP\/1.1 504 /)
+})
+
+test.each([
+  ['', true],
+  ['HTTP/1.1 100 Continue\r\n\r\n', false],
+])('forwarding: behind Expect and the response %j the service is late: %s', (response, isLate) => {
+  const { receive, respond, exchange, failed } = start()
+  receive(POST.replace('Host', 'Expect: 100-continue\r\nHost'))
+  respond(response)
+  exchange.expired()
+  expect(failed).toHaveBeenCalledTimes(Number(isLate))
+})
+
+test('forwarding: a grpc-timeout extends the default', () => {
+  const { receive, exchange } = start({ timeoutMs: 120_000 })
+  receive(GET.replace('Host', 'grpc-timeout: 5M\r\nHost'))
+  expect(exchange.dueMs - performance.now()).toBe(300_000)
 })
 
 test('forwarding: a response that has begun in time has no deadline', () => {

@@ -1,10 +1,11 @@
 import type { Socket } from 'node:net'
 import type { ServiceFailure } from '../../announcement/service-failure.ts'
 import { BodyDecoder, type BodyHandler } from '../../http1/body/body-decoder.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import { type Fields, fieldValue } from '../../http1/head/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { HeadReader } from '../../http1/head/head-reader.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
+import { agentTimeoutMs } from '../../http1/response-timeout.ts'
 import {
   badRequest,
   errorResponseBytes,
@@ -36,7 +37,7 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   readonly http2: Pick<Http2Pool, 'obtain'> | undefined
   /** Whether clients can end each direction of an upgraded connection separately. */
   readonly halfCloses: boolean
-  /** How long to wait for the response behind the last byte of the request; 0: without end. */
+  /** How long the service may neither take bytes of the request nor respond; 0: without end. */
   readonly timeoutMs: number
   readonly reasons: FailureReasons
   /** The service could not be reached, or gave no whole response. */
@@ -110,6 +111,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   /** Whether the stream carried the notice that a client connection has ended, not a request. */
   isNotice = false
   requestBytes = 0
+  private timeoutMs = 0
   seat = 0
   dueMs = Number.POSITIVE_INFINITY
 
@@ -141,7 +143,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.owedBytes += bytes.length
     if (state.kind === 'reading') this.readHead(state.heads, bytes)
     else if (state.kind === 'forwarding') this.forward(state, bytes)
-    if (!this.isServiceFull) this.drained()
+    if (!this.isServiceFull) this.returnCredit()
   }
 
   /**
@@ -177,6 +179,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   private startForwarding(request: ServiceRequest, rest: Uint8Array): void {
     const { headBytesMax: trailerBytesMax } = this.options
     this.head = request.head
+    this.timeoutMs = agentTimeoutMs(this.options.timeoutMs, request.head.fields)
     this.response.trace = request.trace
     const body = new BodyDecoder(request.framing, this.bodyHandler, {
       decodeLatin1,
@@ -230,7 +233,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     state.carrier = carrier
     if (state.trailers !== undefined) carrier.end(state.trailers)
     for (const bytes of state.held.splice(0)) this.forward(state, bytes)
-    if (!this.isServiceFull) this.drained()
+    if (!this.isServiceFull) this.returnCredit()
   }
 
   /**
@@ -259,6 +262,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     },
     end: (trailers) => {
       if (this.state.kind === 'forwarding') this.state.trailers = trailers
+      this.renewDeadline()
       this.carrier?.end(trailers)
     },
   }
@@ -271,6 +275,11 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   drained(): void {
+    if (this.state.kind === 'forwarding') this.renewDeadline()
+    this.returnCredit()
+  }
+
+  private returnCredit(): void {
     const { owedBytes } = this
     this.owedBytes = 0
     if (owedBytes > 0) this.stream.consumed(owedBytes)
@@ -285,7 +294,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     const splice = new Splice(stream, service, () => this.finish(), options.halfCloses)
     options.connections.add(splice)
     this.setState({ kind: 'spliced', splice })
-    this.drained()
+    this.returnCredit()
     for (const bytes of state.held) splice.data(bytes)
   }
 
@@ -306,10 +315,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.fail(this.options.reasons.lost(error))
   }
 
-  /** No response has begun in time. */
+  /** No response has begun in time. While the client is awaited, its next bytes start the time. */
   expired(): void {
-    const { timeoutMs, reasons } = this.options
-    if (this.response.status === 0) this.fail(reasons.late(timeoutMs))
+    if (this.response.status !== 0 || this.awaitsClient) return
+    this.fail(this.options.reasons.late(this.timeoutMs))
   }
 
   // Response.
@@ -358,7 +367,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   private renewDeadline(): void {
-    const { timeoutMs } = this.options
+    const { timeoutMs } = this
     if (timeoutMs > 0) this.dueMs = performance.now() + timeoutMs
   }
 
@@ -375,6 +384,15 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   /** Whether the tunnel gets no more credit until `drained`. */
   private get isServiceFull(): boolean {
     return this.state.kind === 'forwarding' && this.state.carrier?.needsDrain !== false
+  }
+
+  /** Whether the service has all that came of the body, and the client owes the rest. */
+  private get awaitsClient(): boolean {
+    const { state } = this
+    if (state.kind !== 'forwarding' || state.body.done || this.isServiceFull) return false
+    // RFC 9110 §10.1.1: the client may be waiting for the service's 100.
+    const isExpecting = fieldValue(state.request.fields, 'expect') !== undefined
+    return !isExpecting || this.requestBytes > 0 || this.response.hasContinued
   }
 
   private hasNoBody({ body }: Forwarding): boolean {

@@ -24,6 +24,8 @@ export class ServiceResponse implements ResponseHandler {
   status = 0
   fields: Fields = []
   byteCount = 0
+  /** Whether the service has asked for the request's body with a 100. */
+  hasContinued = false
   /** Whether the service accepts another request on the same connection. */
   keepsAlive = false
   /** Whether the stream accepted the last write without queueing it. */
@@ -37,6 +39,7 @@ export class ServiceResponse implements ResponseHandler {
   }
 
   informational(head: ResponseHead): void {
+    this.hasContinued ||= head.status === 100
     this.headText = formatHead(head, withoutHopByHop(head.fields))
     this.flush()
   }

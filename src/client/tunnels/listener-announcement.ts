@@ -27,6 +27,8 @@ export interface AnnouncementOptions {
   readonly affinity?: AffinityMode | undefined
   /** Default: the same part of the requests as other listeners have. */
   readonly share?: ListenerShare | undefined
+  /** How long the listener waits for a response of its service. */
+  readonly timeoutMs?: number | undefined
 }
 
 /** Names a listener to the nodes, for as long as its service keeps its sessions. */
@@ -46,6 +48,7 @@ export function listenerAnnouncement(options: AnnouncementOptions = {}): string 
     features: new Set([...TUNNEL_FEATURES, ...features]),
     labels,
     affinity,
+    timeoutMs: options.timeoutMs,
     ...share,
   })
 }

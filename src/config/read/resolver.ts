@@ -77,6 +77,10 @@ export class Resolver {
     const config: Record<string, unknown> = Object.fromEntries(values)
     settleContents(keys.children, config, { diagnostics: this.diagnostics, origins })
     this.variables.settle(keys.children, config, origins)
+    settleDefaults(section.options.defaults?.(config) ?? {}, config, {
+      children: keys.children,
+      origins,
+    })
     if (this.diagnostics.list.length === before) {
       for (const diagnostic of section.options.check?.(config) ?? []) {
         const { place, text, origin } = this.locate(diagnostic, settingPath, entries)
@@ -200,6 +204,18 @@ export class Resolver {
 
   private flagsOf(path: readonly string[]): readonly FlagText[] {
     return this.flags.get(flagName(path)) ?? []
+  }
+}
+
+/** Gives settings that neither a flag nor the file sets the defaults that depend on others. */
+function settleDefaults(
+  defaults: Readonly<Record<string, unknown>>,
+  config: Record<string, unknown>,
+  { children, origins }: { children: readonly Child[]; origins: SectionOrigins },
+): void {
+  for (const child of children.filter(({ key }) => key in defaults)) {
+    const isWritten = origins.settingPathOf(child).node?.kind === 'text'
+    if (!isWritten && origins.flagOf(child) === undefined) config[child.key] = defaults[child.key]
   }
 }
 

@@ -58,6 +58,8 @@ export interface SectionOptions<Fields extends Shape = Shape> {
   readonly off?: string
   /** When changed values of all settings below take effect. */
   readonly reload?: Reload
+  /** Defaults that depend on other settings of the section, by key. */
+  defaults?(config: ConfigOf<Section<Fields>>): Readonly<Record<string, unknown>>
   /** Called if every field is valid by itself. */
   check?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
   /** Warnings about a valid section: settings that have no effect. */

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import { connect as connectTls, TLSSocket } from 'node:tls'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
 import { SocketDialer } from '../socket/socket-dialer.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import { Http2Connection } from './http2-connection.ts'
@@ -27,11 +28,6 @@ interface Dial {
   cancel: () => void
 }
 
-const DIAL_TIMEOUT_MS = 10_000
-const DIAL_TIMED_OUT = Object.assign(new Error('connect ETIMEDOUT'), {
-  code: 'ETIMEDOUT',
-  syscall: 'connect',
-})
 /** How long a service that chose HTTP/1.1 is not offered HTTP/2 again. */
 const HTTP1_MEMORY_MS = 10 * 60_000
 /** The share of the maximum age by which connections may expire sooner. */

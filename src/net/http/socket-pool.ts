@@ -5,7 +5,8 @@ import type { HostPort } from '../../std/host-port.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import { PooledSocket } from './pooled-socket.ts'
 import type { PooledSocketHandler } from './pooled-socket.ts'
-import { SocketDialer } from '../socket/socket-dialer.ts'
+import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
+import { type Dialled, SocketDialer, type SocketOptions } from '../socket/socket-dialer.ts'
 import type { TickFlush } from '../loop/tick-flush.ts'
 
 export interface SocketPoolOptions {
@@ -168,9 +169,8 @@ export class SocketPool {
   }
 
   private connect(pooled: PooledSocket, onread: OnReadOpts | undefined): void {
-    const { address, tls, keepAliveMs } = this.options
+    const { tls, keepAliveMs } = this.options
     this.limitAge(pooled)
-    const host = address.host === '' ? 'localhost' : address.host
     const options = {
       allowHalfOpen: true,
       noDelay: true,
@@ -179,15 +179,33 @@ export class SocketPool {
       // A TLS socket has its own buffers.
       ...(onread !== undefined && tls === undefined && { onread }),
     }
-    pooled.dial((done) =>
-      this.dialer.dial({ host, port: address.port }, options, (outcome) =>
-        done(
-          tls === undefined || !(outcome instanceof Socket)
-            ? outcome
-            : connectTls({ ...tls().connectOptions(host), socket: outcome }),
-        ),
-      ),
-    )
+    pooled.dial((done) => this.open(options, done))
+  }
+
+  /** Dials within DIAL_TIMEOUT_MS. Returns a function that cancels the dial. */
+  private open(options: SocketOptions, done: Dialled): () => void {
+    const { address, tls } = this.options
+    const host = address.host === '' ? 'localhost' : address.host
+    let secured: Socket | undefined
+    const timer = setTimeout(() => {
+      cancel()
+      if (secured === undefined) done(DIAL_TIMED_OUT)
+      else secured.destroy(DIAL_TIMED_OUT)
+    }, DIAL_TIMEOUT_MS).unref()
+    const stopTimer = (): void => clearTimeout(timer)
+    let cancel = this.dialer.dial({ ...address, host }, options, (outcome) => {
+      cancel = () => {}
+      if (tls === undefined || !(outcome instanceof Socket)) {
+        stopTimer()
+        return done(outcome)
+      }
+      secured = connectTls({ ...tls().connectOptions(host), socket: outcome })
+      done(secured.once('secureConnect', stopTimer).once('close', stopTimer))
+    })
+    return () => {
+      stopTimer()
+      cancel()
+    }
   }
 
   /** Returns a socket after a complete exchange. */

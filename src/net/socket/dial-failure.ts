@@ -2,6 +2,15 @@ import { describeError, errorCode } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import { formatSocketAddress, type ServiceDialer, type SocketAddress } from './socket-dialer.ts'
 
+/** How long a service may take to accept a connection, with the handshake of TLS. */
+export const DIAL_TIMEOUT_MS = 10_000
+
+/** The error of a dial that took longer. */
+export const DIAL_TIMED_OUT = Object.assign(new Error('connect ETIMEDOUT'), {
+  code: 'ETIMEDOUT',
+  syscall: 'connect',
+})
+
 /** System calls that fail before a connection exists. */
 const DIAL_CALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo'])
 

@@ -97,6 +97,7 @@ export class NodeTraffic implements Traffic {
     limits.reload(config)
     hosts.configure(config.proxy.hosts)
     proxy.reload(config.proxy)
+    this.parts.upstream.proxyTimeoutMs = config.proxy.timeoutMs
     notices.configure(config.proxy)
     webPages.reload(config)
     tls.renew()

@@ -45,6 +45,7 @@ export function buildTunnels(
       tenants: foundation.tenants,
     }),
     passesTls: config.proxy.tls.passthrough !== 'off',
+    proxyTimeoutMs: config.proxy.timeoutMs,
     limits: config.upstream.limits,
     ...foundation.limits.forPort('upstream'),
     windowBytesMax: config.stream.maxWindowSize,

@@ -1,3 +1,4 @@
+import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ClientRequest } from '../edge/client-request.ts'
 import { type EdgeSettings, readEdgeRequest, refusalOf } from '../edge/edge-request.ts'
 import type { SlowBodies } from '../edge/slow-bodies.ts'
@@ -66,7 +67,7 @@ export class RequestDispatch {
       shared,
       request: decision.request,
       clientAddress: routes.clientOf(client.socket, decision.request.fields),
-      timeoutMs,
+      timeoutMs: nodeTimeoutMs(timeoutMs, decision.request.fields),
       routeKey: decision.routeKey,
       release: decision.release,
       headBytesMax: http.maxHeaderBytes,

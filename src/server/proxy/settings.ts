@@ -1,3 +1,4 @@
+import { NODE_TIMEOUT_MS } from '../../http1/response-timeout.ts'
 import { bytes, duration, flag, integer } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import type { ConfigOf } from '../../config/schema/section.ts'
@@ -29,12 +30,13 @@ export const proxySection = section(
     }),
     timeoutMs: duration({
       basic: true,
-      default: '30s',
+      default: `${NODE_TIMEOUT_MS}ms`,
       reload: true,
       help:
         'How long an upstream may take to begin its response; the client then gets a 504. Counts ' +
-        'from the last byte of the request that arrived. Responses that have begun, upgraded ' +
-        'connections and TCP connections have no limit. 0 turns it off.',
+        'from the last byte of the request that left for the upstream. At the default value, a ' +
+        'grpc-timeout of up to 1h extends it. Responses that have begun, upgraded connections ' +
+        'and TCP connections have no limit. 0 turns it off.',
     }),
     holdMs: duration({
       default: '2s',

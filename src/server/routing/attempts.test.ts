@@ -396,6 +396,21 @@ describe('deadline', () => {
   })
 })
 
+test('Attempts: the time does not run while bytes leave the queue, and runs when they stand', () => {
+  const upstream = fakeUpstream()
+  const { carrier } = started([upstream])
+  for (let queuedBytes = 5; queuedBytes > 0; queuedBytes--) {
+    Object.defineProperty(upstream.stream, 'queuedBytes', {
+      value: queuedBytes,
+      configurable: true,
+    })
+    vi.advanceTimersByTime(TIMEOUT_MS - 1_000)
+  }
+  expect(carrier.calls).toEqual([])
+  vi.advanceTimersByTime(2_200)
+  expect(carrier.calls).toEqual(['expired'])
+})
+
 describe('end', () => {
   test('Attempts: a client that leaves before a response resets the stream, and counts 499', () => {
     const upstream = fakeUpstream()

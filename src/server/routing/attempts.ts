@@ -94,6 +94,9 @@ const ATTEMPTS_MAX = 4
 /** How often another upstream is picked when the first takes no more streams. */
 const PICKS_MAX = 8
 
+/** How often a request that waits for its response is checked for bytes that still leave. */
+const QUEUE_CHECK_MS = 1_000
+
 /** A stream that ended so was not acted on. */
 const UNTOUCHED: ReadonlySet<YamuxErrorCode> = new Set(['refused', 'declined'])
 
@@ -136,6 +139,10 @@ export class Attempts implements Timed {
   private heldUntilMs: number | undefined
   private reason: string | undefined
   private cause: ErrorCause | undefined
+  /** When the response is late; `dueMs` is earlier while the stream's queue has to be checked. */
+  private lateMs = 0
+  /** The bytes in the stream's queue at the last check. */
+  private queuedBytes = 0
   seat = 0
   dueMs = Number.POSITIVE_INFINITY
 
@@ -246,10 +253,19 @@ export class Attempts implements Timed {
   /** The request is still coming: the time runs anew, unless a response has begun. */
   renewDeadline(): void {
     if (this.dueMs === Number.POSITIVE_INFINITY) return
-    this.dueMs = performance.now() + this.options.timeoutMs
+    this.setDeadline()
   }
 
+  /** The time runs anew as long as bytes of the request leave over a slow link. */
   expired(): void {
+    const nowMs = performance.now()
+    const queuedBytes = this.stream?.queuedBytes ?? 0
+    if (queuedBytes !== this.queuedBytes) this.lateMs = nowMs + this.options.timeoutMs
+    this.queuedBytes = queuedBytes
+    if (nowMs < this.lateMs) {
+      this.dueMs = queuedBytes === 0 ? this.lateMs : Math.min(this.lateMs, nowMs + QUEUE_CHECK_MS)
+      return
+    }
     this.options.shared.waiting.remove(this)
     this.carrier.expired()
   }
@@ -266,8 +282,14 @@ export class Attempts implements Timed {
   private startDeadline(): void {
     const { timeoutMs, shared } = this.options
     if (timeoutMs === 0) return
-    this.dueMs = performance.now() + timeoutMs
+    this.setDeadline()
     shared.waiting.add(this)
+  }
+
+  private setDeadline(): void {
+    const nowMs = performance.now()
+    this.lateMs = nowMs + this.options.timeoutMs
+    this.dueMs = Math.min(this.lateMs, nowMs + QUEUE_CHECK_MS)
   }
 
   private stopDeadline(): void {

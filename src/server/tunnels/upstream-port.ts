@@ -38,6 +38,7 @@ import { EndpointNameAdvice, type CaseVariants } from './endpoint-name-advice.ts
 import { FIELDS_MAX, Handshake, type Authorized } from './handshake.ts'
 import type { Placement } from './placement.ts'
 import { renewInMs } from './token-expiry.ts'
+import { timeoutAdvice } from './timeout-advice.ts'
 import { TunnelEvents } from './tunnel-events.ts'
 import { TunnelHost, type TunnelUsage } from './tunnel-host.ts'
 import type { PublicUrls } from './public-urls.ts'
@@ -72,6 +73,7 @@ export interface UpstreamPortOptions {
   readonly publicUrls: PublicUrls
   /** Whether clients of this node reach services that have a certificate of their own. */
   readonly passesTls: boolean
+  readonly proxyTimeoutMs: number
   readonly emit: (event: NewEvent) => void
   readonly usage: TunnelUsage
   readonly logger: Logger
@@ -103,6 +105,8 @@ export class UpstreamPort {
   private readonly claimedHosts: ClaimedHosts
   private readonly publicUrls: PublicUrls
   private readonly passesTls: boolean
+  /** `proxy.timeout` as it holds now. */
+  proxyTimeoutMs: number
   private readonly endpointMachines: EndpointMachines
   private readonly refusedListeners: RefusedListeners
   private readonly handshake: Handshake
@@ -120,6 +124,7 @@ export class UpstreamPort {
     this.claimedHosts = options.claimedHosts
     this.publicUrls = options.publicUrls
     this.passesTls = options.passesTls
+    this.proxyTimeoutMs = options.proxyTimeoutMs
     this.endpointMachines = new EndpointMachines(logger)
     this.refusedListeners = new RefusedListeners(logger)
     const announcements = new AgentAnnouncements(logger, metrics)
@@ -233,6 +238,7 @@ export class UpstreamPort {
       this.nameAdvice.adviceOnVariants(routeKey, endpointId),
       this.claimedHosts.adviceOn(hosts, routeKey),
       agent.features.has('serves-tls') && !this.passesTls ? PASSES_NO_TLS : undefined,
+      timeoutAdvice(agent, this.proxyTimeoutMs),
     ]
     const fields = {
       ...noticeTo(agent, advice),
