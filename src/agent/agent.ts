@@ -35,6 +35,7 @@ import { HttpListener } from './http-listener.ts'
 import { ListenerSet } from './listener-set.ts'
 import type { AgentListener, AgentListenerHandler } from './listener-set.ts'
 import { RequestHistory } from './request-history.ts'
+import { rewriteSettings } from './rewrite-settings.ts'
 import { parseServiceAddress } from './service/service-address.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { TcpListener } from './tcp-listener.ts'
@@ -199,7 +200,7 @@ export class Agent implements Reloadable<AgentConfig> {
 
   private createTcpListener(
     config: TcpListenerConfig,
-    { host, port }: ServiceAddress,
+    service: ServiceAddress,
     handler: AgentListenerHandler,
   ): TcpListener {
     const features: AgentFeature[] = ['connection-per-stream', 'confirms-connections']
@@ -208,7 +209,7 @@ export class Agent implements Reloadable<AgentConfig> {
     if (readsProxyHeader) features.push('proxy-header')
     return new TcpListener({
       tunnel: this.tunnelOptions(config, handler.listenerId, features),
-      service: { host, port },
+      service,
       timeoutMs: config.timeoutMs,
       readsProxyHeader,
       counters: this.connections.scope(config.endpointId),
@@ -234,6 +235,8 @@ export class Agent implements Reloadable<AgentConfig> {
       service,
       serviceTls: () => tls.current,
       timeoutMs: config.timeoutMs,
+      rewrite: rewriteSettings(config),
+      healthPath: config.health.path,
       pool: {
         idleMax: maxIdleConns === -1 ? Number.POSITIVE_INFINITY : maxIdleConns,
         idleTimeoutMs: idleConnTimeoutMs,

@@ -6,6 +6,8 @@ import type { Counter } from '../metrics/counter.ts'
 import type { RequestCounters } from '../metrics/request-metrics.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CLIENT_CLOSED } from '../net/http/error-response.ts'
+import { HeadRewrite, type HeadRewriteSettings, ownHost } from '../net/http/head-rewrite.ts'
+import type { HealthCheck } from '../net/http/health-check.ts'
 import { Http2Pool } from '../net/http/http2-pool.ts'
 import { SocketPool } from '../net/http/socket-pool.ts'
 import type { SocketPoolOptions } from '../net/http/socket-pool.ts'
@@ -18,6 +20,8 @@ import type { ServiceFailure } from '../announcement/service-failure.ts'
 import { wantsUpgrade } from '../http1/hop-by-hop.ts'
 import type { Stream } from '../yamux/session.ts'
 import { BodyCopy, type RequestHistory } from './request-history.ts'
+import { HOST_HINT, HostHint } from './service/host-hint.ts'
+import { serviceCheck } from './service/service-check.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { FailureReasons } from './service/service-failure.ts'
 import { ServiceHealth } from './service/service-health.ts'
@@ -40,6 +44,9 @@ export interface HttpListenerOptions {
   readonly serviceTls: () => ClientTls
   /** How long the service may take to begin its response. */
   readonly timeoutMs: number
+  readonly rewrite: HeadRewriteSettings
+  /** '' for none. */
+  readonly healthPath: string
   readonly pool: Pick<
     SocketPoolOptions,
     'idleMax' | 'idleTimeoutMs' | 'keepAliveMs' | 'ageMaxMs' | 'reuse'
@@ -65,6 +72,9 @@ export class HttpListener implements TunnelGroupHandler {
   readonly service: ServiceHealth
   private readonly pool: SocketPool
   private readonly reasons: FailureReasons
+  private readonly rewrite: HeadRewrite | undefined
+  private readonly check: HealthCheck | undefined
+  private readonly hostHint: HostHint | undefined
   private readonly tracer: ServiceTracer
   private readonly http2: Http2Pool | undefined
   private readonly exchanges = new InFlightSet<ServiceExchange>()
@@ -92,7 +102,12 @@ export class HttpListener implements TunnelGroupHandler {
       : undefined
     const hasCertificate = service.tls && serviceTls().hasCertificate
     this.reasons = new FailureReasons(service, hasCertificate)
-    this.service = new ServiceHealth(connections)
+    const host = ownHost(service, service.tls)
+    const { logger } = tunnel
+    this.rewrite = HeadRewrite.of(options.rewrite, { host, basePath: service.basePath, logger })
+    this.hostHint = options.rewrite.hostHeader === 'preserve' ? new HostHint(host) : undefined
+    this.check = serviceCheck(options, this.rewrite)
+    this.service = new ServiceHealth({ ...connections, check: this.check })
     this.tunnels = new TunnelGroup(tunnel, this)
   }
 
@@ -104,6 +119,7 @@ export class HttpListener implements TunnelGroupHandler {
   start(): void {
     const { endpointId, logger } = this.options.tunnel
     if (!isHostLabel(endpointId)) logger?.warn(NO_HOST_LABEL, { 'endpoint-id': endpointId })
+    this.check?.start()
     this.tunnels.start()
   }
 
@@ -127,6 +143,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.pool.close()
     this.http2?.close()
     this.service.stop()
+    this.check?.stop()
   }
 
   // Events of the tunnel.
@@ -143,6 +160,8 @@ export class HttpListener implements TunnelGroupHandler {
       timeoutMs: this.options.timeoutMs,
       headBytesMax: HEAD_BYTES_MAX,
       reasons: this.reasons,
+      rewrite: this.rewrite,
+      check: this.check,
       failed: (failure) => this.serviceFailed(failure),
       tracer: this.tracer,
       connections: this.upgraded,
@@ -172,6 +191,8 @@ export class HttpListener implements TunnelGroupHandler {
 
   /** Logs each reason once a minute: every request to this service may fail with it. */
   private serviceFailed({ cause, reason }: ServiceFailure): void {
+    // The check has logged it.
+    if (reason === this.check?.failure) return
     const isUnreachable = cause === 'service_unreachable'
     if (isUnreachable) this.service.unreachable()
     if (!this.loggedFailures.isNew(reason, performance.now())) return
@@ -195,7 +216,7 @@ export class HttpListener implements TunnelGroupHandler {
     const { fields, byteCount: responseBytes } = response
     // The node cancelled the request before the response began.
     const isWithdrawn = response.status === 0
-    if (!isWithdrawn && exchange.reason === undefined) this.service.reached()
+    if (!isWithdrawn && exchange.reason === undefined) this.responded(exchange)
     const status = isWithdrawn ? CLIENT_CLOSED.status : response.status
     const reason = exchange.reason ?? (isWithdrawn ? CLIENT_CLOSED.reason : undefined)
     const method = request?.method ?? ''
@@ -222,6 +243,15 @@ export class HttpListener implements TunnelGroupHandler {
     })
   }
 
+  /** The service itself has responded. */
+  private responded({ request, response: { status } }: ServiceExchange): void {
+    this.service.reached()
+    if (request === undefined || this.hostHint?.isDue(status, request.fields) !== true) return
+    const { endpointId, logger } = this.options.tunnel
+    const host = fieldValue(request.fields, 'host')
+    logger?.warn(HOST_HINT, { 'endpoint-id': endpointId, status, host })
+  }
+
   private remember(
     { request, response, reason }: ServiceExchange,
     { durationMs, bodyCopy }: { durationMs: number; bodyCopy: BodyCopy | undefined },
@@ -231,7 +261,7 @@ export class HttpListener implements TunnelGroupHandler {
     const isWithdrawn = response.status === 0
     history?.add({
       endpointId: tunnel.endpointId,
-      destination: { service, serviceTls },
+      destination: { service, serviceTls, rewrite: this.rewrite },
       timeMs: Date.now() - durationMs,
       method: request.method,
       target: request.target,

@@ -1,6 +1,7 @@
 import { newListenerId } from '../client/tunnels/listener-announcement.ts'
 import type { TunnelGroup } from '../client/tunnels/tunnel-group.ts'
 import type { Logger } from '../log/logger.ts'
+import { sendableSettings } from '../workers/sent-settings.ts'
 import type { ServiceHealth } from './service/service-health.ts'
 import type { SummaryListener } from './agent-summary.ts'
 import type { ListenerConfig } from './settings.ts'
@@ -174,7 +175,8 @@ function take(members: Member[], isMeant: (member: Member) => boolean): Member |
 }
 
 function isEqual(a: ListenerConfig, b: ListenerConfig): boolean {
-  return JSON.stringify(a) === JSON.stringify(b)
+  // In JSON of their own, all secrets look the same.
+  return JSON.stringify(sendableSettings(a)) === JSON.stringify(sendableSettings(b))
 }
 
 function isSameService(a: ListenerConfig, b: ListenerConfig): boolean {

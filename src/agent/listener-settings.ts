@@ -10,6 +10,8 @@ import { labelList } from '../net/label-settings.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
 import { clientTlsSection } from '../net/tls/settings.ts'
+import { isHealthPath } from '../net/http/health-check.ts'
+import { rewriteFields } from './rewrite-settings.ts'
 import {
   isTcpServiceAddress,
   parseServiceAddress,
@@ -122,6 +124,16 @@ export const listenerFields = {
       'request that it took; then the client gets a 504. At the default value, a grpc-timeout of ' +
       'up to 1h extends it. For tcp and tls listeners: the time to connect, by default 10s.',
   }),
+  ...rewriteFields,
+  health: section({
+    path: text({
+      allowed: 'a path such as /healthz',
+      help:
+        'Path that the agent asks the service for every 10s. While the response has no status ' +
+        'from 200 to 399, requests go to other agents, or get a 502.',
+      check: (path) => (path === '' || isHealthPath(path) ? undefined : 'invalid health path'),
+    }),
+  }),
   accessLog: accessLogSection,
   httpClient: httpClientSection,
   tls: clientTlsSection('an https service'),
@@ -157,10 +169,20 @@ export const listenerSection = section(
   },
   {
     defaults: ({ protocol }) => (protocol === 'http' ? {} : { timeoutMs: DIAL_TIMEOUT_MS }),
-    *check({ protocol, addr, affinity, proxyProtocol: header }) {
+    *check({ protocol, addr, affinity, proxyProtocol: header, ...http }) {
       if (protocol === 'http') {
         if (header !== 'none') yield { at: 'proxyProtocol', text: HEADER_FOR_TCP }
         return
+      }
+      const hasRules = (rules: object): boolean => Object.values(rules).flat().length > 0
+      const forHttp = {
+        host_header: http.hostHeader !== 'preserve',
+        request_headers: hasRules(http.requestHeaders),
+        response_headers: hasRules(http.responseHeaders),
+        health: http.health.path !== '',
+      }
+      for (const [at, isSet] of Object.entries(forHttp)) {
+        if (isSet) yield { at, text: `${at} is for http listeners` }
       }
       if (!isTcpServiceAddress(addr)) yield { at: 'addr', text: 'invalid addr' }
       if (!tcpAffinity.choices?.includes(affinity)) {

@@ -1,4 +1,5 @@
 import type { Fields } from '../http1/head/fields.ts'
+import type { HeadRewrite } from '../net/http/head-rewrite.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 
@@ -13,6 +14,7 @@ export interface Destination {
   readonly service: ServiceAddress
   /** Used when the service speaks TLS. */
   readonly serviceTls: () => ClientTls
+  readonly rewrite?: HeadRewrite | undefined
 }
 
 /** A request that has its response. */

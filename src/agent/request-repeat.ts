@@ -29,18 +29,20 @@ export function repeatObstacle({
  * service that gives none is a result, too.
  */
 export async function repeatRequest(past: PastRequest): Promise<Omit<PastRequest, 'id'>> {
-  const { service, serviceTls } = past.destination
+  const { service, serviceTls, rewrite } = past.destination
   const startedMs = performance.now()
   const result = { ...past, timeMs: Date.now(), repeats: past.id, responseBytes: 0 }
   const ended = () => performance.now() - startedMs
   try {
     const { method, target, fields, body = Buffer.alloc(0) } = past
+    const passed = withoutHopByHop(fields)
     const options: RequestOptions = {
+      socketPath: service.path,
       host: service.host,
       port: service.port,
       method,
       path: `${service.basePath}${target}`,
-      headers: headersOf(withoutHopByHop(fields), body.length),
+      headers: headersOf(rewrite?.request(method, passed) ?? passed, body.length),
       agent: false,
       signal: AbortSignal.timeout(TIMEOUT_MS),
     }

@@ -146,9 +146,11 @@ export interface Service {
 /** The settings of `piko agent http` as those of an agent with a listener for each service. */
 export function httpAgent(config: AgentHttpConfig, services: readonly Service[]): AgentConfig {
   const { hosts, affinity, weight, priority, labels, ...others } = config
-  const { timeoutMs, accessLog, httpClient, tls, ...program } = others
+  const { timeoutMs, accessLog, httpClient, tls, ...rest } = others
+  const { hostHeader, requestHeaders, responseHeaders, health, ...program } = rest
+  const lastHop = { hostHeader, requestHeaders, responseHeaders, health }
   const balancing = { affinity, weight, priority, labels }
-  const shared = { hosts, ...balancing, timeoutMs, accessLog, httpClient, tls }
+  const shared = { hosts, ...balancing, timeoutMs, accessLog, httpClient, tls, ...lastHop }
   const listeners = services.map(
     (service) => ({ ...service, protocol: 'http', ...shared }) as const,
   )

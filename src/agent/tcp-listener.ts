@@ -7,10 +7,9 @@ import type { Logger, LogLevel } from '../log/logger.ts'
 import type { Counter } from '../metrics/counter.ts'
 import type { ConnectionCounters } from '../metrics/connection-metrics.ts'
 import { formatDuration } from '../std/duration.ts'
-import { SocketDialer } from '../net/socket/socket-dialer.ts'
+import { formatSocketAddress, SocketDialer } from '../net/socket/socket-dialer.ts'
 import { TcpConnection } from '../net/socket/tcp-connection.ts'
 import { VanishedClients } from '../net/socket/vanished-clients.ts'
-import { formatHostPort } from '../std/host-port.ts'
 import type { HostPort } from '../std/host-port.ts'
 import type { Stream } from '../yamux/session.ts'
 import { ServiceHealth } from './service/service-health.ts'
@@ -138,7 +137,7 @@ export class TcpListener implements TunnelGroupHandler {
     if (isUnreachable) this.service.unreachable()
     this.options.logger.warn(isUnreachable ? 'service unreachable' : 'service failed', {
       'endpoint-id': this.options.tunnel.endpointId,
-      addr: formatHostPort(this.options.service),
+      addr: formatSocketAddress(this.options.service),
       reason,
     })
   }

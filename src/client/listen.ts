@@ -24,6 +24,7 @@ import { describeError } from '../std/errors.ts'
 import { onAbort } from './connect/abort-hooks.ts'
 import type { ListenOptions } from './connect/connect-options.ts'
 import { abortedBy, connectTarget, timerMs } from './connect/connect-target.ts'
+import { type HttpForwardOptions, withHttpOptions } from './http-forward-options.ts'
 import { Listener } from './listener.ts'
 import { listenerAnnouncement } from './tunnels/listener-announcement.ts'
 import { PikoError } from './connect/piko-error.ts'
@@ -43,7 +44,7 @@ const BACKOFF_MAX_MS = 24 * 60 * 60 * 1_000
 const MUX_SHARED = new MuxShared()
 
 /** Options of `forward`. */
-export interface ForwardOptions extends ListenOptions {
+export interface ForwardOptions extends ListenOptions, HttpForwardOptions {
   /**
    * Certificates for a service at an https URL: the trusted authorities, and the program's own
    * certificate. Default: the authorities that Node and the system trust.
@@ -76,10 +77,10 @@ export async function forward(
   service: string | number | URL,
   options: ForwardOptions = {},
 ): Promise<Listener> {
-  const { serviceTls } = options
+  const about = { endpointId: endpoint, logger: programLogger(options.logger) }
   // Before the listener exists, so that an invalid address leaves nothing open.
-  parseService(service, serviceTls)
-  return open(endpoint, options, (listener) => void listener.forwardTo(service, serviceTls))
+  const forwarded = withHttpOptions(parseService(service, options.serviceTls), options, about)
+  return open(endpoint, options, (listener) => void listener.forwardToService(forwarded))
 }
 
 /** `prepare` runs before the first connection can arrive. */

@@ -10,7 +10,7 @@ import { Connection } from './connection.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { callProgram } from './program-call.ts'
 import { warn } from './program-logger.ts'
-import { parseService, ServiceForward } from './service-forward.ts'
+import { type ForwardedService, parseService, ServiceForward } from './service-forward.ts'
 import { TunnelGroup } from './tunnels/tunnel-group.ts'
 import type { TunnelGroupOptions, TunnelGroupHandler } from './tunnels/tunnel-group.ts'
 
@@ -199,9 +199,15 @@ export class Listener
    * instead. Throws a PikoError when `address` is invalid.
    */
   forwardTo(address: string | number | URL, tls?: ClientTlsOptions): this {
-    const service = new ServiceForward(parseService(address, tls), (failure) =>
-      this.serviceFailed(failure),
-    )
+    return this.forwardToService(parseService(address, tls))
+  }
+
+  /** @internal */
+  forwardToService(forwarded: ForwardedService): this {
+    const service = new ServiceForward(forwarded, (failure) => this.serviceFailed(failure))
+    const { check } = forwarded
+    check?.start()
+    void this.closed.then(() => check?.stop())
     this.service = service
     for (const waiting of this.queue.takeAll()) service.adopt(waiting)
     return this

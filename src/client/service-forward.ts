@@ -1,11 +1,14 @@
 import { Socket } from 'node:net'
 import { pipeline } from 'node:stream'
 import type { ServiceFailure } from '../announcement/service-failure.ts'
+import type { HeadRewrite } from '../net/http/head-rewrite.ts'
+import type { HealthCheck } from '../net/http/health-check.ts'
 import { describeServiceFailure, DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
 import {
   type ServiceDialer,
   type SocketAddress,
   SocketDialer,
+  unixPathOf,
 } from '../net/socket/socket-dialer.ts'
 import { TcpConnection } from '../net/socket/tcp-connection.ts'
 import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
@@ -15,14 +18,17 @@ import type { Stream } from '../yamux/session.ts'
 import type { Connection } from './connection.ts'
 import { readTls } from './connect/connect-target.ts'
 import { PikoError } from './connect/piko-error.ts'
+import { RewrittenStream } from './rewritten-stream.ts'
 
 /** A service behind a listener, and how to connect to it. */
 export interface ForwardedService {
   readonly address: SocketAddress
   readonly dialer: ServiceDialer
+  readonly rewrite?: HeadRewrite | undefined
+  readonly check?: HealthCheck | undefined
 }
 
-/** Carries the connections of a listener to a TCP service, byte for byte. */
+/** Carries the connections of a listener to a TCP service. Only `rewrite` changes bytes. */
 export class ServiceForward {
   private readonly service: ForwardedService
   private readonly failed: (failure: ServiceFailure) => void
@@ -41,7 +47,16 @@ export class ServiceForward {
 
   /** Forwards a stream; one that cannot reach the service goes to another listener. */
   accept(stream: Stream, halfCloses: boolean): void {
-    const connection = new TcpConnection(stream, {
+    const { rewrite, check } = this.service
+    if (check?.failure !== undefined) return stream.decline(check.failure)
+    const refused = (reason: string): void => {
+      this.failed({ cause: 'service_failed', reason })
+      stream.reset(reason)
+      connection.abort()
+    }
+    const carried =
+      rewrite === undefined ? stream : new RewrittenStream(stream, { rewrite, refused })
+    const connection: TcpConnection = new TcpConnection(carried, {
       service: this.service.address,
       dialer: this.service.dialer,
       halfCloses,
@@ -87,7 +102,8 @@ export function parseService(
   const [, scheme = '', authority = text] = /^(https?):\/\/([^/?#@]+)\/?$/i.exec(text) ?? []
   const isTls = scheme.toLowerCase() === 'https'
   const dialer = isTls ? new TlsDialer(readTls('serviceTls', tls)) : new SocketDialer()
-  if (text.startsWith('/')) return { address: { path: text }, dialer }
+  const path = text.startsWith('/') ? text : unixPathOf(text)
+  if (path !== undefined) return { address: { path }, dialer }
   const port = parsePort(authority)
   const hasPort = scheme === '' || /:\d+$/.test(authority)
   const hostPort = hasPort ? authority : `${authority}:${isTls ? 443 : 80}`

@@ -4,7 +4,7 @@ import { agentOfConfig, pikoWithRawService } from '../support/piko.ts'
 test('an agent whose timeout exceeds that of the node is told at connect', async () => {
   const { piko } = await pikoWithRawService({ serverFlags: ['--proxy.timeout', '30s'] })
   await piko.agent.log.logged('notice of a node')
-  expect(JSON.stringify(piko.agent.log.entries)).toMatch(/of 2m.*504 after 30s/)
+  expect(JSON.stringify(piko.agent.log.everything())).toMatch(/of 2m.*504 after 30s/)
 })
 
 test.each([

@@ -1,14 +1,18 @@
+import { unixPathOf } from '../../net/socket/socket-dialer.ts'
 import { parseHostPort, parsePort } from '../../std/host-port.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
 /** The forms of a service's address, for help and error messages. */
-export const SERVICE_ADDRESS_FORMS = 'a port (3000), host:port, or an http, https or h2c URL'
+export const SERVICE_ADDRESS_FORMS =
+  'a port (3000), host:port, unix:/path, or an http, https or h2c URL'
 
 /** The same for services that do not speak HTTP. */
-export const TCP_SERVICE_ADDRESS_FORMS = 'a port (6379) or host:port'
+export const TCP_SERVICE_ADDRESS_FORMS = 'a port (6379), host:port or unix:/path'
 
 /** The address of a service and how to reach it. */
 export interface ServiceAddress extends HostPort {
+  /** Of a Unix socket, which is dialled in place of host and port. */
+  readonly path?: string
   readonly tls: boolean
   /** Whether the service speaks HTTP/2 without TLS (RFC 9113 §3.3). */
   readonly h2c: boolean
@@ -20,6 +24,8 @@ const PLAIN = { tls: false, h2c: false, basePath: '' }
 
 /** Reads one of the SERVICE_ADDRESS_FORMS; undefined when `addr` is none of them. */
 export function parseServiceAddress(addr: string): ServiceAddress | undefined {
+  const path = unixPathOf(addr)
+  if (path !== undefined) return { ...PLAIN, host: 'localhost', port: 80, path }
   const port = parsePort(addr)
   if (port !== undefined) return { ...PLAIN, host: 'localhost', port }
   const hostPort = parseHostPort(addr)
@@ -33,7 +39,7 @@ export function parseServiceAddress(addr: string): ServiceAddress | undefined {
 
 /** Whether `addr` is one of the TCP_SERVICE_ADDRESS_FORMS. */
 export function isTcpServiceAddress(addr: string): boolean {
-  return parsePort(addr) !== undefined || parseHostPort(addr) !== undefined
+  return (unixPathOf(addr) ?? parsePort(addr) ?? parseHostPort(addr)) !== undefined
 }
 
 function fromUrl({ protocol, hostname, port, pathname }: URL): ServiceAddress {

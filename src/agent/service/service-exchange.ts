@@ -12,6 +12,7 @@ import {
   renderErrorResponse,
   type ErrorResponse,
 } from '../../net/http/error-response.ts'
+import type { HealthCheck } from '../../net/http/health-check.ts'
 import type { Http2Connection } from '../../net/http/http2-connection.ts'
 import type { Http2Pool } from '../../net/http/http2-pool.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
@@ -40,6 +41,8 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   /** How long the service may neither take bytes of the request nor respond; 0: without end. */
   readonly timeoutMs: number
   readonly reasons: FailureReasons
+  /** While it fails, requests are declined. */
+  readonly check?: Pick<HealthCheck, 'failure'> | undefined
   /** The service could not be reached, or gave no whole response. */
   readonly failed: (failure: ServiceFailure) => void
   /** Gets upgraded connections, until they close. */
@@ -177,10 +180,16 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   private startForwarding(request: ServiceRequest, rest: Uint8Array): void {
-    const { headBytesMax: trailerBytesMax } = this.options
+    const { headBytesMax: trailerBytesMax, rewrite, check } = this.options
     this.head = request.head
     this.timeoutMs = agentTimeoutMs(this.options.timeoutMs, request.head.fields)
     this.response.trace = request.trace
+    if (check?.failure !== undefined) {
+      return this.fail({ cause: 'service_unreachable', reason: check.failure })
+    }
+    if (rewrite !== undefined) {
+      this.response.rewrite = (fields) => rewrite.response(fields, request.head.fields)
+    }
     const body = new BodyDecoder(request.framing, this.bodyHandler, {
       decodeLatin1,
       trailerBytesMax,

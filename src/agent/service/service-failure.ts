@@ -11,9 +11,10 @@ import {
   explainSystemError,
   isDialFailure,
 } from '../../net/socket/dial-failure.ts'
+import { formatSocketAddress } from '../../net/socket/socket-dialer.ts'
 import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
 import { formatDuration } from '../../std/duration.ts'
-import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import type { HostPort } from '../../std/host-port.ts'
 
 /** Says in words why a service gave no response, or only a part of one. */
 export class FailureReasons {
@@ -24,7 +25,7 @@ export class FailureReasons {
 
   constructor(address: HostPort, hasCertificate: boolean) {
     this.address = address
-    this.name = formatHostPort(address)
+    this.name = formatSocketAddress(address)
     this.hasCertificate = hasCertificate
   }
 

@@ -1,18 +1,20 @@
 import { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
+import {
+  CHECK_INTERVAL_MS,
+  CHECK_TIMEOUT_MS,
+  type HealthCheck,
+} from '../../net/http/health-check.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import type { HostPort } from '../../std/host-port.ts'
-
-/** How often a service that was unreachable is dialled. */
-const CHECK_INTERVAL_MS = 10_000
-/** How long a check may take. */
-const CHECK_TIMEOUT_MS = 5_000
 
 export interface ServiceHealthOptions {
   readonly address: HostPort
   /** For a service that speaks TLS. */
   readonly tls: (() => ClientTls) | undefined
+  /** Decides in place of requests and dials. */
+  readonly check?: Pick<HealthCheck, 'isUp'> | undefined
 }
 
 /**
@@ -37,6 +39,7 @@ export class ServiceHealth {
 
   /** Undefined until the first request. */
   get isUp(): boolean | undefined {
+    if (this.options.check !== undefined) return this.options.check.isUp
     return this.state === 'unknown' ? undefined : this.state === 'up'
   }
 
@@ -47,7 +50,7 @@ export class ServiceHealth {
 
   /** A request could not connect to the service. */
   unreachable(): void {
-    if (this.state === 'down') return
+    if (this.state === 'down' || this.options.check !== undefined) return
     this.settle('down')
     this.timer = setInterval(() => this.check(), CHECK_INTERVAL_MS).unref()
   }

@@ -11,6 +11,7 @@ import { formatRequestHead } from '../../http1/head/head-writer.ts'
 import { withoutHopByHop, wantsUpgrade } from '../../http1/hop-by-hop.ts'
 import { isIdempotent } from '../../http1/idempotent.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
+import type { HeadRewrite } from '../../net/http/head-rewrite.ts'
 import type { ServiceTrace, ServiceTracer } from './service-trace.ts'
 
 /** A request of a tunnel's stream, with the head that the service receives. */
@@ -43,12 +44,13 @@ export interface ReadOptions {
   /** Precedes every request's path. */
   readonly basePath: string
   readonly tracer: Pick<ServiceTracer, 'begin'>
+  readonly rewrite?: HeadRewrite | undefined
 }
 
 /** Reads the head of a stream. */
 export function readServiceRequest(
   text: string,
-  { basePath, tracer }: ReadOptions,
+  { basePath, tracer, rewrite }: ReadOptions,
 ): ServiceRequest | ConnectionOver | HttpViolation {
   const head = parseRequestHead(text)
   if (head instanceof HttpViolation) return head
@@ -60,7 +62,8 @@ export function readServiceRequest(
   }
   const upgrade = wantsUpgrade(head.fields)
   const trace = tracer.begin(head, upgrade !== undefined)
-  const fields = withoutHopByHop(head.fields)
+  const passed = withoutHopByHop(head.fields)
+  const fields = rewrite?.request(head.method, passed) ?? passed
   return {
     kind: 'request',
     head,
@@ -86,7 +89,7 @@ function takeConnectionId(head: RequestHead): string | undefined {
 
 /**
  * The head for an HTTP/1.1 service, as Latin-1 text, for a connection that stays open for the next
- * request. Host stays as the client sent it.
+ * request.
  */
 export function formatServiceHead({
   head: { method },

@@ -32,6 +32,8 @@ export class ServiceResponse implements ResponseHandler {
   writable = true
   /** Of a request that is recorded. */
   trace: ServiceTrace | undefined
+  /** Changes the fields for the client; `fields` stay those of the service. */
+  rewrite: ((fields: Fields) => Fields) | undefined
 
   constructor(stream: Stream, completed: () => void) {
     this.stream = stream
@@ -54,7 +56,8 @@ export class ServiceResponse implements ResponseHandler {
       framing.kind !== 'until-close' &&
       head.status !== 101 &&
       staysOpen(head.fields, head.minorVersion)
-    this.headText = formatHead(head, [...this.fields, ...this.connectionFields(head)])
+    const fields = this.rewrite?.(this.fields) ?? this.fields
+    this.headText = formatHead(head, [...fields, ...this.connectionFields(head)])
     // An upgraded connection may last for days; its handshake is what is recorded.
     if (head.status === 101) this.trace?.ended(head)
   }

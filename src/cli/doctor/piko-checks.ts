@@ -10,7 +10,11 @@ import { PikoError } from '../../client/connect/piko-error.ts'
 import { listenerUrl } from '../../client/connect/piko-url.ts'
 import { explainWrongPort } from '../../client/connect/wrong-port.ts'
 import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
-import { SocketDialer } from '../../net/socket/socket-dialer.ts'
+import {
+  formatSocketAddress,
+  type SocketAddress,
+  SocketDialer,
+} from '../../net/socket/socket-dialer.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { toError } from '../../std/errors.ts'
 import { proxyFor, routeTo } from '../../websocket/dial-attempt.ts'
@@ -66,14 +70,11 @@ async function resolve(host: string): Promise<string> {
 }
 
 /** Opens a TCP connection and closes it. */
-export async function connectTo(
-  { host, port }: { readonly host: string; readonly port: number },
-  timeoutMs: number,
-): Promise<string> {
-  const address = `${host}:${port}`
+export async function connectTo(target: SocketAddress, timeoutMs: number): Promise<string> {
+  const address = formatSocketAddress(target)
   const startedMs = performance.now()
   await new Promise<void>((connected, reject) => {
-    const cancel = new SocketDialer().dial({ host, port }, {}, (outcome) => {
+    const cancel = new SocketDialer().dial(target, {}, (outcome) => {
       clearTimeout(timer)
       if (!(outcome instanceof Socket)) {
         return reject(

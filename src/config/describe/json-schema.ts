@@ -3,6 +3,8 @@ import type { Field, JsonSchema } from '../schema/field.ts'
 import { childrenOf, type Section, type Setting } from '../schema/section.ts'
 import { defaultText } from './value-text.ts'
 
+const SCALAR = { type: ['string', 'number', 'boolean'] }
+
 /** The JSON Schema (2020-12) of the YAML file, for editors and validators. */
 export function jsonSchema(root: Section, title: string): JsonSchema {
   return {
@@ -38,7 +40,9 @@ function settingSchema(setting: Setting): JsonSchema {
     case 'items':
       return { type: 'array', items: sectionSchema(setting.of) }
     case 'list':
-      return { type: 'array', items: setting.of.json }
+      return setting.isPairs
+        ? { type: ['array', 'object'], items: setting.of.json, additionalProperties: SCALAR }
+        : { type: 'array', items: setting.of.json }
     case 'field':
       return { ...setting.json, ...initialOf(setting) }
     default:

@@ -12,7 +12,7 @@ import {
   reportShape,
   type SettingPath,
 } from './setting-path.ts'
-import type { YamlText } from './yaml-tree.ts'
+import type { YamlNode, YamlText } from './yaml-tree.ts'
 
 /** A value's text and origin, before a field parses it. */
 interface Written {
@@ -64,7 +64,9 @@ export class ValueReader {
     this.checkEmptyFlags(list, settingPath, flags)
     const fromFile = this.fileTexts(list, settingPath)
     const fromFlags = flags.flatMap(({ written, text }) =>
-      splitList(text, { flag: written }, LITERAL_FLAG),
+      list.isPairs
+        ? { text, origin: { flag: written }, literal: LITERAL_FLAG }
+        : splitList(text, { flag: written }, LITERAL_FLAG),
     )
     const fileValues = fromFile?.map((written) => this.parse(list.of, settingPath, written))
     const flagValues = fromFlags.map((written) => this.parse(list.of, settingPath, written))
@@ -91,10 +93,14 @@ export class ValueReader {
   }
 
   /** Undefined when the file does not set the list. */
-  private fileTexts({ of }: List<unknown>, settingPath: SettingPath): Written[] | undefined {
+  private fileTexts(
+    { of, isPairs }: List<unknown>,
+    settingPath: SettingPath,
+  ): Written[] | undefined {
     const { node } = settingPath
     const { allowed, secret = false } = of
     if (node === undefined || node.kind === 'null') return undefined
+    if (isPairs) return this.pairTexts(of, settingPath, node)
     if (node.kind === 'text') {
       const [written] = this.expanded(of, settingPath, node)
       return written === undefined
@@ -110,6 +116,24 @@ export class ValueReader {
       if (item.kind === 'null') return []
       if (item.kind === 'text') return this.expanded(of, here, item)
       reportShape(this.diagnostics, here, { shape: 'a list of single values', allowed, secret })
+      return []
+    })
+  }
+
+  /** `name: value` for each entry of a map, and for each item of a list. */
+  private pairTexts(of: Field<unknown>, settingPath: SettingPath, node: YamlNode): Written[] {
+    if (node.kind === 'null') return []
+    if (node.kind === 'text') return this.expanded(of, { ...settingPath, node }, node)
+    if (node.kind === 'list')
+      return node.items.flatMap((item) => this.pairTexts(of, settingPath, item))
+    return node.entries.flatMap(({ name, value }) => {
+      const here = { ...settingPath, node: value }
+      if (value.kind === 'text') {
+        const [written] = this.expanded(of, here, value)
+        return written === undefined ? [] : { ...written, text: `${name}: ${written.text}` }
+      }
+      const { allowed, secret = false } = of
+      reportShape(this.diagnostics, here, { shape: 'a single value', allowed, secret })
       return []
     })
   }

@@ -9,6 +9,8 @@ export interface List<Value> {
   readonly of: Field<Value>
   readonly options: FieldOptions
   readonly initial: readonly Value[]
+  /** Its items are `name: value`. Commas do not separate them, and YAML may have them as a map. */
+  readonly isPairs: boolean
 }
 
 /** A YAML list of sections. It has no flags. */
@@ -77,13 +79,14 @@ export function section<const Fields extends Shape>(
 export function list(options: ListOptions<string>): List<string>
 export function list<Value>(options: ListOptions<Value> & { of: Field<Value> }): List<Value>
 export function list(options: ListOptions<unknown>): List<unknown> {
-  const { of = text({ help: options.help }), default: initial = [] } = options
-  return { node: 'list', of, options, initial }
+  const { of = text({ help: options.help }), default: initial = [], isPairs = false } = options
+  return { node: 'list', of, options, initial, isPairs }
 }
 
 type ListOptions<Value> = FieldOptions<readonly Value[]> & {
   readonly default?: readonly Value[]
   readonly of?: Field<Value>
+  readonly isPairs?: boolean
 }
 
 export function items<Fields extends Shape>(

@@ -86,6 +86,11 @@ export const ERROR_RESPONSES = {
     cause: 'service_failed',
   },
   timeout: { status: 504, error: 'upstream timeout', kind: 'gateway', cause: 'timeout' },
+  loop: {
+    status: 508,
+    error: 'the request has passed Piko 10 times: a listener forwards to Piko itself',
+    kind: 'request',
+  },
 } as const satisfies Record<string, ErrorResponse>
 
 export function badRequest(error: string): ErrorResponse {
@@ -106,6 +111,7 @@ export function closesConnection({ status }: ErrorResponse): boolean {
     case 426:
     case 431:
     case 501:
+    case 508:
       return true
     default:
       return false

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
+import { errorCode } from '../../std/errors.ts'
 import { connectionBelow } from './socket-below-tls.ts'
 
 /**
@@ -19,8 +20,18 @@ export function abortSocket(socket: Socket): void {
 
 function resetSocket(socket: Socket): void {
   if (socket.connecting) socket.destroy()
-  else if (isShuttingDown(socket)) socket.once('finish', () => socket.resetAndDestroy())
-  else socket.resetAndDestroy()
+  else if (isShuttingDown(socket)) socket.once('finish', () => resetNow(socket))
+  else resetNow(socket)
+}
+
+function resetNow(socket: Socket): void {
+  try {
+    socket.resetAndDestroy()
+  } catch (error) {
+    // A Unix socket has no reset.
+    if (errorCode(error) !== 'ERR_INVALID_HANDLE_TYPE') throw error
+    socket.destroy()
+  }
 }
 
 /**

@@ -33,6 +33,15 @@ export function formatSocketAddress(address: SocketAddress): string {
   return 'path' in address ? address.path : formatHostPort(address)
 }
 
+/** Linux has 108 bytes for the path of a socket and its NUL; Node cuts longer ones off. */
+const UNIX_PATH_BYTES_MAX = 107
+
+/** The path in `unix:/path`; undefined for other addresses, and for a path that is too long. */
+export function unixPathOf(addr: string): string | undefined {
+  const path = /^unix:\/*(\/[^\0/][^\0]*)$/.exec(addr)?.[1]
+  return Buffer.byteLength(path ?? '') > UNIX_PATH_BYTES_MAX ? undefined : path
+}
+
 /** Opens connections to a service: a SocketDialer, or one that adds TLS. */
 export interface ServiceDialer extends Pick<SocketDialer, 'dial'> {
   /** Why the service refused, in words. Undefined: the error is one of the operating system. */

@@ -5,6 +5,20 @@ import { closeGently } from './close-gently.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { ClientConnection } from './vanished-clients.ts'
 
+/** What a connection to a service needs of its stream. */
+export type SplicedStream = Pick<
+  Stream,
+  | 'attach'
+  | 'write'
+  | 'end'
+  | 'reset'
+  | 'decline'
+  | 'confirm'
+  | 'consumed'
+  | 'isClosed'
+  | 'peerEnded'
+>
+
 /** How long the socket's peer may go on sending when both directions have ended. */
 const LINGER_MS = 500
 
@@ -25,7 +39,7 @@ const LINGER_MS = 500
  * Resetting the stream from outside does not reach the socket: call `reset` here as well.
  */
 export class Splice implements StreamHandler, ClientConnection {
-  private readonly stream: Stream
+  private readonly stream: SplicedStream
   private readonly socket: Socket
   /** Bytes written to the socket whose credit was not returned to the peer yet. */
   private owedBytes = 0
@@ -36,7 +50,7 @@ export class Splice implements StreamHandler, ClientConnection {
 
   /** `closed` is called when the socket is gone. */
   constructor(
-    stream: Stream,
+    stream: SplicedStream,
     socket: Socket,
     closed: () => void = () => {},
     /** Whether the stream's peer supports half-close. */

@@ -1,12 +1,12 @@
 import { Socket } from 'node:net'
 import { describeServiceFailure, explainSystemError } from './dial-failure.ts'
 import { formatSocketAddress, type ServiceDialer, type SocketAddress } from './socket-dialer.ts'
-import { Splice } from './socket-splice.ts'
+import { Splice, type SplicedStream } from './socket-splice.ts'
 import type { ClientConnection } from './vanished-clients.ts'
 import { plainReason, type ServiceFailure } from '../../announcement/service-failure.ts'
 import { CodedError } from '../../std/errors.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
-import type { Stream, StreamHandler } from '../../yamux/session.ts'
+import type { StreamHandler } from '../../yamux/session.ts'
 
 /** Idle time of a connection before TCP keep-alive probes the service. */
 const KEEP_ALIVE_MS = 15_000
@@ -43,7 +43,7 @@ export interface TcpConnectionOptions {
  * Bytes for the service that arrive before it has accepted wait, within the window.
  */
 export class TcpConnection implements StreamHandler, ClientConnection {
-  private readonly stream: Stream
+  private readonly stream: SplicedStream
   private readonly options: TcpConnectionOptions
   private readonly cancelDial: () => void
   private readonly timer: NodeJS.Timeout | undefined
@@ -55,7 +55,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
   private socket: Socket | undefined
   private splice: Splice | undefined
 
-  constructor(stream: Stream, options: TcpConnectionOptions) {
+  constructor(stream: SplicedStream, options: TcpConnectionOptions) {
     this.stream = stream
     this.options = options
     const { dialer, service, timeoutMs } = options

@@ -13,6 +13,7 @@ import {
   type RequestIds,
   withoutRequestId,
 } from './request-ids.ts'
+import { loopRefusal } from './request-loop.ts'
 import { isIpAddress } from '../../std/host-port.ts'
 
 /** The protocol of a request, as metrics and logs name it. */
@@ -133,11 +134,11 @@ function bodyOf(deciding: DecidingFields, hasBody: boolean | undefined): EdgeReq
 
 /** The response to a well-formed request that is refused in any case. */
 export function refusalOf(
-  { isTcp }: EdgeRequest,
+  { isTcp, fields }: EdgeRequest,
   expectation: Expectation,
 ): ErrorResponse | undefined {
   if (expectation === 'unknown') return ERROR_RESPONSES.unknownExpectation
-  return isTcp ? TCP_NEEDS_UPGRADE : undefined
+  return isTcp ? TCP_NEEDS_UPGRADE : loopRefusal(fields)
 }
 
 /** A refused request, for the access log. */

@@ -33,6 +33,7 @@ test('forwardedHead: names the host and the client, and ends the connection', ()
     'X-Forwarded-For: 9.9.9.9',
     'X-Forwarded-Host: a.b',
     'X-Forwarded-Proto: http',
+    'CDN-Loop: piko',
     'Connection: close',
   ])
 })
@@ -40,7 +41,7 @@ test('forwardedHead: names the host and the client, and ends the connection', ()
 test('forwardedHead: hop-by-hop fields and Piko’s own are removed in any case', () => {
   const fields = ['X-PIKO-Forward', 'true', 'x-piko-authorization', 't', 'X-Piko-Tenant-Id', 't']
   const head = forwardedHead(requestWith([...fields, 'Keep-Alive', 'x']), CLIENT, undefined)
-  expect(head).not.toMatch(/piko|keep-alive/i)
+  expect(head).not.toMatch(/x-piko|keep-alive/i)
 })
 
 test('forwardedHead: Connection removes ordinary fields, and none that routing uses', () => {

@@ -1,10 +1,11 @@
-import { isField } from '../../http1/head/fields.ts'
+import { fieldValue, isField } from '../../http1/head/fields.ts'
 import type { Fields } from '../../http1/head/fields.ts'
 import { formatRequestHead } from '../../http1/head/head-writer.ts'
 import { withoutHopByHop } from '../../http1/hop-by-hop.ts'
 import { mayTrail } from '../../http1/body/trailers.ts'
 import type { EdgeRequest } from './edge-request.ts'
 import { fieldKind } from './identity-fields.ts'
+import { LOOP_FIELD } from './request-loop.ts'
 
 /**
  * Which fields about its own identity a client may send to a service (`proxy.forwarded`): none of
@@ -49,7 +50,9 @@ export function forwardedHead(
   fields.push('X-Forwarded-Proto', forwardedProto ?? client.scheme)
   const { requestId } = request
   if (requestId?.isClients === false) fields.push('X-Request-Id', requestId.id)
+  fields.push(...LOOP_FIELD)
   if (request.body === 'chunked') fields.push('Transfer-Encoding', 'chunked')
+  else if (lacksLength(request)) fields.push('Content-Length', '0')
   if (upgrade === undefined) fields.push('Connection', 'close')
   else fields.push('Connection', 'Upgrade', 'Upgrade', upgrade)
   return formatRequestHead({
@@ -58,6 +61,12 @@ export function forwardedHead(
     minorVersion: 1,
     fields: ['Host', request.host, ...fields],
   })
+}
+
+/** A method that expects content has a length even without any (RFC 9110 §8.6). */
+function lacksLength({ method, fields }: EdgeRequest): boolean {
+  const expectsContent = method === 'POST' || method === 'PUT' || method === 'PATCH'
+  return expectsContent && fieldValue(fields, 'content-length') === undefined
 }
 
 interface ReceivedFields {

@@ -2,6 +2,7 @@ import { wantsUpgrade } from '../../http1/hop-by-hop.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { readEdgeRequest } from '../edge/edge-request.ts'
 import type { Http1Request } from '../edge/http1/http1-request.ts'
+import { loopRefusal } from '../edge/request-loop.ts'
 import { isPlainWithBody, UpgradeBody } from '../edge/upgrade-body.ts'
 import { UpgradeExchange } from '../exchange/upgrade-exchange.ts'
 import { onceDecided } from './access-control.ts'
@@ -48,6 +49,8 @@ export class UpgradeDispatch {
     }
     const upgrade = wantsUpgrade(request.fields)
     if (upgrade === undefined || isPlainWithBody(request, client)) return ordinary(client)
+    // The dispatch of ordinary requests refuses it.
+    if (loopRefusal(request.fields) !== undefined) return ordinary(client)
     const read = (body: Uint8Array): void => {
       const decision = this.parts.access.decide(request, socket, this.parts.routes.trusted)
       const goOn = (decided: Decision): void =>

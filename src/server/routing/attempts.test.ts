@@ -396,7 +396,7 @@ describe('deadline', () => {
   })
 })
 
-test('Attempts: the time does not run while bytes leave the queue, and runs when they stand', () => {
+test('Attempts: the time runs only while no bytes leave the queue', () => {
   const upstream = fakeUpstream()
   const { carrier } = started([upstream])
   for (let queuedBytes = 5; queuedBytes > 0; queuedBytes--) {

@@ -1,0 +1,97 @@
+import { list, section, type ConfigOf } from '../config/schema/section.ts'
+import { secret, text } from '../config/schema/text-fields.ts'
+import { type HeadRewriteSettings, isHostHeader } from '../net/http/head-rewrite.ts'
+import {
+  type HeaderChanges,
+  headerNameFlaw,
+  headerValueFlaw,
+  readHeaderFile,
+} from '../net/http/header-rules.ts'
+
+function headersSection(heads: string) {
+  return section({
+    set: list({
+      of: secret({
+        help: 'A header.',
+        allowed: 'Name: value',
+        check: (line) => lineFlaw(line.reveal(), valueFlaw),
+      }),
+      isPairs: true,
+      help: `Headers for ${heads}, as "Name: value". They replace those of the same name.`,
+    }),
+    setFromFile: list({
+      of: text({
+        help: 'A header.',
+        allowed: 'Name: path',
+        check: (line) => lineFlaw(line, fileFlaw),
+      }),
+      isPairs: true,
+      help: 'The same as "Name: path", with a file that holds the value and may change.',
+    }),
+    remove: list({
+      of: text({ help: 'A name.', allowed: 'the name of a header', check: headerNameFlaw }),
+      help: `Names of headers that are removed from ${heads}.`,
+    }),
+  })
+}
+
+/** Settings of an HTTP listener that change the heads of requests and responses. */
+export const rewriteFields = {
+  hostHeader: text({
+    basic: true,
+    default: 'preserve',
+    allowed: 'preserve, rewrite, or a host such as app.internal:8080',
+    help:
+      'The Host that the service gets. preserve: that of the client. rewrite: the address of the ' +
+      'service, for those that refuse other hosts; redirects to it are mapped back. Any other ' +
+      'value is sent as it is.',
+    check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
+  }),
+  requestHeaders: headersSection('requests to the service'),
+  responseHeaders: headersSection('responses of the service'),
+}
+
+type HeadersConfig = ConfigOf<ReturnType<typeof headersSection>>
+
+/** The settings in the form of HeadRewrite. */
+export function rewriteSettings(config: {
+  readonly hostHeader: string
+  readonly requestHeaders: HeadersConfig
+  readonly responseHeaders: HeadersConfig
+}): HeadRewriteSettings {
+  return {
+    hostHeader: config.hostHeader,
+    requestHeaders: changesOf(config.requestHeaders),
+    responseHeaders: changesOf(config.responseHeaders),
+  }
+}
+
+function changesOf({ set, setFromFile, remove }: HeadersConfig): HeaderChanges {
+  return {
+    set: set.map((line) => pairOf(line.reveal())),
+    setFromFile: setFromFile.map(pairOf),
+    remove,
+  }
+}
+
+function pairOf(line: string): readonly [string, string] {
+  const at = line.indexOf(':')
+  return [line.slice(0, at), line.slice(at + 1).trim()]
+}
+
+function lineFlaw(line: string, flawOf: (rest: string) => string | undefined): string | undefined {
+  if (!line.includes(':')) return 'a header has no colon behind its name'
+  const [name, rest] = pairOf(line)
+  const flaw = flawOf(rest)
+  return headerNameFlaw(name) ?? (flaw === undefined ? undefined : `header ${name}: ${flaw}`)
+}
+
+function valueFlaw(value: string): string | undefined {
+  const flaw = headerValueFlaw(value)
+  return flaw === undefined ? undefined : `the value ${flaw}`
+}
+
+function fileFlaw(path: string): string | undefined {
+  const read = readHeaderFile(path)
+  return 'flaw' in read ? read.flaw : undefined
+}

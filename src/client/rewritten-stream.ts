@@ -1,0 +1,85 @@
+import { RequestRewrite, ResponseRewrite } from '../net/http/message-rewrite.ts'
+import type { HeadRewrite } from '../net/http/head-rewrite.ts'
+import type { SplicedStream } from '../net/socket/socket-splice.ts'
+import type { Stream, StreamHandler } from '../yamux/session.ts'
+
+export interface RewrittenStreamOptions {
+  readonly rewrite: HeadRewrite
+  /** One side does not speak HTTP/1.1. The caller has to reset the stream. */
+  readonly refused: (reason: string) => void
+}
+
+/**
+ * A stream that carries one HTTP/1.1 request and its response, with their heads rewritten. Bodies
+ * and upgraded connections pass unchanged.
+ */
+export class RewrittenStream implements SplicedStream {
+  private readonly stream: Stream
+  private readonly request: RequestRewrite
+  private readonly response: ResponseRewrite
+  private handler: StreamHandler | undefined
+  /** Bytes that the handler got, and the peer did not send. They earn no credit. */
+  private addedBytes = 0
+
+  constructor(stream: Stream, { rewrite, refused }: RewrittenStreamOptions) {
+    this.stream = stream
+    this.request = new RequestRewrite(rewrite, {
+      head: (bytes) => {
+        this.addedBytes += bytes.length
+        this.handler?.data(bytes)
+      },
+      data: (bytes) => this.handler?.data(bytes),
+      used: (byteCount) => stream.consumed(byteCount),
+      refused,
+    })
+    this.response = new ResponseRewrite((fields) => rewrite.response(fields, this.request.fields), {
+      switched: () => this.request.switched(),
+      refused,
+    })
+  }
+
+  get isClosed(): boolean {
+    return this.stream.isClosed
+  }
+
+  get peerEnded(): boolean {
+    return this.stream.peerEnded
+  }
+
+  attach(handler: StreamHandler): void {
+    this.handler = handler
+    this.stream.attach({
+      data: (bytes) => this.request.push(bytes),
+      end: () => handler.end(),
+      drain: () => handler.drain(),
+      reset: (error) => handler.reset(error),
+    })
+  }
+
+  write(bytes: Uint8Array): boolean {
+    const passed = this.response.push(bytes)
+    return passed.length === 0 || this.stream.write(passed)
+  }
+
+  consumed(byteCount: number): void {
+    const added = Math.min(byteCount, this.addedBytes)
+    this.addedBytes -= added
+    if (byteCount > added) this.stream.consumed(byteCount - added)
+  }
+
+  end(): void {
+    this.stream.end()
+  }
+
+  reset(reason?: string): void {
+    this.stream.reset(reason)
+  }
+
+  decline(reason?: string): void {
+    this.stream.decline(reason)
+  }
+
+  confirm(): void {
+    this.stream.confirm()
+  }
+}
