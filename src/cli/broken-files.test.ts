@@ -555,8 +555,8 @@ piko.yaml:1:48: listener: orders: unknown key "token"
 listeners: { endpoint_id: orders, addr: 3000 }
 =>
 piko.yaml:1:12: listeners must be a list
-    1 | listeners: { endpoint_id: orders, addr: 3000 }
-      |            ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
+    1 | listeners: ***
+      |            ^^^
   found: a section
   allowed: items that begin with "- "
 
