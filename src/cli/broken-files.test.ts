@@ -228,7 +228,7 @@ stream: { max_window_size: 64KiB }
 piko.yaml:1:28: stream: max window size cannot be less than 256KiB
     1 | stream: { max_window_size: 64KiB }
       |                            ^^^^^
-  allowed: a size in bytes from 256KiB to 16MiB, such as 262144, 256KiB or 1MB
+  allowed: a size in bytes from 256KiB to 64MiB, such as 262144, 256KiB or 1MB
 
 ## server: an unknown level
 log: { level: verbose }

@@ -42,6 +42,7 @@ export function buildRouting(foundation: Foundation) {
         dialWorker?.(address) ?? ((done) => gossipPort.dial(address, StreamKind.relay, done)),
       ),
     budget: limits.budget,
+    windowBytesMax: config.stream.maxWindowSize,
     limited: limits.noteEnd,
     isAuthenticated: config.cluster.secret.isSet,
     tracer: tracing?.relays,

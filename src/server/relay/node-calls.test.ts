@@ -32,6 +32,7 @@ interface Member {
 async function startMember(nodeId: string, { isAuthenticated = true } = {}): Promise<Member> {
   const logger = new RecordingLogger()
   const sessions = new RelaySessions({
+    windowBytesMax: 262_144,
     runtime: new MuxShared(),
     logger,
     registry: new EndpointRegistry(),

@@ -52,6 +52,7 @@ export interface RelaySessionsOptions {
   readonly dial: (gossipAddress: string) => Transport
   /** Shared with the tunnels, which hold responses as well. */
   readonly budget: HeldBudget
+  readonly windowBytesMax: number
   /** A session or a stream met a limit of this side. */
   readonly limited: (error: YamuxError) => void
   /** Whether members prove by `cluster.secret` that they belong to the cluster. */
@@ -186,10 +187,10 @@ export class RelaySessions {
   }
 
   private begin(transport: Transport, parts: RelayParts): void {
-    const { runtime, budget, limited } = this.options
+    const { runtime, budget, windowBytesMax, limited } = this.options
     const session = new IncomingSession(
       transport,
-      { runtime, config: { ...OWNER_CONFIG, budget } },
+      { runtime, config: { ...OWNER_CONFIG, budget, windowBytesMax } },
       {
         relayed: (stream) => void new RelayedRequest(stream, parts),
         limited,
@@ -204,14 +205,14 @@ export class RelaySessions {
     const known = this.outgoing.get(peer.id)
     if (known !== undefined && known.address === peer.gossipAddress && !known.conn.session.peerGone)
       return known
-    const { runtime, budget, dial, limited } = this.options
+    const { runtime, budget, windowBytesMax, dial, limited } = this.options
     const peerReadsEnded = peer.features.has('ends-in-order')
     const session = new OutgoingSession(
       peer,
       {
         transport: dial(peer.gossipAddress),
         runtime,
-        config: { ...DIALER_CONFIG, budget, peerReadsEnded },
+        config: { ...DIALER_CONFIG, budget, windowBytesMax, peerReadsEnded },
       },
       { limited, closed: (closed, error) => this.outgoingClosed(closed, error) },
     )
