@@ -126,3 +126,23 @@ test('ListenerSet: is connected when every listener has a tunnel', () => {
   down.add('b@2')
   expect(set.areConnected).toBe(false)
 })
+
+test('ListenerSet: a reload compares each listener once, not with every other one', () => {
+  const { set } = listenerSet()
+  let reads = 0
+  const base = listener('shop', '3000')
+  const all = (addr: string) =>
+    Array.from({ length: 100 }, (_, i) => ({
+      ...base,
+      endpointId: `e${i}`,
+      addr,
+      get weight() {
+        reads += 1
+        return 1
+      },
+    }))
+  set.configure(all('3000'))
+  set.configure(all('4000'))
+  expect(reads).toBeGreaterThan(0)
+  expect(reads).toBeLessThan(1_000)
+})

@@ -106,20 +106,25 @@ export class ListenerSet {
 
   /** Starts, keeps and removes listeners so that they match `configs`. */
   configure(configs: readonly ListenerConfig[]): void {
-    const removed = [...this.members]
-    const kept = configs.map((config) => take(removed, (member) => isEqual(member.config, config)))
-    const predecessors = [...removed]
+    const present = grouped(this.members, ({ config }) => textOf(config))
+    const kept = configs.map((config) => present.get(textOf(config))?.shift())
+    const staying = new Set(kept)
+    const removed = this.members.filter((member) => !staying.has(member))
+    const predecessors = grouped(removed, ({ config }) => serviceOf(config))
     const added: Member[] = []
     this.members = configs.map((config, i) => {
       const known = kept[i]
       if (known !== undefined) return known
-      const predecessor = take(predecessors, (member) => isSameService(member.config, config))
+      const predecessor = predecessors.get(serviceOf(config))?.shift()
       const member = this.create(config, predecessor?.listenerId ?? newListenerId())
       added.push(member)
       return member
     })
     for (const { listener } of added) listener.start()
-    for (const member of removed) void this.retire(member, added)
+    const successors = grouped(added, ({ config }) => config.endpointId)
+    for (const member of removed) {
+      void this.retire(member, successors.get(member.config.endpointId) ?? [])
+    }
   }
 
   async drain(): Promise<void> {
@@ -153,11 +158,10 @@ export class ListenerSet {
     return member
   }
 
-  private async retire({ config, listener }: Member, added: readonly Member[]): Promise<void> {
+  private async retire({ config, listener }: Member, successors: readonly Member[]): Promise<void> {
     const { logger, graceMs } = this.options
     const { endpointId } = config
     this.retiring.add(listener)
-    const successors = added.filter((member) => member.config.endpointId === endpointId)
     await Promise.all(successors.map(async ({ settled }) => settled))
     logger.info('listener leaving', { 'endpoint-id': endpointId })
     const cut = setTimeout(() => listener.close(), graceMs())
@@ -168,17 +172,26 @@ export class ListenerSet {
   }
 }
 
-/** Removes the first member that `isMeant` from the list, and returns it. */
-function take(members: Member[], isMeant: (member: Member) => boolean): Member | undefined {
-  const at = members.findIndex(isMeant)
-  return at === -1 ? undefined : members.splice(at, 1)[0]
+/** Members by a key, in their order: a reload compares thousands of them while tunnels wait. */
+function grouped(
+  members: readonly Member[],
+  keyOf: (member: Member) => string,
+): ReadonlyMap<string, Member[]> {
+  const groups = new Map<string, Member[]>()
+  for (const member of members) {
+    const key = keyOf(member)
+    const group = groups.get(key)
+    if (group === undefined) groups.set(key, [member])
+    else group.push(member)
+  }
+  return groups
 }
 
-function isEqual(a: ListenerConfig, b: ListenerConfig): boolean {
+function textOf(config: ListenerConfig): string {
   // In JSON of their own, all secrets look the same.
-  return JSON.stringify(sendableSettings(a)) === JSON.stringify(sendableSettings(b))
+  return JSON.stringify(sendableSettings(config))
 }
 
-function isSameService(a: ListenerConfig, b: ListenerConfig): boolean {
-  return a.endpointId === b.endpointId && a.addr === b.addr
+function serviceOf({ endpointId, addr }: ListenerConfig): string {
+  return JSON.stringify([endpointId, addr])
 }
