@@ -11,6 +11,7 @@ import { Metrics } from '../metrics/metrics.ts'
 import { MetricsServer } from '../metrics/metrics-server.ts'
 import { RequestMetrics } from '../metrics/request-metrics.ts'
 import { adviceField } from '../client/connect/connect-advice.ts'
+import { DialQueue } from '../client/tunnels/dial-queue.ts'
 import { listenerAnnouncement } from '../client/tunnels/listener-announcement.ts'
 import { NodeWait } from '../client/tunnels/node-wait.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
@@ -68,6 +69,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly logger: Logger
   private readonly runtime = new MuxShared(YoungGenerationGc.collected())
   private readonly nodeWait = new NodeWait()
+  private readonly dials = new DialQueue()
   readonly metrics = new Metrics().withProcessMetrics()
   private readonly requests = new RequestMetrics(this.metrics, 'piko_agent', ['endpoint'])
   private readonly connections = new ConnectionMetrics(this.metrics, 'piko_agent', ['endpoint'])
@@ -277,6 +279,7 @@ export class Agent implements Reloadable<AgentConfig> {
       proxyUrl: proxyUrl === '' ? undefined : new URL(proxyUrl),
       runtime: this.runtime,
       nodeWait: this.nodeWait,
+      dials: this.dials,
       logger: this.logger.child('listener'),
       token: () => this.config.connect.token.reveal(),
       adviceOn: (reason: PikoError) =>

@@ -26,6 +26,7 @@ import type { ListenOptions } from './connect/connect-options.ts'
 import { abortedBy, connectTarget, timerMs } from './connect/connect-target.ts'
 import { type HttpForwardOptions, withHttpOptions } from './http-forward-options.ts'
 import { Listener } from './listener.ts'
+import { DialQueue } from './tunnels/dial-queue.ts'
 import { listenerAnnouncement } from './tunnels/listener-announcement.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { shownUrl } from './connect/piko-url.ts'
@@ -42,6 +43,7 @@ const BACKOFF_MAX_MS = 24 * 60 * 60 * 1_000
 
 /** Shared by the tunnels of all listeners of a process: one timer, and memory to send from. */
 const MUX_SHARED = new MuxShared()
+const DIALS = new DialQueue()
 
 /** Options of `forward`. */
 export interface ForwardOptions extends ListenOptions, HttpForwardOptions {
@@ -143,6 +145,7 @@ function tunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOpt
     tunnels: tunnelCount(options),
     hosts: readHosts(options.hosts),
     runtime: MUX_SHARED,
+    dials: DIALS,
     announcement: listenerAnnouncement({
       features: servesTls ? [...FEATURES, 'serves-tls'] : FEATURES,
       name,

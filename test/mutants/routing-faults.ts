@@ -244,6 +244,22 @@ export const ROUTING_FAULTS: readonly Fault[] = [
     tests: ['test/system/token-renewal.test.ts'],
   },
   {
+    name: 'second-tunnels-do-not-wait',
+    file: 'src/client/tunnels/dial-queue.ts',
+    search: 'lane.first.size > 0 || lane.pause !== undefined',
+    replace: 'lane.further.size === 0',
+    why: 'In a storm of dials, endpoints stay without a tunnel while others get their second.',
+    tests: ['src/client/tunnels/dial-queue.test.ts'],
+  },
+  {
+    name: 'given-up-dials-open-tunnels',
+    file: 'src/server/tunnels/upstream-port.ts',
+    search: 'setImmediate(() => setImmediate(act))',
+    replace: 'act()',
+    why: 'A busy node spends its time on tunnels whose listeners have stopped waiting.',
+    tests: ['src/server/tunnels/upstream-port.test.ts'],
+  },
+  {
     name: 'vanished-clients-hold-up-their-node',
     file: 'src/server/proxy/tcp-route.ts',
     search: 'this.connections.start()',

@@ -4,6 +4,7 @@ import type { BackoffOptions } from '../../std/backoff.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ConnectTarget } from '../connect/connect.ts'
 import type { ClientLogger } from '../connect/connect-options.ts'
+import type { DialQueue } from './dial-queue.ts'
 import type { NodeFacts } from './node-facts.ts'
 import type { NodeWait } from './node-wait.ts'
 import type { PikoError } from '../connect/piko-error.ts'
@@ -26,6 +27,8 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly wantsNodes?: () => number
   /** Shared by the tunnels of a program. */
   readonly nodeWait?: NodeWait
+  /** Shared by the tunnels of a program. */
+  readonly dials?: DialQueue
   /** An additional delay before this tunnel is dialled again, so that others come first. */
   readonly extraDelayMs?: () => number
   /** Fields for the log of a final refusal: what the operator can do about it. */

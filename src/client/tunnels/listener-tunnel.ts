@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from 'node:http'
 import { NO_FEATURES, type Features, type NodeFeature } from '../../announcement/features.ts'
 import { MuxConnection } from '../../mux/mux-connection.ts'
 import { describeError } from '../../std/errors.ts'
@@ -7,6 +8,7 @@ import type { WebSocketTransport } from '../../websocket/transport.ts'
 import { connect } from '../connect/connect.ts'
 import { connectError } from '../connect/connect-error.ts'
 import { DialFields } from './dial-fields.ts'
+import { DialQueue, type QueuedDial } from './dial-queue.ts'
 import { DisconnectLog } from './disconnect-log.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { listenerUrl, shownUrl } from '../connect/piko-url.ts'
@@ -18,15 +20,16 @@ import { TokenRenewal } from './token-renewal.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
 
 /**
- *     connecting ──opened──▶ connected ──lost──▶ waiting
- *      ▲   │  └──failed───────────────────────▶   │
- *      │   └──refused──▶ closed                   │
- *      └──────────────── backoff ─────────────────┘
+ *     queued ──its turn──▶ connecting ──opened──▶ connected ──lost──▶ waiting
+ *      ▲                       │  └──failed───────────────────────▶   │
+ *      │                       └──refused──▶ closed                   │
+ *      └──────────────────────── backoff ─────────────────────────────┘
  *
  * `drain` and `destroy` lead to closed from every state. After a GoAway of the server, the tunnel
  * connects again while the old session finishes its streams.
  */
 type TunnelState =
+  | { readonly kind: 'queued' }
   | { readonly kind: 'connecting'; readonly abort: AbortController }
   | {
       readonly kind: 'connected'
@@ -55,12 +58,13 @@ const SETTLED_MS = { draining: 250, lost: 1_000 } as const
 /**
  * A listener's tunnel to a node. It reconnects until the program closes it or a node refuses it.
  */
-export class ListenerTunnel implements NodeWaiter {
+export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly options: ListenerTunnelOptions
   private readonly handler: ListenerTunnelHandler
   private readonly url: URL
   private readonly redial: Redial
   private readonly nodeWait: NodeWait
+  private readonly dials: DialQueue
   private readonly retired = new RetiredSessions()
   private state: TunnelState = { kind: 'closed' }
   private openedMs = 0
@@ -70,6 +74,8 @@ export class ListenerTunnel implements NodeWaiter {
   private clusterNodes = 1
   /** Whether the response to the last dial sent the listener to another node. */
   private isSentElsewhere = false
+  /** The delay that the response to the last dial asked for; 0 without one. */
+  private retryAfterMs = 0
   private readonly fields: DialFields
   private readonly log: DisconnectLog
   private keepsAlive = true
@@ -82,6 +88,7 @@ export class ListenerTunnel implements NodeWaiter {
     this.fields = new DialFields(options)
     this.redial = new Redial(options.backoff)
     this.nodeWait = options.nodeWait ?? new NodeWait()
+    this.dials = options.dials ?? new DialQueue()
     this.log = new DisconnectLog(options.logger, this.about)
   }
 
@@ -123,6 +130,7 @@ export class ListenerTunnel implements NodeWaiter {
    */
   hurry(withinMs: number, always: boolean): void {
     const { state } = this
+    if (state.kind === 'queued') return this.start()
     if (state.kind !== 'waiting' || (state.hasFailed && !always)) return
     clearTimeout(state.timer)
     this.wait(Math.round(Math.random() * withinMs), state.hasFailed)
@@ -158,9 +166,14 @@ export class ListenerTunnel implements NodeWaiter {
   /** Connects, and reconnects until `drain`, `destroy` or a final refusal. */
   start(): void {
     this.nodeWait.end(this)
+    this.state = { kind: 'queued' }
+    this.dials.add(this.url.origin, this, this.siblings.length === 0)
+  }
+
+  async dial(): Promise<void> {
     const abort = new AbortController()
     this.state = { kind: 'connecting', abort }
-    void this.connect(abort.signal)
+    await this.connect(abort.signal)
   }
 
   /**
@@ -181,6 +194,7 @@ export class ListenerTunnel implements NodeWaiter {
   }
 
   private stop(): void {
+    if (this.state.kind === 'queued') this.dials.delete(this.url.origin, this)
     if (this.state.kind === 'connecting') this.state.abort.abort()
     if (this.state.kind === 'waiting') clearTimeout(this.state.timer)
     this.nodeWait.end(this)
@@ -189,12 +203,13 @@ export class ListenerTunnel implements NodeWaiter {
 
   private async connect(signal: AbortSignal): Promise<void> {
     this.isSentElsewhere = false
+    this.retryAfterMs = 0
     try {
       const transport = await connect(this.url, this.options, {
         signal,
         fields: this.fields.next(this.mayHold ? this.retired.heldCount : undefined),
         answered: (fields) => this.answered(readNodeFacts(fields)),
-        refused: (fields) => this.sentElsewhere(fields['x-piko-other-nodes']),
+        refused: (fields) => this.refused(fields),
       })
       if (signal.aborted) transport.destroy()
       else this.opened(transport)
@@ -218,6 +233,12 @@ export class ListenerTunnel implements NodeWaiter {
     this.facts = facts
     this.clusterNodes = facts.clusterNodes
     this.handler.answered?.(facts)
+  }
+
+  private refused(fields: IncomingHttpHeaders): void {
+    this.retryAfterMs = this.redial.askedMs(fields['retry-after'])
+    if (this.retryAfterMs > 0) this.dials.pauseFurther(this.url.origin, this.retryAfterMs)
+    this.sentElsewhere(fields['x-piko-other-nodes'])
   }
 
   /** A node refused the tunnel and reported how many other nodes may accept it. */
@@ -335,11 +356,11 @@ export class ListenerTunnel implements NodeWaiter {
     // Before `extraDelayMs`, which asks whether a tunnel is connected.
     this.state = { kind: 'closed' }
     const extraMs = wasConnected && !isDraining ? (this.options.extraDelayMs?.() ?? 0) : 0
-    const retryMs = Math.round(this.retryDelayMs() + extraMs)
+    const retryMs = Math.round(Math.max(this.retryDelayMs(), this.retryAfterMs) + extraMs)
     if (!this.redial.isStuck && this.retired.heldCount > 0) this.retireOldSessions()
     this.wait(retryMs, !wasConnected && !this.isSentElsewhere)
-    // The search for another node is normal while another tunnel is open.
-    const isNormal = this.isSentElsewhere && this.siblings.length > 0
+    // The search for another node, and a busy node, are normal while another tunnel is open.
+    const isNormal = (this.isSentElsewhere || this.retryAfterMs > 0) && this.siblings.length > 0
     this.log.write({ reason, retryMs, isNormal })
     this.handler.disconnected(reason, retryMs)
   }

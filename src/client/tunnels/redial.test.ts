@@ -112,3 +112,13 @@ test('Redial: isStuck is true again in each round of a long search', () => {
   expect(stuck.slice(21, 34)).not.toContain(false)
   expect(stuck.slice(41, 54)).not.toContain(false)
 })
+
+test.each([
+  ['2', 2_500],
+  ['3600', 10_000],
+  ['Fri, 31 Dec 1999 23:59:59 GMT', 0],
+  ['-1', 0],
+  [undefined, 0],
+])('Redial: Retry-After %s is a delay of %i ms', (field, delayMs) => {
+  expect(new Redial(undefined, () => 0.5).askedMs(field)).toBe(delayMs)
+})

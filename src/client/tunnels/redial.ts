@@ -33,12 +33,14 @@ const RARE_MS = 60_000
 export class Redial {
   private readonly failures: Backoff
   private readonly minMs: number
+  private readonly maxMs: number
   private readonly random: Random
   private searches = 0
 
   constructor(options: BackoffOptions = RECONNECT_BACKOFF, random: Random = Math.random) {
     this.failures = new Backoff(options, random)
     this.minMs = options.minMs
+    this.maxMs = options.maxMs
     this.random = random
   }
 
@@ -49,6 +51,15 @@ export class Redial {
   failedMs(): number {
     const delayMs = this.failures.nextMs() * (0.5 + this.random() / 2)
     return Math.round(Math.max(this.minMs, delayMs))
+  }
+
+  /**
+   * The delay that a Retry-After field asks for, and up to half of it more; 0 without a number of
+   * seconds. The longest delay of the backoff bounds it.
+   */
+  askedMs(retryAfter: string | undefined): number {
+    if (retryAfter === undefined || !/^\d{1,9}$/.test(retryAfter)) return 0
+    return Math.round(Math.min(this.maxMs, Number(retryAfter) * 1_000) * (1 + this.random() / 2))
   }
 
   /** The delay after a node sent the tunnel to another node. */

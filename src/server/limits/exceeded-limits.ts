@@ -33,6 +33,7 @@ export const LIMITS = [
   'flood',
   'bad_tokens',
   'unsent_bytes',
+  'dials',
 ] as const
 
 export type Limit = (typeof LIMITS)[number]

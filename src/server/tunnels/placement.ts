@@ -79,6 +79,11 @@ export class Placement implements DialledListeners {
     return headers[MOVES_HEADER] !== undefined
   }
 
+  /** Whether the listener has a tunnel to another node, which it keeps. */
+  isFurther(headers: IncomingHttpHeaders): boolean {
+    return !this.isMove(headers) && (headers[AVOID_HEADER] !== undefined || this.isHolding(headers))
+  }
+
   /** The reason why a tunnel of the listener belongs to another node, if it does. */
   whyElsewhere(
     headers: IncomingHttpHeaders,

@@ -1,6 +1,7 @@
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { RevokedTokens } from '../../auth/revoked-tokens.ts'
 import { BlockedEndpoints } from '../tenants/blocked-endpoints.ts'
 import { PortGate } from '../../auth/port-gate.ts'
@@ -22,6 +23,7 @@ import type { PortGuard } from '../limits/port-guard.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import { ClaimedHosts } from './claimed-hosts.ts'
+import { DialShedding } from './dial-shedding.ts'
 import { Placement } from './placement.ts'
 import type { UpstreamLimits } from './settings.ts'
 import { PublicUrls } from './public-urls.ts'
@@ -54,6 +56,7 @@ class World {
   /** Streams that listeners have taken. */
   readonly taken: Stream[] = []
   readonly events: NewEvent[] = []
+  readonly shedding = new DialShedding()
   readonly port: UpstreamPort
   address: HostPort = { host: '127.0.0.1', port: 0 }
 
@@ -100,6 +103,7 @@ class World {
       exceeded: new ExceededLimits(metrics, logger),
       budget: { hold: () => true, grow: () => true },
       windowBytesMax: 262_144,
+      shedding: this.shedding,
     })
   }
 
@@ -269,4 +273,34 @@ test('UpstreamPort: the refusal of a malformed head names the node', async () =>
   const text = await world.response('NONSENSE\r\n\r\n')
   expect(text).toMatch(/^HTTP\/1\.1 400 /)
   expect(text).toContain('x-piko-node: n1\r\n')
+})
+
+const DIAL =
+  'GET /piko/v1/upstream/shop HTTP/1.1\r\nHost: node\r\nConnection: Upgrade\r\n' +
+  'Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n' +
+  'Sec-WebSocket-Key: MDEyMzQ1Njc4OWFiY2RlZg==\r\n'
+
+test('UpstreamPort: a dial that was given up before the node read it opens no tunnel', async () => {
+  const world = await World.open()
+  // The listener has written its request and closed before the event loop turns again.
+  const program =
+    `net.connect(${world.address.port}, '127.0.0.1')` +
+    `.end(${JSON.stringify(`${DIAL}\r\n`)}).on('finish', () => process.exit())`
+  execFileSync(process.execPath, ['-e', program])
+  await world.listener()
+  expect(world.logger.messages).toEqual(['upstream connected'])
+})
+
+test('UpstreamPort: a crowded node sheds further tunnels, not first ones or moves', async () => {
+  const world = await World.open()
+  vi.spyOn(world.shedding, 'isOn').mockReturnValue(true)
+  const counted = vi.spyOn(world.shedding, 'firstDialled')
+  for (const field of ['x-piko-avoid: n2', 'x-piko-holds: 1']) {
+    const response = await world.response(`${DIAL}${field}\r\n\r\n`)
+    expect(response).toMatch(/^HTTP\/1.1 503 .*\r\nRetry-After: 2\r\n/s)
+  }
+  expect(await world.metric('piko_limits_exceeded_total{limit="dials"}')).toBe('2')
+  await world.listener()
+  await world.listener({ 'x-piko-avoid': 'n2', 'x-piko-moves': '1' })
+  expect([world.registry.upstreamCount, counted.mock.calls.length]).toEqual([2, 2])
 })

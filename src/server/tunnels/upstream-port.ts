@@ -34,6 +34,7 @@ import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { AgentAnnouncements, noticeTo } from './agent-announcements.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
+import { DialShedding, SHED } from './dial-shedding.ts'
 import { EndpointNameAdvice, type CaseVariants } from './endpoint-name-advice.ts'
 import { FIELDS_MAX, Handshake, type Authorized } from './handshake.ts'
 import type { Placement } from './placement.ts'
@@ -85,6 +86,8 @@ export interface UpstreamPortOptions {
   readonly budget: HeldBudget
   /** How many bytes may be in flight to this side on one stream of a tunnel. */
   readonly windowBytesMax: number
+  /** Default: by the event loop of this process. */
+  readonly shedding?: DialShedding
 }
 
 const PASSES_NO_TLS = 'clients of this node get no TLS connections: proxy.tls.passthrough is off'
@@ -109,6 +112,7 @@ export class UpstreamPort {
   proxyTimeoutMs: number
   private readonly endpointMachines: EndpointMachines
   private readonly refusedListeners: RefusedListeners
+  private readonly shedding: DialShedding
   private readonly handshake: Handshake
   private readonly host: TunnelHost
   private readonly acceptor: WebSocketAcceptor
@@ -127,6 +131,7 @@ export class UpstreamPort {
     this.proxyTimeoutMs = options.proxyTimeoutMs
     this.endpointMachines = new EndpointMachines(logger)
     this.refusedListeners = new RefusedListeners(logger)
+    this.shedding = options.shedding ?? new DialShedding()
     const announcements = new AgentAnnouncements(logger, metrics)
     const tunnelLimits = new TunnelLimits({
       ...limits,
@@ -218,10 +223,20 @@ export class UpstreamPort {
   private upgrade(connection: ServerConnection, request: IncomingMessage, head: Buffer): void {
     const { socket } = connection
     connection.last()
-    void whenKnown(this.handshake.authorize(request), (authorized) => {
-      if (socket.destroyed || this.guard.cutsOff(socket, authorized)) return
-      if ('error' in authorized) this.refuseUpgrade(request, authorized)
-      else this.open(request, { socket, head, authorized })
+    const isFurther = this.placement.isFurther(request.headers)
+    if (isFurther && this.shedding.isOn(performance.now())) {
+      this.exceeded.note('dials', peerAddress(socket))
+      return this.refuseUpgrade(request, SHED)
+    }
+    // The end of a dial that was given up while it waited is read one turn after its request.
+    afterNextPoll(() => {
+      void whenKnown(this.handshake.authorize(request), (authorized) => {
+        if (socket.destroyed || this.guard.cutsOff(socket, authorized)) return
+        if ('error' in authorized) return this.refuseUpgrade(request, authorized)
+        if (!isFurther) this.shedding.firstDialled(performance.now())
+        if (socket.readableEnded) socket.destroy()
+        else this.open(request, { socket, head, authorized })
+      })
     })
   }
 
@@ -283,4 +298,9 @@ export class UpstreamPort {
       connection.refuse(response, errorResponseOf(refusal, this.placement.fields()))
     })
   }
+}
+
+/** Calls `act` when the event loop has polled its sockets once more. */
+function afterNextPoll(act: () => void): void {
+  setImmediate(() => setImmediate(act))
 }

@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { DIALS_MAX, DialQueue, PLACE_MS, type QueuedDial } from './dial-queue.ts'
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => void vi.useRealTimers())
+
+const ORIGIN = 'http://piko:8001'
+
+/** A queue whose places are all taken. */
+class FullQueue {
+  readonly queue = new DialQueue()
+  /** Tunnels that have dialled since it is full. */
+  readonly dialled: string[] = []
+  private readonly ends: (() => void)[] = []
+
+  constructor() {
+    for (let i = 0; i < DIALS_MAX; i++) this.add('early', true)
+    assert.equal(this.dialled.splice(0).length, DIALS_MAX)
+  }
+
+  add(name: string, isFirst: boolean, origin = ORIGIN): QueuedDial {
+    const dial = async (): Promise<void> => {
+      this.dialled.push(name)
+      await new Promise<void>((resolve) => void this.ends.push(resolve))
+    }
+    const tunnel = { dial }
+    this.queue.add(origin, tunnel, isFirst)
+    return tunnel
+  }
+
+  /** Ends the oldest dials. */
+  async end(count: number): Promise<void> {
+    for (const end of this.ends.splice(0, count)) end()
+    await vi.advanceTimersByTimeAsync(0)
+  }
+}
+
+test('DialQueue: a dial beyond the limit waits for the end of another one', async () => {
+  const full = new FullQueue()
+  for (const name of ['a', 'b']) full.add(name, true)
+  expect(full.dialled).toEqual([])
+  await full.end(1)
+  expect(full.dialled).toEqual(['a'])
+})
+
+test('DialQueue: first tunnels go before further ones, also one that became first', async () => {
+  const full = new FullQueue()
+  full.add('further', false)
+  const bereft = full.add('bereft', false)
+  full.add('first', true)
+  full.queue.add(ORIGIN, bereft, true)
+  await full.end(DIALS_MAX)
+  expect(full.dialled).toEqual(['first', 'bereft', 'further'])
+})
+
+test('DialQueue: a tunnel that was closed does not dial', async () => {
+  const full = new FullQueue()
+  full.queue.delete(ORIGIN, full.add('closed', true))
+  await full.end(DIALS_MAX)
+  expect(full.dialled).toEqual([])
+})
+
+test('DialQueue: a dial that hangs gives up its place, once', async () => {
+  const full = new FullQueue()
+  for (let i = 0; i <= DIALS_MAX; i++) full.add('late', true)
+  await vi.advanceTimersByTimeAsync(PLACE_MS - 1)
+  expect(full.dialled).toHaveLength(0)
+  await vi.advanceTimersByTimeAsync(1)
+  await full.end(DIALS_MAX)
+  expect(full.dialled).toHaveLength(DIALS_MAX)
+})
+
+test('DialQueue: the dials to one server do not hold up those to another', () => {
+  const full = new FullQueue()
+  full.add('elsewhere', false, 'http://other:8001')
+  expect(full.dialled).toEqual(['elsewhere'])
+})
+
+test('DialQueue: a pause holds back further tunnels only', async () => {
+  const full = new FullQueue()
+  full.queue.pauseFurther(ORIGIN, 1_000)
+  await full.end(DIALS_MAX)
+  full.add('further', false)
+  full.add('first', true)
+  await full.end(1)
+  await vi.advanceTimersByTimeAsync(999)
+  expect(full.dialled).toEqual(['first'])
+  await vi.advanceTimersByTimeAsync(1)
+  expect(full.dialled).toEqual(['first', 'further'])
+})
