@@ -17,6 +17,12 @@ export interface BalancerOptions {
   readonly statsPort: number
   /** The target port of each node, and the admin port for its readiness. */
   readonly nodes: readonly { readonly port: number; readonly admin: number }[]
+  /** The most connections of clients. Default: 2,000. */
+  readonly connectionsMax?: number
+  /** The interval of readiness checks. Default: 100 ms. */
+  readonly checkMs?: number
+  /** The address that it connects from; each has its own ephemeral ports. */
+  readonly source?: string
 }
 
 /** Why haproxy cannot be used; undefined if it can. */
@@ -29,7 +35,7 @@ export function whyNoHaproxy(): string | undefined {
  * Two 503 in a row exclude a node: after 0.2 s, long before a node that stops closes connections,
  * even if the machine is busy. A slow response is no failure.
  */
-const CHECK = 'check inter 100ms fall 2 rise 1'
+const CHECK_MS = 100
 
 const STDERR_CHARACTERS_MAX = 2_000
 
@@ -98,12 +104,15 @@ export class Balancer {
   }
 }
 
-function configuration({ balance, port, statsPort, nodes }: BalancerOptions): string {
+function configuration(options: BalancerOptions): string {
+  const { balance, port, statsPort, nodes, source } = options
+  const { connectionsMax = 2_000, checkMs = CHECK_MS } = options
+  const check = `check inter ${checkMs}ms fall 2 rise 1${source ? ` source ${source}` : ''}`
   const servers = nodes.map(
-    (node, i) => `  server n${i + 1} 127.0.0.1:${node.port} port ${node.admin} ${CHECK}`,
+    (node, i) => `  server n${i + 1} 127.0.0.1:${node.port} port ${node.admin} ${check}`,
   )
   return `global
-  maxconn 2000
+  maxconn ${connectionsMax}
 defaults
   mode http
   timeout check 1s
