@@ -28,7 +28,9 @@ export interface Figures {
 const RAMP_SHARE = 1 / 4
 const SMALL_PAUSE_MS = 200
 const READER_COUNT = 1_000
-const READERS_ARRIVE_MS = 45_000
+const READERS_ARRIVE_MS = 60_000
+/** More at once could overflow the queues of listening ports. */
+const READERS_ARRIVING_MAX = 100
 
 /** The load of a row on a path. Its connections end with the process. */
 export class Load {
@@ -74,13 +76,17 @@ export class Load {
 
   private async readers(): Promise<Figures> {
     const { port, processes, service } = this.path
+    const deadlineMs = performance.now() + READERS_ARRIVE_MS
+    const arrived = async (count: number): Promise<void> => {
+      while (service.downloadCount < count && performance.now() < deadlineMs) await delay(10)
+    }
     for (let count = 0; count < READER_COUNT; count += 1) {
+      await arrived(count - READERS_ARRIVING_MAX)
       const socket = connect(port, '127.0.0.1').pause()
       socket.on('error', ({ message }) => (this.failure ??= `reader: ${message}`))
       socket.write(`GET /endless HTTP/1.1\r\nHost: localhost\r\n${ENDPOINT_HEADER}\r\n\r\n`)
     }
-    const deadlineMs = performance.now() + READERS_ARRIVE_MS
-    while (service.downloadCount < READER_COUNT && performance.now() < deadlineMs) await delay(100)
+    await arrived(READER_COUNT)
     await delay(this.row.seconds * 1_000)
     const served = service.downloadCount
     if (served < READER_COUNT) this.failure ??= `only ${served} readers reached the service`
