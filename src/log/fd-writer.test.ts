@@ -66,3 +66,22 @@ test('close waits while a slow reader reads, and not for one that has stopped', 
   await vi.advanceTimersByTimeAsync(10_000)
   expect(closed).toHaveBeenCalled()
 })
+
+test('lines that come during a write are gathered, too', async () => {
+  const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'log')
+  const fd = openSync(path, 'w')
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => {
+    vi.useRealTimers()
+    closeSync(fd)
+  })
+  const writer = new FdWriter(fd)
+  writer.write('first\n')
+  vi.advanceTimersToNextTimer()
+  writer.write('second\n')
+  const text = () => readFileSync(path, 'utf8')
+  while (vi.getTimerCount() === 0 && !text().includes('second')) await new Promise(setImmediate)
+  expect(text()).toBe('first\n')
+  await writer.close()
+  expect(text()).toBe('first\nsecond\n')
+})

@@ -57,9 +57,7 @@ export class FdWriter {
     }
     this.chunkWithRoom(byteLength).append(line)
     this.waitingBytes += byteLength
-    if (this.inFlight) return
-    if (this.waitingBytes >= GATHER_BYTES) this.next()
-    else this.gathering ??= setTimeout(() => this.next(), GATHER_MS).unref()
+    if (!this.inFlight) this.gather()
   }
 
   /** Resolves when all lines are written, or when the reader has stopped reading. */
@@ -99,6 +97,11 @@ export class FdWriter {
     return spare ?? new Chunk(GATHER_BYTES)
   }
 
+  private gather(): void {
+    if (this.waitingBytes >= GATHER_BYTES) this.next()
+    else this.gathering ??= setTimeout(() => this.next(), GATHER_MS).unref()
+  }
+
   private next(): void {
     clearTimeout(this.gathering)
     this.gathering = undefined
@@ -133,7 +136,9 @@ export class FdWriter {
     if (lines > 0) this.onSpace?.(lines)
     chunk.clear()
     if (chunk.room === GATHER_BYTES) this.spare = chunk
-    this.next()
+    this.inFlight = false
+    if (this.onIdle !== undefined) this.next()
+    else if (this.chunks.length > 0) this.gather()
   }
 
   /**
