@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { SimulatedLink } from '../../test/support/simulated-link.ts'
-import { BufferBudget } from '../mux/buffer-budget.ts'
-import { INITIAL_WINDOW_BYTES } from './frame.ts'
+import { BufferBudget } from './buffer-budget.ts'
+import { INITIAL_WINDOW_BYTES } from '../yamux/frame.ts'
 
 const MIB = 1024 * 1024
 
