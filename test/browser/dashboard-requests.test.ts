@@ -141,7 +141,7 @@ test('A capture is started on the page of the endpoint, and shows no secrets', a
   await page.getByRole('button', { name: 'Delete' }).click()
   await page.getByText('Record every request').waitFor()
   expect(faults).toEqual([])
-}, 120_000)
+})
 
 test('A capture has the bodies where the node records them, as text and not as HTML', async () => {
   const node = await startServer(['--admin.inspector.bodies=true'])
@@ -166,7 +166,7 @@ test('A capture has the bodies where the node records them, as text and not as H
     },
   ])
   expect(faults).toEqual([])
-}, 120_000)
+})
 
 test('A filter of the address names the requests that are shown', async () => {
   const node = await startServer()

@@ -101,7 +101,7 @@ const activeOf = (nodes: readonly HostedNode[]) =>
 test('hosts find each other through a name that resolves to all', async () => {
   const { nodes } = await startNodes(2, 1, NAME)
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
-}, 120_000)
+})
 
 test('a killed node becomes unreachable, and is back when it restarts', async () => {
   const { nodes, join } = await startNodes(2, 1)
@@ -115,7 +115,7 @@ test('a killed node becomes unreachable, and is back when it restarts', async ()
   await forPairs([victim], survivors, async (a, b) => a.says('joined', b))
   await forPairs(survivors, [victim], async (a, b) => a.says('expired', b))
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
-}, 120_000)
+})
 
 test('a cluster in two parts is one again when they are joined', async () => {
   const { network, nodes } = await startNodes(2, 3)
@@ -130,4 +130,4 @@ test('a cluster in two parts is one again when they are joined', async () => {
   await forPairs(left, right, async (a, b) => a.says('reachable', b))
   await forPairs(right, left, async (a, b) => a.says('reachable', b))
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
-}, 90_000)
+})

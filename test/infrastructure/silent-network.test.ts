@@ -40,4 +40,4 @@ test('a silent upstream leaves the rotation, and is back when the link is', asyn
   const back = node.nextLine(/"msg":"upstream connected"/)
   network.plugCable()
   await back
-}, 90_000)
+})

@@ -51,4 +51,4 @@ test('nodes and services are reached though one address is dead and the other sl
 
   const status = run(BUNDLE, 'status', 'cluster', 'nodes', `--server.url=http://${NAME}:8002`)
   expect(await status.ended).toMatchObject({ code: 0 })
-}, 120_000)
+})

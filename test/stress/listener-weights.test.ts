@@ -73,7 +73,7 @@ test('weight: each service gets its part of the requests to every node', async (
     const share = (counts.get('200 canary') ?? 0) / REQUESTS
     expect(Math.abs(share - 0.1)).toBeLessThan(MARGIN)
   }
-}, 120_000)
+})
 
 test('weight 0: a service gets no new sessions, keeps its own, and no request fails', async () => {
   const [first, second, third] = await threeNodes()
@@ -95,7 +95,7 @@ test('weight 0: a service gets no new sessions, keeps its own, and no request fa
   const cookie = session.headers['set-cookie']?.[0]?.split(';')[0]
   const { body } = await send(third.addresses.proxy, { headers: { cookie } })
   expect(body.toString()).toBe('old')
-}, 120_000)
+})
 
 test('priority: the standby has the next request after the end of the main service', async () => {
   const [first, second, third] = await threeNodes()
@@ -111,7 +111,7 @@ test('priority: the standby has the next request after the end of the main servi
   const { log } = await startAgent(third.addresses.upstream, main)
   await log.logged('connected')
   expect([...(await responsesBy(third, 100)).keys()]).toEqual(['200 main'])
-}, 120_000)
+})
 
 const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
 
@@ -130,7 +130,7 @@ test('share: an operator sets the weight of an agent on any node', async () => {
   await new ApiClient(second).get('clearListenerShare', { params })
   await third.log.entry('listener changed', (fields) => fields['traits'] === 'gone')
   expect([...(await responsesBy(first, 50)).keys()]).toEqual(['200 drained'])
-}, 120_000)
+})
 
 const CANARY = `proxy:
   routes:
@@ -157,4 +157,4 @@ test('routes: a canary gets the requests that ask for it, as long as it is there
   await canary.stop()
   const asking = await responsesBy(third, 50, { 'x-canary': 'yes' })
   expect([...asking.keys()]).toEqual(['200 stable'])
-}, 120_000)
+})

@@ -99,7 +99,7 @@ test('two replicas of an MCP server work through every node', async () => {
   const program = new RunningProgram([pageProgram(PAGE, 'client.mjs'), mcpUrl(proxy).href])
   const { stdout, stderr } = await program.ended
   expect([stdout, stderr]).toEqual(['call 1\ncall 2\ncall 3\n', ''])
-}, 120_000)
+})
 
 test('MCP sessions go on while nodes are replaced, and end with their replica only', async () => {
   const nodes = await startCluster(3, { flags: FLAGS })

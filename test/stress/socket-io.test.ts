@@ -83,4 +83,4 @@ test('socket.io without WebSockets loses no message while a node is replaced', a
       while (client.sent < MESSAGES) await sendMessage(client)
     }),
   )
-}, 120_000)
+})

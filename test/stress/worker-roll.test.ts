@@ -70,4 +70,4 @@ test('workers: a roll under load fails no request', async () => {
     await node.metrics(),
   ) as RegExpExecArray
   expect(Number(counted)).toBe((answers.get('200 served') ?? 0) + 1)
-}, 120_000)
+})

@@ -67,6 +67,10 @@ const ONE_TUNNEL = ['--connect.tunnels', '1']
 /** Tests have no load balancer that must notice a node's shutdown. */
 const AT_ONCE = ['--shutdown.delay', '0']
 
+/** The upstream ports of nodes in this process. Each answers a dial, unlike some made by tests. */
+const UPSTREAM_PORTS = new WeakSet<HostPort>()
+const DIAL_OUTCOMES = ['connected', 'disconnected', 'refused by the server; giving up']
+
 /** Starts a node, which is shut down after the test. `yaml` is its configuration file. */
 export async function startServer(
   flags: readonly string[] = [],
@@ -85,7 +89,11 @@ export function beginServer(flags: readonly string[], yaml = ''): StartingServer
   const stop = once(async () => server.shutdown())
   // Also for a node that fails to start: it may have opened some of its ports.
   cleanUp(stop)
-  return { started: server.start(), log, stop }
+  const started = server.start().then((addresses) => {
+    UPSTREAM_PORTS.add(addresses.upstream)
+    return addresses
+  })
+  return { started, log, stop }
 }
 
 /** `PIKO_TEST_WORKERS=2` runs the nodes of all tests with two workers; after `make piko`. */
@@ -113,7 +121,8 @@ export async function startAgent(
 ): Promise<RunningAgent> {
   const argv = agentArguments(upstream, flags)
   const config = loadConfig(agentHttpConfig, { argv })
-  return runAgent(httpAgent(config, [{ endpointId, addr: `${scheme}127.0.0.1:${service.port}` }]))
+  const addr = `${scheme}127.0.0.1:${service.port}`
+  return runAgent(httpAgent(config, [{ endpointId, addr }]), upstream)
 }
 
 export interface AgentOfOptions {
@@ -129,7 +138,7 @@ export async function startAgentOf(
   service: { readonly port: number },
   options: AgentOfOptions,
 ): Promise<RunningAgent> {
-  return runAgent(agentOfConfig(upstream, service, options))
+  return runAgent(agentOfConfig(upstream, service, options), upstream)
 }
 
 /** The configuration of such an agent, to start or to reload one. */
@@ -157,7 +166,8 @@ export async function startTcpAgent(
 ): Promise<RunningAgent> {
   const argv = agentArguments(upstream, flags)
   const config = loadConfig(agentTcpConfig, { argv })
-  return runAgent(tcpAgent(config, { endpointId, addr: `127.0.0.1:${service.port}` }, protocol))
+  const addr = `127.0.0.1:${service.port}`
+  return runAgent(tcpAgent(config, { endpointId, addr }, protocol), upstream)
 }
 
 function agentArguments(upstream: HostPort, flags: readonly string[]): string[] {
@@ -165,12 +175,16 @@ function agentArguments(upstream: HostPort, flags: readonly string[]): string[] 
   return lastWins([...url, ...ONE_TUNNEL, ...GRACE, ...flags])
 }
 
-async function runAgent(config: AgentConfig): Promise<RunningAgent> {
+/** With a node of this process, resolves when the first dial has its answer. */
+async function runAgent(config: AgentConfig, upstream: HostPort): Promise<RunningAgent> {
   const log = new LogWatch()
   const agent = new Agent(config, log)
   await agent.start()
   const stop = once(async () => agent.shutdown())
   cleanUp(stop)
+  if (UPSTREAM_PORTS.has(upstream) && config.listeners.length > 0) {
+    await Promise.race(DIAL_OUTCOMES.map(async (message) => log.logged(message)))
+  }
   return { agent, log, stop }
 }
 

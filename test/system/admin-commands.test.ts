@@ -64,7 +64,7 @@ test('piko admin acts on any node of a cluster, and piko status shows it', async
   expect(await done('admin revoke --sub a/b')).toMatchObject({ id: 'sub:a/b' })
   expect(await done('status revocations')).toMatchObject({ revocations: [{ id: 'sub:a/b' }] })
   expect(await done('admin unrevoke sub:a/b')).toEqual({ durable: false })
-}, 30_000)
+})
 
 test('piko admin says why an action failed', async () => {
   const key = makeSigningKey('HS256')

@@ -72,7 +72,7 @@ test('an agent with a file of tokens keeps its tunnel; no request is lost', asyn
   const [first, second] = servedBefore as [number, number]
   expect(first).toBeGreaterThan(0)
   expect(second).toBeGreaterThan(first)
-}, 120_000)
+})
 
 test('a tunnel ends with its token, and the requests on it have their time', async () => {
   const node = await startServer([...SERVER, '--grace-period', '5s'])

@@ -51,7 +51,7 @@ test('a blocked endpoint is closed on all nodes within 2 s, and back after the b
     'block-reason': 'abuse',
     outcome: 'done',
   })
-}, 120_000)
+})
 
 test('a revoked token is refused on all nodes, its tunnels end, a new one is valid', async () => {
   const flags = ['--upstream.auth.ecdsa-public-key', key.verifier]
@@ -83,7 +83,7 @@ test('a revoked token is refused on all nodes, its tunnels end, a new one is val
   expect(await api.get('listRevocations')).toMatchObject({ revocations: [params] })
   await api.get('restoreTokens', { params })
   expect(await api.get('listRevocations')).toEqual({ revocations: [] })
-}, 120_000)
+})
 
 test('nodes without a secret refuse what they cannot share', async () => {
   const [, second] = (await startCluster(2)) as [ClusterMember, ClusterMember]

@@ -23,7 +23,7 @@ function bundleAlone(): string {
   return bundle
 }
 
-test('the same sources give the same bytes', { timeout: 120_000 }, () => {
+test('the same sources give the same bytes', () => {
   const [first, second] = [makeFolder(), makeFolder()].map((folder) => {
     execFileSync('npm', ['run', '--silent', 'bundle', folder])
     return hash('sha256', readFileSync(join(folder, 'piko.cjs')))

@@ -14,7 +14,6 @@ import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
 /** Captures: every request of one endpoint for a while, from all nodes. */
 
 /** Nodes learn of a capture within 2 s, on a busy machine later. */
-const SOON = { timeout: 10_000 }
 
 const SECRET = ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes']
 const PLANTED = 'planted-secret'
@@ -52,7 +51,7 @@ async function twoNodes(flags: readonly string[] = []) {
 /** What was captured, once all of it is there: a client has its response a moment before. */
 async function captured(node: ClusterMember, total: number): Promise<Captured> {
   const read = async () => new ApiClient(node).get<Captured>('readCapture', { params })
-  await expect.poll(async () => (await read()).total, SOON).toBe(total)
+  await expect.poll(async () => (await read()).total).toBe(total)
   return read()
 }
 
@@ -64,7 +63,7 @@ async function capture(nodes: readonly ClusterMember[], duration = '1m'): Promis
   })
   for (const node of nodes) {
     const listed = async () => new ApiClient(node).get('listCaptures')
-    await expect.poll(listed, SOON).toMatchObject({ captures: [{ endpoint_id: ENDPOINT }] })
+    await expect.poll(listed).toMatchObject({ captures: [{ endpoint_id: ENDPOINT }] })
   }
 }
 
@@ -105,8 +104,8 @@ test('a capture has every request of either protocol from all nodes, no secrets'
   const later = async () => {
     return (await new ApiClient(nodes[1]).get<Captured>('readCapture', { params, query })).requests
   }
-  await expect.poll(later, SOON).toMatchObject([{ path: '/last', node_id: 'n2' }])
-}, 120_000)
+  await expect.poll(later).toMatchObject([{ path: '/last', node_id: 'n2' }])
+})
 
 test('bodies are recorded where the setting allows it, for both protocols', async () => {
   const nodes = await twoNodes(['--admin.inspector.bodies=true'])
@@ -135,7 +134,7 @@ test('bodies are recorded where the setting allows it, for both protocols', asyn
     },
     { path: '/own', node_id: 'n2', ...hello },
   ])
-}, 120_000)
+})
 
 test('a WebSocket is captured when it opens, and once', async () => {
   const node = { id: 'n1', ...(await startServer()) }
@@ -167,11 +166,11 @@ test('a node that joins records as well, and one that leaves does no harm', asyn
     const { requests } = await api.get<Captured>('readCapture', { params })
     return requests.map(({ node_id: node, path }) => `${node} ${path}`)
   }
-  await expect.poll(seen, SOON).toEqual(['n3 /joined'])
+  await expect.poll(seen).toEqual(['n3 /joined'])
   await third.stop()
   await send(first.addresses.proxy, { path: '/after' })
-  await expect.poll(seen, SOON).toEqual(['n1 /after'])
-}, 120_000)
+  await expect.poll(seen).toEqual(['n1 /after'])
+})
 
 test('a capture ends by itself or is stopped, keeps its requests, and is deleted', async () => {
   const node = await startServer()
@@ -181,7 +180,7 @@ test('a capture ends by itself or is stopped, keeps its requests, and is deleted
 
   await api.get('startCapture', { params, body: { for: '1s' } })
   await ask('/during')
-  await expect.poll(read, SOON).toMatchObject({ running: false })
+  await expect.poll(read).toMatchObject({ running: false })
   await ask('/later')
   // A failure of Piko itself is captured, too: there is no agent.
   const failed = { path: '/during', status: 502, cause: 'no_upstreams' }
@@ -194,7 +193,7 @@ test('a capture ends by itself or is stopped, keeps its requests, and is deleted
     body: { error: 'the endpoint is being captured; stop that capture first' },
   })
   await ask('/again')
-  await expect.poll(read, SOON).toMatchObject({ total: 1 })
+  await expect.poll(read).toMatchObject({ total: 1 })
   expect(await api.get('stopCapture', { params })).toMatchObject({ running: false })
   await ask('/later')
   expect(await read()).toMatchObject({ running: false, requests: [{ path: '/again' }] })

@@ -254,6 +254,8 @@ test('a node that stops waits until the other nodes have ended their relay sessi
   const node = await startMember('n1', PATIENT)
   const peer = await dialPort(node.addresses.gossip)
   peer.send(Buffer.concat([Buffer.of(StreamKind.relay), PING]))
+  // The node begins with a ping of its own.
+  await peer.bytes(PING.length)
   expect(await peer.bytes(PONG.length)).toEqual(PONG)
   const stopped = node.stop()
   expect(await peer.bytes(GO_AWAY.length)).toEqual(GO_AWAY)

@@ -48,4 +48,4 @@ test('shared records survive each node, and with state_dir a stop of all nodes',
   await Promise.all([second.stop(), third.stop()])
   const again = await startMember('n2', [SECRET, `--state-dir=${folder}`])
   expect(await blockedOn(again)).toEqual(both)
-}, 120_000)
+})

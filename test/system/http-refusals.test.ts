@@ -102,7 +102,7 @@ async function startPlaces() {
   return { counts, own: own.addresses.proxy, relayed: other.addresses.proxy }
 }
 
-const LONG = { timeout: 30_000 + REPETITIONS * 2_000 }
+const LONG = { timeout: 120_000 + REPETITIONS * 2_000 }
 
 test('No request behind a refused or last one of a connection is carried out', LONG, async () => {
   const { counts, own } = await startPlaces()

@@ -165,7 +165,7 @@ test('a leaving node carries out one more request of each connection', async () 
   expect([service.accepted, peer.pending]).toEqual([1, ''])
 })
 
-test('a leaving node closes a connection that becomes idle late', { timeout: 20_000 }, async () => {
+test('a leaving node closes a connection that becomes idle late', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags: ['--grace-period', '1m'] })
   const [idle, client] = [await piko.dial(), await piko.dial()]
   client.send(get('/slow'))

@@ -146,7 +146,7 @@ test('HTTP/2: a leaving node finishes requests, and asks for another connection'
   await stopped
 })
 
-test('HTTP/2: cancelled requests never end another one', { timeout: 60_000 }, async ({ skip }) => {
+test('HTTP/2: cancelled requests never end another one', async ({ skip }) => {
   if (!hasResetOptions)
     skip('nghttp2 of this Node ends the connection: install Node 22.11 or later')
   const { node } = await started(

@@ -44,7 +44,7 @@ test('fleet.md: devices have tokens, a webhook tells of them, a lost one is shut
   await agent.line(/revoked token/)
   await receiver.event(({ type }) => type === 'endpoint.offline')
   expect(receiver.summary).toEqual(['endpoint.online device-17', 'endpoint.offline device-17'])
-}, 120_000)
+})
 
 test('byoc.md: the control plane invites a customer, sees it and asks its service', async () => {
   const page = 'docs/manage/byoc.md'
@@ -75,4 +75,4 @@ test('byoc.md: the control plane invites a customer, sees it and asks its servic
   // The token of a customer is for its own endpoint only.
   recipe.replace('http acme ', 'http other ')
   await recipe.begin('piko agent http acme').line(/endpoint not permitted/)
-}, 120_000)
+})

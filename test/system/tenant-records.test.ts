@@ -58,7 +58,7 @@ test('a tenant made on one node is served by all until it is deleted', async () 
   const gone = await ask(first, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
   expect([gone.status, await gone.json()]).toEqual([401, { error: 'unknown tenant' }])
   expect(await (await ask(first)).text()).toBe('of none')
-}, 120_000)
+})
 
 test('tenants of the configuration win, and mistakes are explained', async () => {
   const auth = `{ hmac_secret_key: ${key.verifier} }`

@@ -107,4 +107,4 @@ test('usage equals the access logs to the byte, although nodes leave and restart
   expect(total).toMatchObject(loggedBy(all))
   expect(endpoints).toMatchObject([{ endpoint_id: ENDPOINT }])
   expect(await new ApiClient(again).get('getUsage')).toMatchObject({ total: loggedBy(all) })
-}, 120_000)
+})

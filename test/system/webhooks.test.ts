@@ -93,7 +93,7 @@ test('a roll of all nodes makes no event of endpoints and tunnels', async () => 
   expect(new Set(types.slice(3))).toEqual(new Set(['endpoint.offline', 'tunnel.disconnected']))
   expect(types.filter((type) => type === 'endpoint.offline')).toHaveLength(1)
   expect(new Set(receiver.events.map(({ id }) => id)).size).toBe(types.length)
-}, 120_000)
+})
 
 test('a receiver that was down gets everything in order, and no id has two meanings', async () => {
   const receiver = await TestReceiver.start()
@@ -107,7 +107,7 @@ test('a receiver that was down gets everything in order, and no id has two meani
         query: { types: type },
       })
       expect(events.length).toBe(count)
-    }, 10_000)
+    })
 
   receiver.isUp = false
   for (const round of [1, 2, 3]) {
@@ -135,7 +135,7 @@ test('a receiver that was down gets everything in order, and no id has two meani
     const tunnels = types.filter((type) => type.startsWith('tunnel.'))
     expect(tunnels).toEqual([1, 2, 3].flatMap(() => ['tunnel.connected', 'tunnel.disconnected']))
   }
-}, 120_000)
+})
 
 test('the node that sends is killed with a full queue, and nothing is missing', async () => {
   const receiver = await TestReceiver.start()
@@ -166,7 +166,7 @@ test('the node that sends is killed with a full queue, and nothing is missing', 
     expect(receiver.summary).toContain(`tunnel.connected ${id}`)
   }
   expect(new Set(receiver.events.map(({ id }) => id)).size).toBe(101)
-}, 90_000)
+})
 
 async function waitingEvents({ port }: HostPort): Promise<number> {
   const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()

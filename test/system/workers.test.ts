@@ -106,7 +106,7 @@ test('workers: rebalancing gives a new worker its part of the tunnels', async ()
     const responses = await Promise.all(Array.from({ length: 10 }, async () => send(node.proxy)))
     for (const { status } of responses) statuses.add(status)
     expect(await relayed()).toBe(before)
-  }, 30_000)
+  })
   expect(statuses).toEqual(new Set([200]))
 })
 
