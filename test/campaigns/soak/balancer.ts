@@ -19,8 +19,8 @@ export interface BalancerOptions {
   readonly nodes: readonly { readonly port: number; readonly admin: number }[]
   /** The most connections of clients. Default: 2,000. */
   readonly connectionsMax?: number
-  /** The interval of readiness checks. Default: 100 ms. */
-  readonly checkMs?: number
+  /** Checks readiness with the defaults of haproxy: every 2 s, and three failures exclude. */
+  readonly hasDefaultChecks?: boolean
   /** The address that it connects from; each has its own ephemeral ports. */
   readonly source?: string
 }
@@ -35,7 +35,7 @@ export function whyNoHaproxy(): string | undefined {
  * Two 503 in a row exclude a node: after 0.2 s, long before a node that stops closes connections,
  * even if the machine is busy. A slow response is no failure.
  */
-const CHECK_MS = 100
+const CHECK = 'check inter 100ms fall 2 rise 1'
 
 const STDERR_CHARACTERS_MAX = 2_000
 
@@ -106,8 +106,8 @@ export class Balancer {
 
 function configuration(options: BalancerOptions): string {
   const { balance, port, statsPort, nodes, source } = options
-  const { connectionsMax = 2_000, checkMs = CHECK_MS } = options
-  const check = `check inter ${checkMs}ms fall 2 rise 1${source ? ` source ${source}` : ''}`
+  const { connectionsMax = 2_000, hasDefaultChecks = false } = options
+  const check = `${hasDefaultChecks ? 'check' : CHECK}${source ? ` source ${source}` : ''}`
   const servers = nodes.map(
     (node, i) => `  server n${i + 1} 127.0.0.1:${node.port} port ${node.admin} ${check}`,
   )
@@ -115,7 +115,7 @@ function configuration(options: BalancerOptions): string {
   maxconn ${connectionsMax}
 defaults
   mode http
-  timeout check 1s
+  ${hasDefaultChecks ? '' : 'timeout check 1s'}
   timeout connect 2s
   timeout client 60s
   timeout server 60s

@@ -10,7 +10,7 @@ export const STORM: CampaignCommand = {
     agents: { value: 'n', help: 'agents, each with a haproxy of its own', default: '6' },
     listeners: { value: 'n', help: 'listeners of each agent', default: '2500' },
     limit: { value: 'n', help: 'seconds in which all tunnels have to connect', default: '180' },
-    watch: { value: 'n', help: 'seconds for which they have to stay then', default: '12' },
+    watch: { value: 'n', help: 'seconds for which they have to stay then', default: '35' },
     'node-program': { value: 'file', help: 'the piko.cjs of the nodes; default: this build' },
     'agent-program': { value: 'file', help: 'the piko.cjs of the agents; default: this build' },
   },

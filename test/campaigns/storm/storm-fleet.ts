@@ -62,7 +62,7 @@ export class StormFleet {
     }
     for (let i = 0; i < agents; i++) {
       const ports = { port: take(), statsPort: take(), source: `127.0.1.${i + 1}` }
-      const limits = { connectionsMax: BALANCER_CONNECTIONS_MAX, checkMs: 2_000 }
+      const limits = { connectionsMax: BALANCER_CONNECTIONS_MAX, hasDefaultChecks: true }
       this.balancers.push(new Balancer({ balance: 'roundrobin', nodes, ...ports, ...limits }))
     }
   }
