@@ -1,3 +1,4 @@
+import type { Strain } from './strain.ts'
 import { INITIAL_FLIGHT_BYTES } from './flight-limit.ts'
 
 /**
@@ -52,6 +53,8 @@ export interface SessionConfig {
   readonly keepAliveIntervalMs: number
   /** After a ping, this time without a byte ends the session. */
   readonly keepAliveTimeoutMs: number
+  /** Lengthens both times while it lasts. Shared by the tunnels of a process. */
+  readonly strain?: Strain
   /** The maximum interval of pings that measure the round trip time, from the start on. */
   readonly rttIntervalMs?: number
   /** From the first attempt to send until the peer's ACK, including the wait for a slot. */

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { WATCHFUL_KEEP_ALIVE } from './config.ts'
 import { KeepAlive } from './keep-alive.ts'
 import type { Pulse } from './keep-alive.ts'
+import { FADE_MS, SIGNS_PER_SECOND, Strain } from './strain.ts'
 
 /** Ticks each second up to `untilMs`, and returns all results except `quiet`. */
 function run(keepAlive: KeepAlive, fromMs: number, untilMs: number): Record<number, Pulse> {
@@ -50,3 +51,44 @@ test.each(Object.entries(WATCHFUL_KEEP_ALIVE))(
     expect(Object.values(run(keepAlive, 1_000, 10_000))).toEqual(['ping', 'dead'])
   },
 )
+
+/** When the first of `count` listeners' sessions ends, whose peer falls silent for all at once. */
+function firstEndMs(count: number): number {
+  const strain = new Strain()
+  const all = Array.from({ length: count }, () => new KeepAlive(5_000, 3_000, 0, strain))
+  for (let nowMs = 1_000; ; nowMs += 1_000) {
+    if (all.map((keepAlive) => keepAlive.tick(nowMs)).includes('dead')) return nowMs
+  }
+}
+
+test('KeepAlive: a peer that is silent on many sessions at once gets 20 s more', () => {
+  expect([SIGNS_PER_SECOND - 1, SIGNS_PER_SECOND].map(firstEndMs)).toEqual([8_000, 28_000])
+})
+
+test('KeepAlive: under strain it pings a third as often, and as before when that has faded', () => {
+  const strain = new Strain()
+  const keepAlive = new KeepAlive(5_000, 3_000, 0, strain)
+  strain.note(15_000)
+  expect(run(keepAlive, 1_000, 15_000)).toEqual({ 15_000: 'ping' })
+  const fadedMs = 15_000 + FADE_MS
+  keepAlive.heard(fadedMs)
+  expect(run(keepAlive, fadedMs, fadedMs + 10_000)).toEqual({
+    [fadedMs + 5_000]: 'ping',
+    [fadedMs + 8_000]: 'dead',
+  })
+})
+
+test('Strain: signs count for a second, and it fades evenly', () => {
+  const strain = new Strain()
+  for (let i = 1; i < SIGNS_PER_SECOND; i++) strain.sign(0)
+  for (let i = 1; i < SIGNS_PER_SECOND; i++) strain.sign(1_000)
+  expect(strain.level(1_000)).toBe(0)
+  strain.sign(1_000)
+  expect([0, 0.5, 1, 2].map((part) => strain.level(1_000 + part * FADE_MS))).toEqual([1, 0.5, 0, 0])
+})
+
+test('KeepAlive: late ticks of many sessions are strain', () => {
+  const strain = new Strain()
+  for (let i = 0; i < SIGNS_PER_SECOND; i++) new KeepAlive(5_000, 3_000, 0, strain).tick(1_500)
+  expect(strain.level(1_500)).toBe(1)
+})

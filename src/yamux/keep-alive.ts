@@ -1,3 +1,5 @@
+import type { Strain } from './strain.ts'
+
 /** The action that a tick asks for: none, a ping, or the end of the session. */
 export type Pulse = 'quiet' | 'ping' | 'dead'
 
@@ -6,6 +8,13 @@ const TICK_MS_MAX = 2_000
 
 /** A side that receives payload is silent for no longer, plus a tick: less than any peer waits. */
 const RECEIPT_MS = 2_000
+
+/** A tick after so long shows that the event loop of this process is slow. */
+const LATE_TICK_MS = 1_300
+
+/** Under full strain the interval is longer by this factor, and the timeout by this time. */
+const STRAINED_INTERVALS = 3
+const STRAINED_EXTRA_MS = 20_000
 
 /**
  * Detects a dead peer by its silence. Any byte counts, not only the response to a ping, which may
@@ -22,6 +31,7 @@ const RECEIPT_MS = 2_000
 export class KeepAlive {
   private readonly intervalMs: number
   private readonly timeoutMs: number
+  private readonly strain: Strain | undefined
   private heardMs: number
   private tickedMs: number
   private spokeMs: number
@@ -30,7 +40,8 @@ export class KeepAlive {
   /** The time since the ping, without time during which this process was suspended. */
   private waitedMs = 0
 
-  constructor(intervalMs: number, timeoutMs: number, nowMs: number) {
+  constructor(intervalMs: number, timeoutMs: number, nowMs: number, strain?: Strain) {
+    this.strain = strain
     this.intervalMs = intervalMs
     this.timeoutMs = timeoutMs
     this.heardMs = nowMs
@@ -57,11 +68,14 @@ export class KeepAlive {
     this.hasNewPayload = false
     const elapsedMs = Math.min(nowMs - this.tickedMs, TICK_MS_MAX)
     this.tickedMs = nowMs
+    if (this.isWaiting || elapsedMs >= LATE_TICK_MS) this.strain?.sign(nowMs)
+    const strain = this.strain?.level(nowMs) ?? 0
     if (this.isWaiting) {
       this.waitedMs += elapsedMs
-      return this.waitedMs >= this.timeoutMs ? 'dead' : 'quiet'
+      return this.waitedMs >= this.timeoutMs + strain * STRAINED_EXTRA_MS ? 'dead' : 'quiet'
     }
-    if (nowMs - this.heardMs < this.intervalMs) return owesReceipt ? 'ping' : 'quiet'
+    const intervalMs = this.intervalMs * (1 + strain * (STRAINED_INTERVALS - 1))
+    if (nowMs - this.heardMs < intervalMs) return owesReceipt ? 'ping' : 'quiet'
     this.isWaiting = true
     this.waitedMs = 0
     return 'ping'

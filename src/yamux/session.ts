@@ -74,7 +74,8 @@ export class Session {
     this.acceptsStreams = config.acceptStreams
     this.rttIntervalMs = config.rttIntervalMs ?? Number.POSITIVE_INFINITY
     this.streams = new StreamSet(config, host, nowMs)
-    this.keepAlive = new KeepAlive(config.keepAliveIntervalMs, config.keepAliveTimeoutMs, nowMs)
+    const { keepAliveIntervalMs, keepAliveTimeoutMs, strain } = config
+    this.keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, nowMs, strain)
     // Ahead of all payload, so that it measures the empty link.
     if (config.rttIntervalMs !== undefined) this.streams.flight.mark(nowMs)
   }

@@ -260,6 +260,14 @@ export const ROUTING_FAULTS: readonly Fault[] = [
     tests: ['src/server/tunnels/upstream-port.test.ts'],
   },
   {
+    name: 'busy-peers-count-as-dead',
+    file: 'src/yamux/keep-alive.ts',
+    search: 'this.isWaiting || elapsedMs >= LATE_TICK_MS',
+    replace: 'elapsedMs >= LATE_TICK_MS',
+    why: 'A node that is late with its pongs loses all tunnels, and their dials keep it late.',
+    tests: ['src/yamux/keep-alive.test.ts'],
+  },
+  {
     name: 'vanished-clients-hold-up-their-node',
     file: 'src/server/proxy/tcp-route.ts',
     search: 'this.connections.start()',

@@ -12,7 +12,7 @@ class FullQueue {
   readonly queue = new DialQueue()
   /** Tunnels that have dialled since it is full. */
   readonly dialled: string[] = []
-  private readonly ends: (() => void)[] = []
+  private readonly ends: ((hasReachedNode: boolean) => void)[] = []
 
   constructor() {
     for (let i = 0; i < DIALS_MAX; i++) this.add('early', true)
@@ -20,9 +20,9 @@ class FullQueue {
   }
 
   add(name: string, isFirst: boolean, origin = ORIGIN): QueuedDial {
-    const dial = async (): Promise<void> => {
+    const dial = async (): Promise<boolean> => {
       this.dialled.push(name)
-      await new Promise<void>((resolve) => void this.ends.push(resolve))
+      return new Promise<boolean>((resolve) => void this.ends.push(resolve))
     }
     const tunnel = { dial }
     this.queue.add(origin, tunnel, isFirst)
@@ -30,8 +30,8 @@ class FullQueue {
   }
 
   /** Ends the oldest dials. */
-  async end(count: number): Promise<void> {
-    for (const end of this.ends.splice(0, count)) end()
+  async end(count: number, hasReachedNode = true): Promise<void> {
+    for (const end of this.ends.splice(0, count)) end(hasReachedNode)
     await vi.advanceTimersByTimeAsync(0)
   }
 }
@@ -88,4 +88,24 @@ test('DialQueue: a pause holds back further tunnels only', async () => {
   expect(full.dialled).toEqual(['first'])
   await vi.advanceTimersByTimeAsync(1)
   expect(full.dialled).toEqual(['first', 'further'])
+})
+
+test('DialQueue: many dials that wait are strain', () => {
+  const full = new FullQueue()
+  for (let i = 1; i < DIALS_MAX; i++) full.add('waits', true)
+  expect(full.queue.strain.level(performance.now())).toBe(0)
+  full.add('waits', false)
+  expect(full.queue.strain.level(performance.now())).toBe(1)
+})
+
+test('DialQueue: dials that reach no node keep their places, until one does', async () => {
+  const full = new FullQueue()
+  for (let i = 0; i < DIALS_MAX * 3; i++) full.add('waits', true)
+  await full.end(DIALS_MAX, false)
+  expect(full.dialled).toHaveLength(0)
+  await vi.advanceTimersByTimeAsync(PLACE_MS)
+  await full.end(DIALS_MAX - 1, false)
+  expect(full.dialled).toHaveLength(DIALS_MAX)
+  await full.end(1)
+  expect(full.dialled).toHaveLength(DIALS_MAX * 2)
 })

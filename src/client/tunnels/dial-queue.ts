@@ -1,3 +1,5 @@
+import { Strain } from '../../yamux/strain.ts'
+
 /** Dials in flight to one server. More would only wait there, until their time is over. */
 export const DIALS_MAX = 64
 
@@ -6,8 +8,8 @@ export const PLACE_MS = 2_000
 
 /** A tunnel that waits for its turn to dial. */
 export interface QueuedDial {
-  /** Dials. Resolves when the dial has succeeded or failed, and never rejects. */
-  dial(): Promise<void>
+  /** Dials. Resolves with false if the dial failed without reaching a node; never rejects. */
+  dial(): Promise<boolean>
 }
 
 /** The dials to one server. */
@@ -16,6 +18,8 @@ interface Lane {
   readonly first: Set<QueuedDial>
   readonly further: Set<QueuedDial>
   inFlight: number
+  /** Dials that reached no node keep their places, until PLACE_MS or until another one does. */
+  readonly failed: Set<() => void>
   /** Runs while further tunnels are held back. */
   pause: NodeJS.Timeout | undefined
 }
@@ -29,6 +33,8 @@ interface Lane {
  *     further tunnels ──┘    these only when no first one waits, and no node has asked for a pause
  */
 export class DialQueue {
+  /** For the keep-alive of the program's tunnels; noted while many dials wait. */
+  readonly strain = new Strain()
   private readonly lanes = new Map<string, Lane>()
 
   /** Lets the tunnel dial, at once if there is room. A tunnel that waits already is moved. */
@@ -58,7 +64,13 @@ export class DialQueue {
   private laneOf(origin: string): Lane {
     const known = this.lanes.get(origin)
     if (known !== undefined) return known
-    const lane: Lane = { first: new Set(), further: new Set(), inFlight: 0, pause: undefined }
+    const lane: Lane = {
+      first: new Set(),
+      further: new Set(),
+      inFlight: 0,
+      failed: new Set(),
+      pause: undefined,
+    }
     this.lanes.set(origin, lane)
     return lane
   }
@@ -71,6 +83,7 @@ export class DialQueue {
       waiting.delete(tunnel)
       this.begin(origin, lane, tunnel)
     }
+    if (lane.first.size + lane.further.size >= DIALS_MAX) this.strain.note(performance.now())
     if (lane.inFlight === 0 && lane.pause === undefined) this.lanes.delete(origin)
   }
 
@@ -80,11 +93,16 @@ export class DialQueue {
       if (!hasPlace) return
       hasPlace = false
       clearTimeout(late)
+      lane.failed.delete(leave)
       lane.inFlight -= 1
       this.advance(origin, lane)
     }
     const late = setTimeout(leave, PLACE_MS).unref()
     lane.inFlight += 1
-    void tunnel.dial().then(leave)
+    const ended = (hasReachedNode: boolean): void => {
+      if (hasPlace) lane.failed.add(leave)
+      if (hasReachedNode) for (const release of lane.failed) release()
+    }
+    void tunnel.dial().then(ended)
   }
 }

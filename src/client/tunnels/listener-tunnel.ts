@@ -29,7 +29,8 @@ import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tu
  * connects again while the old session finishes its streams.
  */
 type TunnelState =
-  | { readonly kind: 'queued' }
+  /** The timer only keeps the process alive. */
+  | { readonly kind: 'queued'; readonly timer: NodeJS.Timeout }
   | { readonly kind: 'connecting'; readonly abort: AbortController }
   | {
       readonly kind: 'connected'
@@ -45,6 +46,9 @@ const SESSION_CONFIG = {
   role: 'client',
   acceptStreams: true,
 } as const
+
+/** Any long time will do for a timer that does nothing. */
+const ALIVE_MS = 3_600_000
 
 /** How many tunnels to the node of a sibling are held, and serve, during the search for a node. */
 const HELD_MAX = 12
@@ -76,6 +80,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private isSentElsewhere = false
   /** The delay that the response to the last dial asked for; 0 without one. */
   private retryAfterMs = 0
+  /** Whether a node responded to the last dial. */
+  private hasReachedNode = false
   private readonly fields: DialFields
   private readonly log: DisconnectLog
   private keepsAlive = true
@@ -160,20 +166,23 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   keepAlive(keepsAlive: boolean): void {
     this.keepsAlive = keepsAlive
     if (this.state.kind === 'connected') this.state.transport.keepAlive(keepsAlive)
-    if (this.state.kind === 'waiting') this.state.timer[keepsAlive ? 'ref' : 'unref']()
+    if ('timer' in this.state) this.state.timer[keepsAlive ? 'ref' : 'unref']()
   }
 
   /** Connects, and reconnects until `drain`, `destroy` or a final refusal. */
   start(): void {
     this.nodeWait.end(this)
-    this.state = { kind: 'queued' }
+    if (this.state.kind !== 'queued') this.state = { kind: 'queued', timer: this.aliveTimer() }
     this.dials.add(this.url.origin, this, this.siblings.length === 0)
   }
 
-  async dial(): Promise<void> {
+  async dial(): Promise<boolean> {
+    if (this.state.kind === 'queued') clearTimeout(this.state.timer)
     const abort = new AbortController()
     this.state = { kind: 'connecting', abort }
+    this.hasReachedNode = false
     await this.connect(abort.signal)
+    return this.hasReachedNode || abort.signal.aborted
   }
 
   /**
@@ -196,7 +205,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private stop(): void {
     if (this.state.kind === 'queued') this.dials.delete(this.url.origin, this)
     if (this.state.kind === 'connecting') this.state.abort.abort()
-    if (this.state.kind === 'waiting') clearTimeout(this.state.timer)
+    if ('timer' in this.state) clearTimeout(this.state.timer)
     this.nodeWait.end(this)
     this.state = { kind: 'closed' }
   }
@@ -230,12 +239,14 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   private answered(facts: NodeFacts): void {
+    this.hasReachedNode = true
     this.facts = facts
     this.clusterNodes = facts.clusterNodes
     this.handler.answered?.(facts)
   }
 
   private refused(fields: IncomingHttpHeaders): void {
+    this.hasReachedNode = readNodeFacts(fields).node !== undefined
     this.retryAfterMs = this.redial.askedMs(fields['retry-after'])
     if (this.retryAfterMs > 0) this.dials.pauseFurther(this.url.origin, this.retryAfterMs)
     this.sentElsewhere(fields['x-piko-other-nodes'])
@@ -270,7 +281,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
           this.lost(conn, error)
         },
       },
-      { runtime, config: { ...SESSION_CONFIG, windowBytesMax, peerReadsReasons } },
+      {
+        runtime,
+        config: { ...SESSION_CONFIG, windowBytesMax, peerReadsReasons, strain: this.dials.strain },
+      },
     )
     if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)
     renewal?.schedule(renewInMs)
@@ -369,6 +383,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const timer = setTimeout(() => this.start(), delayMs)
     if (!this.keepsAlive) timer.unref()
     this.state = { kind: 'waiting', timer, hasFailed }
+  }
+
+  private aliveTimer(): NodeJS.Timeout {
+    const timer = setInterval(() => {}, ALIVE_MS)
+    return this.keepsAlive ? timer : timer.unref()
   }
 
   private retryDelayMs(): number {

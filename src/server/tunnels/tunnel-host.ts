@@ -66,6 +66,7 @@ export class TunnelHost {
 
   /** Opens the tunnel of a listener that completed the handshake. */
   open(transport: Transport, registration: Registration): void {
+    this.options.sessionConfig.own.strain?.sign(performance.now())
     void new RegisteredTunnel(transport, registration, this)
   }
 }

@@ -4,6 +4,7 @@ import {
   type HeldBudget,
   type SessionConfig,
 } from '../../yamux/config.ts'
+import { Strain } from '../../yamux/strain.ts'
 import type { UpstreamLimits } from './settings.ts'
 
 /** Session settings for the listeners of this project, and for others. */
@@ -32,5 +33,6 @@ export function tunnelSessionConfig(
     peerHalfCloses: false,
     rttIntervalMs: RTT_INTERVAL_MS,
   } as const
-  return { own: { ...foreign, ...WATCHFUL_KEEP_ALIVE.server, peerHalfCloses: true }, foreign }
+  const own = { ...WATCHFUL_KEEP_ALIVE.server, peerHalfCloses: true, strain: new Strain() }
+  return { own: { ...foreign, ...own }, foreign }
 }
