@@ -35,6 +35,7 @@ const inAnHour = performance.now() + 3_600_000
 
 test.each([
   ['pings', (conn: MuxConnection) => conn.tick(inAnHour)],
+  ['pongs', (conn: MuxConnection) => conn.bytes(frameOf('Ping|SYN 0 1'))],
   ['GoAways', (conn: MuxConnection) => conn.goAway()],
 ])('MuxConnection: the %s of many idle tunnels share one slab', (_frames, act) => {
   const runtime = new MuxShared()
@@ -48,6 +49,7 @@ test.each([
   const wires = Array.from({ length: 100 }, () => new Wire())
   const conns = wires.map((wire) => new MuxConnection(wire, owner, { runtime, config }))
   for (const conn of conns) act(conn)
+  for (const conn of conns) conn.flushTick()
   expect(wires.map(({ messages }) => messages)).toEqual(wires.map(() => 1))
   expect(slabs.size).toBe(1)
 })

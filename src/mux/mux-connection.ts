@@ -65,8 +65,11 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private readonly runtime: MuxShared
   private readonly batch: FrameBatch
   private readonly stopTicking: () => void
-  /** ACKs and FINs that follow the batch, as pairs of their type and flags, and their stream id. */
-  private readonly riders: number[] = []
+  /**
+   * Frames without payload that follow the batch, three numbers each. In the batch they would hold
+   * a slab until the end of the tick, and thousands of tunnels may answer a ping in one tick.
+   */
+  private readonly controls: number[] = []
   private onIdle: (() => void) | undefined
   private flushing = false
   private congested = false
@@ -100,8 +103,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   /** Refuses new streams of the peer. Open ones continue. */
   goAway(): void {
     this.session.goAway()
-    // As in `tick`: a program that stops may have thousands of tunnels.
-    this.batch.flush()
+    this.flush()
   }
 
   /** Informs the peer, ends every stream, and closes the transport once all bytes are sent. */
@@ -118,19 +120,14 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   // SessionHost: called by the session.
 
   control(typeAndFlags: number, streamId: number, value: number): void {
-    if (typeAndFlags === TypeAndFlags.ack || typeAndFlags === TypeAndFlags.fin) {
-      this.riders.push(typeAndFlags, streamId)
-    } else {
-      this.boardRiders()
-      this.batch.control(typeAndFlags, streamId, value)
-    }
+    this.controls.push(typeAndFlags, streamId, value)
     if (typeAndFlags === TypeAndFlags.ack) this.runtime.delayed.add(this)
     else this.scheduleFlush()
   }
 
   data(flags: number, streamId: number, payload: Uint8Array): void {
     this.runtime.youngGc.add(payload.length)
-    this.boardRiders()
+    this.batchControls()
     // The type of a data frame is 0, so its first word is its flags alone.
     this.batch.data(flags, streamId, payload)
     this.scheduleFlush()
@@ -163,7 +160,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
    */
   closed(error: YamuxError): void {
     this.stopTicking()
-    this.flushDelayed()
+    this.flush()
     // A flooding peer would continue while its last frames are pending, so they are dropped.
     if (error.code === 'flood') this.transport.destroy()
     else this.transport.close()
@@ -181,9 +178,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
       this.stuckBytes = bufferedBytes
     }
     this.session.tick(nowMs)
-    // Thousands of tunnels tick at once: flush now, so that no tunnel keeps a slab until the end of
-    // the tick.
-    this.batch.flush()
+    if (this.isUrgent) this.flush()
     // A stream may have been finished, and nothing was written for it.
     if (this.onIdle !== undefined) this.checkIdle()
   }
@@ -211,8 +206,8 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   /** At the end of a tick, sends all frames that streams wrote in it as one message. */
   flushTick(): void {
     this.flushing = false
-    if (this.batch.byteLength > 0 || this.endsOpenStream()) this.flushDelayed()
-    else if (this.riders.length > 0) this.runtime.delayed.add(this)
+    if (this.isUrgent) this.flush()
+    else if (this.controls.length > 0) this.runtime.delayed.add(this)
     if (this.onIdle !== undefined) this.checkIdle()
     const { bufferedBytes } = this.transport
     if (bufferedBytes === 0) this.drained()
@@ -220,27 +215,28 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   }
 
   /** Sends all frames, also those that are not urgent. */
-  flushDelayed(): void {
-    this.boardRiders()
+  flush(): void {
+    this.batchControls()
     this.batch.flush()
   }
 
-  /** Whether a FIN waits that the peer needs before it can answer. */
-  private endsOpenStream(): boolean {
-    const { riders, session } = this
-    for (let i = 0; i < riders.length; i += 2) {
-      if (riders[i] === TypeAndFlags.fin && session.has(riders[i + 1] as number)) return true
+  /** Whether the peer may be waiting for one of the frames. */
+  private get isUrgent(): boolean {
+    const { controls, session } = this
+    for (let i = 0; i < controls.length; i += 3) {
+      const isLastFin = controls[i] === TypeAndFlags.fin && !session.has(controls[i + 1] as number)
+      if (!isLastFin && controls[i] !== TypeAndFlags.ack) return true
     }
-    return false
+    return this.batch.byteLength > 0
   }
 
-  private boardRiders(): void {
-    const { riders, batch } = this
-    if (riders.length === 0) return
-    for (let i = 0; i < riders.length; i += 2) {
-      batch.control(riders[i] as number, riders[i + 1] as number, 0)
+  private batchControls(): void {
+    const { controls, batch } = this
+    if (controls.length === 0) return
+    for (let i = 0; i < controls.length; i += 3) {
+      batch.control(controls[i] as number, controls[i + 1] as number, controls[i + 2] as number)
     }
-    riders.length = 0
+    controls.length = 0
   }
 
   private checkIdle(): void {

@@ -1,6 +1,6 @@
 /** An object with output that is not urgent. */
 export interface Delaying {
-  flushDelayed(): void
+  flush(): void
 }
 
 const DELAY_MS = 5
@@ -13,7 +13,7 @@ export class DelayedFlush {
     this.isRunning = false
     const due = [...this.waiting]
     this.waiting.clear()
-    for (const delaying of due) delaying.flushDelayed()
+    for (const delaying of due) delaying.flush()
   }
 
   add(delaying: Delaying): void {
