@@ -48,6 +48,8 @@ const CONGESTED_BYTES = 1024 * 1024
 /** With more unsent bytes, the peer is flooding or stuck, and the tunnel is closed. */
 const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
 
+const CONTROL_NUMBERS_KEPT = 384
+
 /**
  * One tunnel: a yamux session on a transport. Frames are gathered in a batch and sent at the end of
  * the tick. A full socket slows down the session, and thereby the source of each stream.
@@ -70,6 +72,8 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
    * a slab until the end of the tick, and thousands of tunnels may answer a ping in one tick.
    */
   private readonly controls: number[] = []
+  private controlsEnd = 0
+  private isDelayed = false
   private onIdle: (() => void) | undefined
   private flushing = false
   private congested = false
@@ -120,8 +124,11 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   // SessionHost: called by the session.
 
   control(typeAndFlags: number, streamId: number, value: number): void {
-    this.controls.push(typeAndFlags, streamId, value)
-    if (typeAndFlags === TypeAndFlags.ack) this.runtime.delayed.add(this)
+    const { controls } = this
+    controls[this.controlsEnd++] = typeAndFlags
+    controls[this.controlsEnd++] = streamId
+    controls[this.controlsEnd++] = value
+    if (typeAndFlags === TypeAndFlags.ack) this.delay()
     else this.scheduleFlush()
   }
 
@@ -207,7 +214,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   flushTick(): void {
     this.flushing = false
     if (this.isUrgent) this.flush()
-    else if (this.controls.length > 0) this.runtime.delayed.add(this)
+    else if (this.controlsEnd > 0) this.delay()
     if (this.onIdle !== undefined) this.checkIdle()
     const { bufferedBytes } = this.transport
     if (bufferedBytes === 0) this.drained()
@@ -223,7 +230,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   /** Whether the peer may be waiting for one of the frames. */
   private get isUrgent(): boolean {
     const { controls, session } = this
-    for (let i = 0; i < controls.length; i += 3) {
+    for (let i = 0; i < this.controlsEnd; i += 3) {
       const isLastFin = controls[i] === TypeAndFlags.fin && !session.has(controls[i + 1] as number)
       if (!isLastFin && controls[i] !== TypeAndFlags.ack) return true
     }
@@ -232,11 +239,21 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
 
   private batchControls(): void {
     const { controls, batch } = this
-    if (controls.length === 0) return
-    for (let i = 0; i < controls.length; i += 3) {
+    if (this.controlsEnd === 0) return
+    for (let i = 0; i < this.controlsEnd; i += 3) {
       batch.control(controls[i] as number, controls[i + 1] as number, controls[i + 2] as number)
     }
-    controls.length = 0
+    // A small array is kept: to empty it would free its memory, for each request.
+    if (this.controlsEnd > CONTROL_NUMBERS_KEPT) controls.length = 0
+    this.controlsEnd = 0
+    if (this.isDelayed) this.runtime.delayed.delete(this)
+    this.isDelayed = false
+  }
+
+  private delay(): void {
+    if (this.isDelayed) return
+    this.isDelayed = true
+    this.runtime.delayed.add(this)
   }
 
   private checkIdle(): void {

@@ -16,10 +16,11 @@ const FRAME_BYTES_MAX = 65_536
 /** The queue that is aimed at lasts half a round trip, and at least this long. */
 const TARGET_MS_MIN = 50
 
-/** Marks that follow each other more closely show that the limit is needlessly small. */
-const DENSE_MS = 25
-/** Below a large limit, marks still come this often, in case the link has become slow. */
-const SPARSE_MS = 100
+/**
+ * The interval of marks on a link that is not full. Closer ones show that the limit is needlessly
+ * small. Below a large limit they still come this often, in case the link has become slow.
+ */
+const MARK_INTERVAL_MS = 100
 
 /** A token bucket for marks. With the exceptions of `markIfDue` they stay below 100 a second. */
 const MARKS_PER_SECOND = 70
@@ -123,7 +124,7 @@ export class FlightLimit {
     const { sentBytes, limitBytes, pings } = this
     const flightBytes = sentBytes - this.deliveredBytes
     const isQuarter = sentBytes - this.markedBytes >= limitBytes / MARKS_PER_LIMIT
-    const isDense = isQuarter && nowMs - pings.sentMs < DENSE_MS
+    const isDense = isQuarter && nowMs - pings.sentMs < MARK_INTERVAL_MS
     if (!pings.isFull) this.markedBytes = sentBytes
     const followsDrain = this.phase === 'probing'
     pings.send({ sentBytes, flightBytes, limitBytes, isDense, followsDrain }, nowMs)
@@ -201,7 +202,8 @@ export class FlightLimit {
     const { limitBytes, pings, host } = this
     const unmarkedBytes = this.sentBytes - this.markedBytes
     if (unmarkedBytes < limitBytes / MARKS_PER_LIMIT) {
-      if (unmarkedBytes < INITIAL_FLIGHT_BYTES || host.nowMs - pings.sentMs < SPARSE_MS) return
+      if (unmarkedBytes < INITIAL_FLIGHT_BYTES || host.nowMs - pings.sentMs < MARK_INTERVAL_MS)
+        return
       if (limitBytes === Infinity) return
     }
     if (pings.isFull) return

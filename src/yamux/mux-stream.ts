@@ -388,7 +388,7 @@ export class MuxStream implements Stream, Opener, SenderStream {
     this.advance(event)
     this.sender.abandon()
     this.host.hold(-this.receiveWindow.heldBytes, 0)
-    this.host.growWindow(-this.receiveWindow.grownBytes)
+    if (this.receiveWindow.grownBytes > 0) this.host.growWindow(-this.receiveWindow.grownBytes)
     this.host.forget(this.id, this.isFinished)
     this.host.gate.leave(this)
     this.releaseSlot()

@@ -109,7 +109,6 @@ export class StreamSet implements StreamHost, FlightHost {
   }
 
   growWindow(byteCount: number): boolean {
-    if (byteCount === 0) return true
     const { budget, heldBytesMax } = this.config
     const isAfforded = this.heldBytes + this.grownBytes + byteCount <= heldBytesMax * GROWN_SHARE
     if ((byteCount > 0 && !isAfforded) || budget?.grow(byteCount) === false) return false

@@ -50,7 +50,7 @@ export function forwardedHead(
   fields.push('X-Forwarded-Proto', forwardedProto ?? client.scheme)
   const { requestId } = request
   if (requestId?.isClients === false) fields.push('X-Request-Id', requestId.id)
-  fields.push(...LOOP_FIELD)
+  fields.push(LOOP_FIELD[0], LOOP_FIELD[1])
   if (request.body === 'chunked') fields.push('Transfer-Encoding', 'chunked')
   else if (lacksLength(request)) fields.push('Content-Length', '0')
   if (upgrade === undefined) fields.push('Connection', 'close')
