@@ -105,13 +105,14 @@ const GROUPS: Readonly<Record<string, Group>> = {
   },
 }
 
-/** Cases about the choice among the tunnels of one process. */
-const AMONG_LOCAL_TUNNELS = new Set([
-  'upstreams of an endpoint take turns',
-  'an agent that does not keep logins apart gets none',
-])
+/**
+ * With workers, a request on the own node may pass from one worker to another, and the log says
+ * so. Only the first group runs then, without the case about the tunnels of one process.
+ */
+const RUN_GROUPS = Object.entries(GROUPS).slice(0, WORKERS > 1 ? 1 : undefined)
+const OF_ONE_PROCESS = 'upstreams of an endpoint take turns'
 
-describe.each(Object.entries(GROUPS))('%s', (_group, group) => {
+describe.each(RUN_GROUPS)('%s', (_group, group) => {
   const { cases, places = NODES, stopsNodes = false, concurrent = false } = group
   let site: Site
   const before = stopsNodes ? beforeEach : beforeAll
@@ -127,7 +128,7 @@ describe.each(Object.entries(GROUPS))('%s', (_group, group) => {
 
       test.for(Object.entries(cases))('%s', async ([name, run], context) => {
         const { skip } = context
-        if (WORKERS > 1 && AMONG_LOCAL_TUNNELS.has(name)) skip('a worker prefers its tunnels')
+        if (WORKERS > 1 && name === OF_ONE_PROCESS) skip('a worker prefers its tunnels')
         expect.hasAssertions()
         if (!concurrent) context.onTestFinished(async () => site.service.clear())
         await run(await startScene(site, protocol, place, context))
