@@ -80,6 +80,8 @@ test('lines that come during a write are gathered, too', async () => {
   vi.advanceTimersToNextTimer()
   writer.write('second\n')
   const text = () => readFileSync(path, 'utf8')
+  // A timer alone does not show that the first write is over: it may be one of another test.
+  while (text() === '') await new Promise(setImmediate)
   while (vi.getTimerCount() === 0 && !text().includes('second')) await new Promise(setImmediate)
   expect(text()).toBe('first\n')
   await writer.close()
