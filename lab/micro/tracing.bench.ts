@@ -25,6 +25,8 @@ const REQUEST = {
 
 const OUTCOME = {
   request: { ...REQUEST, fields: [...REQUEST.fields] },
+  routeKey: undefined,
+  clientAddress: '192.0.2.7',
   status: 200,
   responseFields: [],
   requestBytes: 0,

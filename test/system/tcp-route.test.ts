@@ -260,3 +260,22 @@ test.each(PLACEMENTS)(
     expect(owner.log.fieldsOf('ending a tunnel before the node')).toEqual([])
   },
 )
+
+test('a connection has its client in the access log, and counts for its endpoint', async () => {
+  const flags = ['--proxy.trusted-proxies', '127.0.0.1,::1']
+  const { edge, service } = await tcpPiko('one node', [], flags)
+  const client = await new TcpRouteClient(edge, { 'x-forwarded-for': '192.0.2.7' }).opened()
+  await service.connection()
+  client.socket.terminate()
+  const fields = await edge.log.entry('request', () => true)
+  expect(fields).toMatchObject({ request: { client: '192.0.2.7' } })
+  const series = `piko_endpoint_requests_total{endpoint="${ENDPOINT}",status="1xx"}`
+  expect(await metricOf(edge, series)).toBe(1)
+})
+
+test('a connection that is refused has its client in the access log, too', async () => {
+  const edge = await startServer()
+  await new TcpRouteClient(edge, { origin: 'https://other.example' }).refused()
+  const fields = await edge.log.entry('request', () => true)
+  expect(fields).toMatchObject({ request: { status: 403, client: '127.0.0.1' } })
+})

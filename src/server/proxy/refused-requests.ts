@@ -62,6 +62,7 @@ export class RefusedRequests {
     this.count(error, address, status !== 431)
     journal.finished(journal.started(), {
       request: refusedRequest(head),
+      routeKey: undefined,
       clientAddress: address,
       status,
       responseFields: [],

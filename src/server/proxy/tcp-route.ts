@@ -27,6 +27,8 @@ export interface TcpRouteOptions {
 /** A client's request for a TCP connection. */
 export interface TcpRequest {
   readonly decision: Decision
+  /** As trusted proxies in front name it. */
+  readonly clientAddress: string
   /** How long the search for an upstream may take; 0 is no limit. */
   readonly timeoutMs: number
 }
@@ -85,15 +87,17 @@ export class TcpRoute {
 
   private route(
     client: Http1Request,
-    { request, early, timeoutMs }: AcceptedRequest,
+    { request, early, timeoutMs, clientAddress }: AcceptedRequest,
     { request: edgeRequest, routeKey, release, rate }: Allowed,
   ): void {
     const { socket } = client
     const { shared, routes, counters, flooded } = this.options
-    const clientAddress = peerAddress(socket)
+    const peer = peerAddress(socket)
     const exchange = new TcpExchange(socket, {
       shared,
       request: edgeRequest,
+      routeKey,
+      clientAddress,
       timeoutMs,
       release,
       early,
@@ -106,7 +110,7 @@ export class TcpRoute {
         counters.opened(connected)
         this.connections.add(connected)
       },
-      flooded: () => flooded(clientAddress),
+      flooded: () => flooded(peer),
       closed: (closed) => {
         counters.closed(closed)
         this.connections.remove(closed)
@@ -115,7 +119,7 @@ export class TcpRoute {
     client.begin(exchange)
     exchange.start({
       routeKey,
-      clientAddress,
+      clientAddress: peer,
       kind: 'connection',
       proxyHeader: proxyHeaderFor(socket),
       triedNodes: new Set(),
@@ -127,10 +131,13 @@ export class TcpRoute {
     })
   }
 
-  private accountRefused({ decision }: TcpRequest, { status, error }: UpstreamError): void {
+  private accountRefused(asked: TcpRequest, { status, error }: UpstreamError): void {
+    const { decision, clientAddress } = asked
     const { journal } = this.options.shared
     journal.finished(journal.started(), {
       request: decision.request,
+      routeKey: decision.routeKey,
+      clientAddress,
       status,
       responseFields: [],
       requestBytes: 0,

@@ -69,11 +69,12 @@ export class UpgradeDispatch {
   }
 
   private carry(client: Http1Request, upgrade: DecidedUpgrade): void {
-    const { guard, tcp, config } = this.parts
+    const { guard, tcp, routes, config } = this.parts
     const { decision } = upgrade
     if (guard.cutsOff(client.socket, decision.errorResponse)) return
     if (!decision.request.isTcp) return this.carryUpgrade(client, upgrade)
-    tcp.carry(client, { decision, timeoutMs: config().timeoutMs })
+    const clientAddress = routes.clientOf(client.socket, decision.request.fields)
+    tcp.carry(client, { decision, clientAddress, timeoutMs: config().timeoutMs })
   }
 
   private carryUpgrade(client: Http1Request, { decision, ...upgrade }: DecidedUpgrade): void {

@@ -69,9 +69,9 @@ export interface AttemptsOptions {
   readonly shared: AttemptsShared
   readonly request: EdgeRequest
   /** Undefined: the request is refused before its endpoint counts it. */
-  readonly routeKey?: RouteKey | undefined
+  readonly routeKey: RouteKey | undefined
   /** For the access log: as trusted proxies in front name it. */
-  readonly clientAddress?: string
+  readonly clientAddress: string
   /** Without the beginning of a response for so long: 504; 0 = never. */
   readonly timeoutMs: number
   /** Called once, when the client's side is over: gives back the request's part of a quota. */

@@ -36,9 +36,9 @@ export interface Carrier extends StreamHandler {
 export interface Outcome {
   readonly request: EdgeRequest
   /** Where the request was routed to; undefined when it was refused before. */
-  readonly routeKey?: RouteKey | undefined
+  readonly routeKey: RouteKey | undefined
   /** For the access log: as trusted proxies in front name it. */
-  readonly clientAddress?: string | undefined
+  readonly clientAddress: string
   /** The last upstream: the id of a node, or the address that a tunnel comes from. */
   readonly upstream?: string | undefined
   readonly status: number
