@@ -1,12 +1,12 @@
 /** The layers of ARCHITECTURE.md as rules: arrows point down, and nothing runs in circles. */
 
-const CORES = 'yamux|gossip|cluster|http1|announcement|first-bytes'
+const CORES = 'yamux|gossip|cluster|http|http1|announcement|first-bytes'
 const SHELL = 'net|mux|websocket|config|log|metrics|auth|tracing|workers'
 
 /** Folders within one another's sight, from the lowest up: none imports one that follows it. */
 const STACKS = [
   ['http1/head', 'http1/body'],
-  ['net/loop', 'net/socket', 'net/tls', 'net/limits', 'net/http'],
+  ['net/loop', 'net/socket', 'net/tls', 'net/limits', 'net/http', 'net/pool', 'net/outbound'],
   ['net', 'mux', 'websocket'],
   ['client/connect', 'client/tunnels', 'client/admin'],
   ['config/schema', 'config/describe', 'config/diagnostics', 'config/read', 'config/reload'],
@@ -14,10 +14,8 @@ const STACKS = [
     'server/upstreams',
     'server/tenants',
     'server/events',
-    'server/webhooks',
     'server/relay',
     'server/records',
-    'server/usage',
     'server/peers',
     'server/limits',
     'server/edge',
@@ -26,14 +24,12 @@ const STACKS = [
     'server/exchange',
     'server/tunnels',
     'server/proxy',
-    'server/presence',
-    'server/captures',
     'server/workers',
   ],
 ]
 
 /**
- * Folders whose own files, and those in `parts`, use their other subfolders, never the other way
+ * Folders whose own files, and those in `node`, use their other subfolders, never the other way
  * round.
  */
 const COMPOSED = ['http1', 'client', 'server']
@@ -71,9 +67,9 @@ module.exports = {
     ...CORES.split('|').map((core) =>
       forbid(
         `core-${core}`,
-        'A core imports std and itself. Cores never import each other.',
+        'A core imports std and itself, and http1 what all versions of HTTP share.',
         { path: inside(core) },
-        { path: `^src/(?!std/|${core}/)` },
+        { path: `^src/(?!std/|${core}/${core === 'http1' ? '|http/' : ''})` },
       ),
     ),
     ...STACKS.flatMap((stack) =>
@@ -118,20 +114,12 @@ module.exports = {
       { path: inside('agent|forward|bench') },
       { path: inside('server|cli') },
     ),
-    forbid(
-      'admin-sees-interfaces',
-      'admin declares the small status interfaces that it reads; it shares the table of events.',
-      {
-        path: '^src/server/admin/',
-      },
-      { path: '^src/server/(?!admin/)', pathNot: '^src/server/events/event(-filter)?\\.ts$' },
-    ),
     ...COMPOSED.map((folder) =>
       forbid(
         `${folder}-composes`,
         `What puts ${folder} together is imported by none of its parts.`,
-        { path: `^src/${folder}/(?!parts/)[^/]+/`, pathNot: TESTS },
-        { path: `^src/${folder}/(parts/|[^/]+\\.ts$)` },
+        { path: `^src/${folder}/(?!node/)[^/]+/`, pathNot: TESTS },
+        { path: `^src/${folder}/(node/|[^/]+\\.ts$)` },
       ),
     ),
     forbid(

@@ -1,6 +1,6 @@
 import type { ComponentType, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
-import type { ClusterDocument } from '../src/server/admin/api/cluster-operations.ts'
+import type { ClusterDocument } from '../src/server/features/nodes/cluster-operations.ts'
 import { useApp, useDocument, type Shown } from './app.ts'
 import { ConfigPage } from './pages/config-page.tsx'
 import { EndpointPage } from './pages/endpoint-page.tsx'

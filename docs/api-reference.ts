@@ -1,6 +1,6 @@
 import { API_PREFIX } from '../src/server/admin/api/api-routes.ts'
 import type { Operation, Scope } from '../src/server/admin/api/operation.ts'
-import { OPERATIONS } from '../src/server/admin/api/operations.ts'
+import { OPERATIONS } from '../src/server/node/operations.ts'
 import type { JsonSchema, Members } from '../src/server/admin/api/schema.ts'
 
 const SCOPES: Readonly<Record<Scope, string>> = {

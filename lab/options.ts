@@ -40,7 +40,7 @@ export interface BenchOptions {
   readonly piko: string
   /** The built program of the previous release. */
   readonly previous: string | undefined
-  /** The executable of the deployed Piko. */
+  /** The executable of the Go Piko. */
   readonly deployed: string | undefined
   readonly serverFlags: readonly string[]
   readonly agentFlags: readonly string[]
@@ -59,7 +59,7 @@ export const USAGE = `Measures what a request costs, beside nginx, in interleave
   --together             load the contenders at the same time: for small differences of CPU
   --check                exit with 1 when a "must" is missed
   --previous <path>      the built program of the previous release, to measure in the same run
-  --deployed <path>      the executable of the deployed Piko (Go), likewise
+  --deployed <path>      the executable of the Go Piko, likewise
   --peer-server <cmd>    command of another server to measure in the same run
   --peer-agent <cmd>     command of its agent
   --peer-header <line>   names the peer's endpoint (x-piko-endpoint: my-endpoint)

@@ -11,7 +11,7 @@ const LABELS: Readonly<Record<ContenderName, string>> = {
   relayed: 'piko, relayed',
   http2: 'piko, HTTP/2',
   previous: 'previous release',
-  deployed: 'deployed Piko',
+  deployed: 'Go Piko',
   peer: 'peer',
 }
 

@@ -31,7 +31,7 @@ const AUTH = [
 ]
 
 /**
- * Every setting of the deployed Piko, v0.9.0, by its YAML path, with the default that it has here;
+ * Every setting of the Go Piko, v0.9.0, by its YAML path, with the default that it has here;
  * `≠` marks the defaults that differ on purpose (docs/reference/differences.md).
  */
 const SERVER = `
@@ -270,7 +270,7 @@ function missing(table: string, root: Section, hasFlags = true): Row[] {
   })
 }
 
-test('every setting of the deployed server is there, with its flag and its default', () => {
+test('every setting of the Go server is there, with its flag and its default', () => {
   expect(rowsOf(SERVER).length).toBeGreaterThan(80)
   const items = missing(SERVER, serverConfig).map(({ path }) => path)
   // A list of sections has no flag; nor has it there.
@@ -278,13 +278,13 @@ test('every setting of the deployed server is there, with its flag and its defau
   expect(missing(TENANT, serverConfig.fields.upstream.fields.tenants.of, false)).toEqual([])
 })
 
-test('every setting of the deployed agent is there', () => {
+test('every setting of the Go agent is there', () => {
   expect(missing(AGENT, agentConfig)).toEqual([])
   expect(missing(AGENT + HTTP_LISTENER, agentHttpConfig)).toEqual([])
   expect(missing(YAML_LISTENER, agentConfig.fields.listeners.of, false)).toEqual([])
 })
 
-test('every setting of the deployed forward is there', () => {
+test('every setting of the Go forward is there', () => {
   expect(missing(FORWARD, forwardConfig)).toEqual([])
   expect(missing(FORWARD, forwardTcpConfig)).toEqual([])
   expect(missing('addr\nendpoint_id', forwardConfig.fields.ports.of, false)).toEqual([])
@@ -413,13 +413,13 @@ function load<Root extends Section>(root: Root, yaml: string) {
   return loadConfig(root, { file, expandEnv: true, env: { POD_NAME: 'piko-0' } })
 }
 
-test('the server’s file of the deployed documentation loads', () => {
+test('the server’s file of the Go documentation loads', () => {
   const { proxy, cluster } = load(serverConfig, DOCUMENTED_SERVER)
   expect(proxy).toMatchObject({ timeoutMs: 30_000, http: { readTimeoutMs: 10_000 } })
   expect(cluster.gossip).toMatchObject({ intervalMs: 100, maxPacketSize: 1_400 })
 })
 
-test('the agent’s file of the deployed documentation loads', () => {
+test('the agent’s file of the Go documentation loads', () => {
   const { listeners, connect } = load(agentConfig, DOCUMENTED_AGENT)
   expect(listeners).toMatchObject([
     { endpointId: 'my-endpoint', addr: 'localhost:3000', timeoutMs: 15_000 },
@@ -427,7 +427,7 @@ test('the agent’s file of the deployed documentation loads', () => {
   expect(connect).toMatchObject({ url: 'http://localhost:8001', timeoutMs: 30_000 })
 })
 
-test('the forward’s file of the deployed documentation loads', () => {
+test('the forward’s file of the Go documentation loads', () => {
   const { ports, connect } = load(forwardConfig, DOCUMENTED_FORWARD)
   expect(ports).toEqual([{ addr: '3000', endpointId: 'my-endpoint' }])
   expect(connect).toMatchObject({ url: 'http://localhost:8000', timeoutMs: 30_000 })

@@ -77,7 +77,7 @@ test('the map of ARCHITECTURE has one line for each folder', () => {
       if (second === undefined || top.startsWith('.')) return []
       if (top === 'test') return [dirname(path).split('/').slice(0, 2).join('/')]
       if (top !== 'src') return [top]
-      const folder = dirname(path)
+      const folder = dirname(path).replace(/(?<=\/features)\/.*/, '')
       return folder === 'src' || path.endsWith('.test.ts') ? [] : [folder]
     }),
   )

@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import { useEffect, useMemo } from 'preact/hooks'
-import type { CapturedRequestsDocument } from '../../src/server/admin/api/capture-operations.ts'
+import type { CapturedRequestsDocument } from '../../src/server/features/inspector/capture-operations.ts'
 import { useApp } from '../app.ts'
 import { Choice, choiceOf } from '../parts/choice.tsx'
 import { countOf, countText } from '../parts/quantities.ts'

@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import type {
   CaptureDocument,
   CapturesDocument,
-} from '../../src/server/admin/api/capture-operations.ts'
+} from '../../src/server/features/inspector/capture-operations.ts'
 import { useDocument } from '../app.ts'
 import { State } from '../parts/state.tsx'
 import { Age, Until } from '../parts/time.tsx'

@@ -1,4 +1,4 @@
-import type { NodeDocument } from '../../src/server/admin/api/cluster-operations.ts'
+import type { NodeDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 
 /**
  * Which nodes see another one differently than the node that responded, in sentences. Right after a

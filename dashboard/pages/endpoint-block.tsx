@@ -4,7 +4,7 @@ import type {
   BlockDocument,
   BlockedDocument,
   BlocksDocument,
-} from '../../src/server/admin/api/block-operations.ts'
+} from '../../src/server/features/blocks/block-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Choice } from '../parts/choice.tsx'

@@ -3,8 +3,8 @@ import type { JSX } from 'preact'
 import type {
   EndpointDocument,
   EndpointsDocument,
-} from '../../src/server/admin/api/endpoint-operations.ts'
-import type { TrafficDocument } from '../../src/server/admin/api/traffic-operations.ts'
+} from '../../src/server/features/presence/endpoint-operations.ts'
+import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Choice, choiceOf } from '../parts/choice.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { RequestDocument } from '../../src/server/admin/api/request-operations.ts'
+import type { RequestDocument } from '../../src/server/features/inspector/request-operations.ts'
 import { harOf } from './har.ts'
 
 const REQUEST: RequestDocument = {

@@ -1,8 +1,8 @@
 import type {
   CapturedBodyDocument,
   CapturedRequestDocument,
-} from '../../src/server/admin/api/capture-operations.ts'
-import type { RequestDocument } from '../../src/server/admin/api/request-operations.ts'
+} from '../../src/server/features/inspector/capture-operations.ts'
+import type { RequestDocument } from '../../src/server/features/inspector/request-operations.ts'
 
 type Fields = RequestDocument['request_headers']
 

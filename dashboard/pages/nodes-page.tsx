@@ -1,9 +1,12 @@
 import type { JSX } from 'preact'
-import type { NodeDocument, NodeReport } from '../../src/server/admin/api/cluster-operations.ts'
+import type {
+  NodeDocument,
+  NodeReport,
+} from '../../src/server/features/nodes/cluster-operations.ts'
 import type {
   DrainDocument,
   RebalanceDocument,
-} from '../../src/server/admin/api/node-operations.ts'
+} from '../../src/server/features/nodes/node-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Facts } from '../parts/facts.tsx'

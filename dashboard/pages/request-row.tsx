@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { CapturedRequestDocument } from '../../src/server/admin/api/capture-operations.ts'
+import type { CapturedRequestDocument } from '../../src/server/features/inspector/capture-operations.ts'
 import { CapturedBody } from '../parts/captured-body.tsx'
 import { Facts } from '../parts/facts.tsx'
 import { HeaderFields } from '../parts/header-fields.tsx'

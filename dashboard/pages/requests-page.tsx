@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
 import type { JSX } from 'preact'
-import type { ClusterDocument } from '../../src/server/admin/api/cluster-operations.ts'
+import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Choice, choiceOf } from '../parts/choice.tsx'
 import { countOf, countText } from '../parts/quantities.ts'

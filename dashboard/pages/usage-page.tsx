@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import type {
   UsageCountsDocument,
   UsageDocument,
-} from '../../src/server/admin/api/usage-operations.ts'
+} from '../../src/server/features/usage/usage-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { choiceOf, Choice } from '../parts/choice.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { CapturedBodyDocument } from '../../src/server/admin/api/capture-operations.ts'
+import type { CapturedBodyDocument } from '../../src/server/features/inspector/capture-operations.ts'
 
 interface CapturedBodyProps {
   readonly title: string

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { TrafficDocument } from '../../src/server/admin/api/traffic-operations.ts'
+import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { Chart } from './chart.tsx'
 import { countText, latencyText, numberText } from './quantities.ts'
 

@@ -27,7 +27,7 @@ export const USAGE = `Measures tunnels over slow and far links, beside a direct 
   --check              exit with 1 when a "must" is missed
   --piko <path>        the built program (build/piko.cjs)
   --previous <path>    the built program of an earlier release (0.2.0, built from its commit)
-  --deployed <path>    the executable of the deployed Piko (Go)
+  --deployed <path>    the executable of the Go Piko
 `
 
 /** Reads the command line, and builds what it needs. Undefined for --help. Throws a BenchError. */

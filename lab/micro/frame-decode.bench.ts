@@ -2,7 +2,7 @@ import { FrameDecoder } from '../../src/yamux/decoder.ts'
 import { Flag, FrameType, HEADER_BYTES, writeHeader } from '../../src/yamux/frame.ts'
 import type { Benchmark } from './benchmark.ts'
 
-/** Frames in one chunk, as from 32 connections in one tick. */
+/** Frames in one chunk, as from 32 connections in one turn. */
 const FRAMES = 32
 
 function chunkOf(payloadBytes: number): Uint8Array {

@@ -1,4 +1,4 @@
-import { UsageMeter } from '../../src/server/usage/usage-meter.ts'
+import { UsageMeter } from '../../src/server/features/usage/usage-meter.ts'
 import type { Benchmark } from './benchmark.ts'
 
 /** Requests of 64 endpoints, one after the other. */

@@ -42,7 +42,7 @@ export function agentSummary(listeners: readonly SummaryListener[], connectUrl: 
 
 function connectionText(listeners: readonly SummaryListener[], nodes: readonly string[]): string {
   if (!listeners.some(({ isConnected }) => isConnected)) return 'Not connected yet'
-  // The deployed Piko does not name its nodes.
+  // The Go Piko does not name its nodes.
   if (nodes.length === 0) return 'Connected'
   return `Connected to ${nodes.length === 1 ? 'node' : 'the nodes'} ${nodes.join(', ')}`
 }

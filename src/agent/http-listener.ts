@@ -7,17 +7,17 @@ import type { RequestCounters } from '../metrics/request-metrics.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CLIENT_CLOSED } from '../net/http/error-response.ts'
 import { HeadRewrite, type HeadRewriteSettings, ownHost } from '../net/http/head-rewrite.ts'
-import type { HealthCheck } from '../net/http/health-check.ts'
-import { Http2Pool } from '../net/http/http2-pool.ts'
-import { SocketPool } from '../net/http/socket-pool.ts'
-import type { SocketPoolOptions } from '../net/http/socket-pool.ts'
+import type { HealthCheck } from '../net/pool/health-check.ts'
+import { Http2Pool } from '../net/pool/http2-pool.ts'
+import { SocketPool } from '../net/pool/socket-pool.ts'
+import type { SocketPoolOptions } from '../net/pool/socket-pool.ts'
 import { InFlightSet } from '../net/loop/in-flight-set.ts'
-import { VanishedClients, type ClientConnection } from '../net/socket/vanished-clients.ts'
+import { DisappearedClients, type ClientConnection } from '../net/socket/disappeared-clients.ts'
 import { isHostLabel, NO_HOST_LABEL } from '../std/host-label.ts'
 import { RepeatFilter } from '../std/repeat-filter.ts'
-import { fieldValue, requestHeadBytes } from '../http1/head/fields.ts'
+import { fieldValue, requestHeadBytes } from '../http/fields.ts'
 import type { ServiceFailure } from '../announcement/service-failure.ts'
-import { wantsUpgrade } from '../http1/hop-by-hop.ts'
+import { wantsUpgrade } from '../http/hop-by-hop.ts'
 import type { Stream } from '../yamux/session.ts'
 import { BodyCopy, type RequestHistory } from './request-history.ts'
 import { HOST_HINT, HostHint } from './service/host-hint.ts'
@@ -29,7 +29,7 @@ import { ServiceExchange } from './service/service-exchange.ts'
 import { type AgentCollector, ServiceTracer } from './service/service-trace.ts'
 
 /**
- * The largest head of a request or response. Servers of the deployed Piko accept 1 MiB from clients
+ * The largest head of a request or response. Servers of the Go Piko accept 1 MiB from clients
  * and add their own fields.
  */
 const HEAD_BYTES_MAX = (1024 + 16) * 1024
@@ -78,7 +78,7 @@ export class HttpListener implements TunnelGroupHandler {
   private readonly tracer: ServiceTracer
   private readonly http2: Http2Pool | undefined
   private readonly exchanges = new InFlightSet<ServiceExchange>()
-  private readonly upgraded = new VanishedClients<ClientConnection>()
+  private readonly upgraded = new DisappearedClients<ClientConnection>()
   private idle: (() => void) | undefined
   private readonly loggedFailures = new RepeatFilter(SAME_FAILURE_MS)
 
@@ -91,7 +91,7 @@ export class HttpListener implements TunnelGroupHandler {
       tls: service.tls ? serviceTls : undefined,
       ...options.pool,
     }
-    this.pool = new SocketPool({ ...connections, tick: tunnel.runtime.tick })
+    this.pool = new SocketPool({ ...connections, turn: tunnel.runtime.turn })
     const mayBeHttp2 = http2 === 'on' || (http2 === 'auto' && (service.tls || service.h2c))
     this.http2 = mayBeHttp2
       ? new Http2Pool({

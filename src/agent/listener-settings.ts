@@ -10,7 +10,7 @@ import { labelList } from '../net/label-settings.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
 import { clientTlsSection } from '../net/tls/settings.ts'
-import { isHealthPath } from '../net/http/health-check.ts'
+import { isHealthPath } from '../net/pool/health-check.ts'
 import { rewriteFields } from './rewrite-settings.ts'
 import {
   isTcpServiceAddress,
@@ -55,7 +55,7 @@ const httpClientSection = section({
   }),
   disableCompression: flag({
     help:
-      'Has no effect; accepted for compatibility with the deployed Piko. Piko passes on the ' +
+      'Has no effect; accepted for compatibility with the Go Piko. Piko passes on the ' +
       'client’s Accept-Encoding and never adds one.',
   }),
 })

@@ -1,4 +1,4 @@
-import type { Fields } from '../http1/head/fields.ts'
+import type { Fields } from '../http/fields.ts'
 import type { HeadRewrite } from '../net/http/head-rewrite.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import type { ServiceAddress } from './service/service-address.ts'

@@ -6,8 +6,8 @@ import {
   type RequestOptions,
 } from 'node:http'
 import { request as requestHttps } from 'node:https'
-import { withoutHopByHop } from '../http1/hop-by-hop.ts'
-import { fieldValues, type Fields } from '../http1/head/fields.ts'
+import { withoutHopByHop } from '../http/hop-by-hop.ts'
+import { fieldValues, type Fields } from '../http/fields.ts'
 import { describeError } from '../std/errors.ts'
 import type { PastRequest } from './request-history.ts'
 

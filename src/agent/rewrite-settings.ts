@@ -3,8 +3,8 @@ import { secret, text } from '../config/schema/text-fields.ts'
 import { type HeadRewriteSettings, isHostHeader } from '../net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
-  headerNameFlaw,
-  headerValueFlaw,
+  headerNameError,
+  headerValueError,
   readHeaderFile,
 } from '../net/http/header-rules.ts'
 
@@ -14,7 +14,7 @@ function headersSection(heads: string) {
       of: secret({
         help: 'A header.',
         allowed: 'Name: value',
-        check: (line) => lineFlaw(line.reveal(), valueFlaw),
+        check: (line) => lineError(line.reveal(), valueError),
       }),
       isPairs: true,
       help: `Headers for ${heads}, as "Name: value". They replace those of the same name.`,
@@ -23,13 +23,13 @@ function headersSection(heads: string) {
       of: text({
         help: 'A header.',
         allowed: 'Name: path',
-        check: (line) => lineFlaw(line, fileFlaw),
+        check: (line) => lineError(line, fileError),
       }),
       isPairs: true,
       help: 'The same as "Name: path", with a file that holds the value and may change.',
     }),
     remove: list({
-      of: text({ help: 'A name.', allowed: 'the name of a header', check: headerNameFlaw }),
+      of: text({ help: 'A name.', allowed: 'the name of a header', check: headerNameError }),
       help: `Names of headers that are removed from ${heads}.`,
     }),
   })
@@ -79,19 +79,22 @@ function pairOf(line: string): readonly [string, string] {
   return [line.slice(0, at), line.slice(at + 1).trim()]
 }
 
-function lineFlaw(line: string, flawOf: (rest: string) => string | undefined): string | undefined {
+function lineError(
+  line: string,
+  errorOf: (rest: string) => string | undefined,
+): string | undefined {
   if (!line.includes(':')) return 'a header has no colon behind its name'
   const [name, rest] = pairOf(line)
-  const flaw = flawOf(rest)
-  return headerNameFlaw(name) ?? (flaw === undefined ? undefined : `header ${name}: ${flaw}`)
+  const error = errorOf(rest)
+  return headerNameError(name) ?? (error === undefined ? undefined : `header ${name}: ${error}`)
 }
 
-function valueFlaw(value: string): string | undefined {
-  const flaw = headerValueFlaw(value)
-  return flaw === undefined ? undefined : `the value ${flaw}`
+function valueError(value: string): string | undefined {
+  const error = headerValueError(value)
+  return error === undefined ? undefined : `the value ${error}`
 }
 
-function fileFlaw(path: string): string | undefined {
+function fileError(path: string): string | undefined {
   const read = readHeaderFile(path)
-  return 'flaw' in read ? read.flaw : undefined
+  return 'error' in read ? read.error : undefined
 }

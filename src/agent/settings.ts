@@ -35,7 +35,7 @@ const connectSection = section(
       help:
         'How many tunnels each listener holds, each to a different node, so that the endpoint ' +
         'stays reachable when a node fails. At most as many as the cluster has nodes; one if the ' +
-        'server does not name its node, like the deployed Piko.',
+        'server does not name its node, like the Go Piko.',
     }),
   },
   { help: 'How the agent connects to Piko.' },

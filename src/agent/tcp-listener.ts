@@ -9,7 +9,7 @@ import type { ConnectionCounters } from '../metrics/connection-metrics.ts'
 import { formatDuration } from '../std/duration.ts'
 import { formatSocketAddress, SocketDialer } from '../net/socket/socket-dialer.ts'
 import { TcpConnection } from '../net/socket/tcp-connection.ts'
-import { VanishedClients } from '../net/socket/vanished-clients.ts'
+import { DisappearedClients } from '../net/socket/disappeared-clients.ts'
 import type { HostPort } from '../std/host-port.ts'
 import type { Stream } from '../yamux/session.ts'
 import { ServiceHealth } from './service/service-health.ts'
@@ -38,7 +38,7 @@ export class TcpListener implements TunnelGroupHandler {
   readonly tunnels: TunnelGroup
   readonly service: ServiceHealth
   private readonly dialer = new SocketDialer()
-  private readonly connections = new VanishedClients<TcpConnection>()
+  private readonly connections = new DisappearedClients<TcpConnection>()
   private idle: (() => void) | undefined
 
   constructor(options: TcpListenerOptions) {

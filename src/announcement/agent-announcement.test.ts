@@ -104,13 +104,13 @@ test.each([
   ['labels is malformed', 'labels;region=eu'],
   ['labels is malformed', `labels;region="${'x'.repeat(65)}"`],
   ['labels is malformed', `labels${Array.from({ length: 17 }, (_, i) => `;l${i}="x"`).join('')}`],
-])('parseAgent: %s', (flaw, field) => {
-  expect(parseAgent(field)).toEqual({ flaw })
+])('parseAgent: %s', (error, field) => {
+  expect(parseAgent(field)).toEqual({ error })
 })
 
 test('parseAgent: 1024 characters are read, one more is not', () => {
   const padding = (length: number): string => `${FIELD}, pad="${'x'.repeat(length)}"`
   const room = AGENT_FIELD_CHARACTERS_MAX - padding(0).length
   expect(parseAgent(padding(room))).toEqual(AGENT)
-  expect(parseAgent(padding(room + 1))).toEqual({ flaw: 'longer than 1024 characters' })
+  expect(parseAgent(padding(room + 1))).toEqual({ error: 'longer than 1024 characters' })
 })

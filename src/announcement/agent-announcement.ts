@@ -50,7 +50,7 @@ export interface AgentAnnouncement extends ListenerShare {
   readonly timeoutMs?: number | undefined
 }
 
-/** For agents that announce nothing: those of the deployed Piko and of builds before the field. */
+/** For agents that announce nothing: those of the Go Piko and of builds before the field. */
 export const UNANNOUNCED: AgentAnnouncement = {
   listenerId: '',
   name: '',
@@ -106,10 +106,10 @@ function isFit(text: string): boolean {
  * The content of the field, or the reason why the whole field is ignored. Members that this version
  * does not know are skipped.
  */
-export function parseAgent(field: string): AgentAnnouncement | { readonly flaw: string } {
-  if (!isFit(field)) return { flaw: `longer than ${AGENT_FIELD_CHARACTERS_MAX} characters` }
+export function parseAgent(field: string): AgentAnnouncement | { readonly error: string } {
+  if (!isFit(field)) return { error: `longer than ${AGENT_FIELD_CHARACTERS_MAX} characters` }
   const members = parseDictionary(field)
-  if (members === undefined) return { flaw: 'not a structured dictionary' }
+  if (members === undefined) return { error: 'not a structured dictionary' }
   const agent = {
     listenerId: textOf(members.get('id'), (text) => LISTENER_ID.test(text)),
     name: textOf(members.get('name'), isShort(NAME_CHARACTERS_MAX)),
@@ -121,8 +121,9 @@ export function parseAgent(field: string): AgentAnnouncement | { readonly flaw: 
     weight: numberOf(members.get('weight'), isWeight, DEFAULT_SHARE.weight),
     priority: numberOf(members.get('priority'), isPriority, DEFAULT_SHARE.priority),
   }
-  const flawed = Object.entries(agent).find(([, value]) => value === undefined)?.[0]
-  if (flawed !== undefined) return { flaw: `${MEMBER_NAMES[flawed] ?? flawed} is malformed` }
+  const malformed = Object.entries(agent).find(([, value]) => value === undefined)?.[0]
+  if (malformed !== undefined)
+    return { error: `${MEMBER_NAMES[malformed] ?? malformed} is malformed` }
   const timeoutMs = members.get('timeout')?.value
   return { ...agent, ...(typeof timeoutMs === 'number' && { timeoutMs }) } as AgentAnnouncement
 }

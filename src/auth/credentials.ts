@@ -1,4 +1,4 @@
-import { fieldValue, type Fields, isField } from '../http1/head/fields.ts'
+import { fieldValue, type Fields, isField } from '../http/fields.ts'
 import type { Denied } from './denial.ts'
 
 const TENANT_FIELD = 'x-piko-tenant-id'
@@ -44,7 +44,7 @@ export function namesTenant(fields: Readonly<Fields>): boolean {
   return fieldValue(fields, TENANT_FIELD) !== undefined
 }
 
-/** RFC 6750 §2.1, but the scheme is case-sensitive, as in the deployed Piko. */
+/** RFC 6750 §2.1, but the scheme is case-sensitive, as in the Go Piko. */
 function tokenOf(value: string): string | Denied {
   const space = value.indexOf(' ')
   if (space < 0) return { refused: 'invalid-authorization' }

@@ -47,7 +47,7 @@ export interface GrantContext {
  *
  * A token with `listen`, `connect` or `admin` is limited: a scope that it does not name takes
  * `endpoints`, or no endpoint without it. With `requireEndpoints`, empty or absent `endpoints` mean
- * no endpoint. Other values of `admin` are ignored, as in the deployed Piko.
+ * no endpoint. Other values of `admin` are ignored, as in the Go Piko.
  */
 export function readGrant(
   claims: Readonly<Record<string, unknown>>,

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { type IncomingMessage, request as requestHttp } from 'node:http'
 import { request as requestHttps } from 'node:https'
 import { fileURLToPath, urlToHttpOptions } from 'node:url'
-import { directConnection } from '../websocket/http-connection.ts'
+import { directConnection } from '../net/outbound/http-connection.ts'
 import { SocketDialer } from '../net/socket/socket-dialer.ts'
 import { keyOfJwk, type VerificationKey } from './verification-key.ts'
 

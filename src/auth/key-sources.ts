@@ -17,7 +17,7 @@ import {
   type VerificationKey,
 } from './verification-key.ts'
 
-/** The values that zero stands for, as in the deployed Piko. */
+/** The values that zero stands for, as in the Go Piko. */
 const CACHE_TTL_MS = 3_600_000
 const TIMEOUT_MS = 10_000
 

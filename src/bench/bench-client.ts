@@ -1,10 +1,10 @@
-import { fieldValue } from '../http1/head/fields.ts'
+import { fieldValue } from '../http/fields.ts'
 import type { ResponseHead } from '../http1/head/head-parser.ts'
 import { ResponseReader } from '../http1/response-reader.ts'
 import type { ResponseHandler } from '../http1/response-reader.ts'
 import { decodeLatin1 } from '../net/http/latin1.ts'
-import type { PooledSocket, PooledSocketHandler } from '../net/http/pooled-socket.ts'
-import type { SocketPool } from '../net/http/socket-pool.ts'
+import type { PooledSocket, PooledSocketHandler } from '../net/pool/pooled-socket.ts'
+import type { SocketPool } from '../net/pool/socket-pool.ts'
 import { errorCode } from '../std/errors.ts'
 
 /** What a client asks for and reports. */
@@ -112,7 +112,7 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
     if (this.status !== 200) this.options.failed(`status ${this.status}`)
     else if (this.bodyBytes !== this.options.size) this.options.failed('wrong length')
     else this.options.succeeded(performance.now() - this.sentMs)
-    // After this tick: the reader is still in its `push`, and the next request replaces it.
+    // After this turn: the reader is still in its `push`, and the next request replaces it.
     setImmediate(() => this.send())
   }
 

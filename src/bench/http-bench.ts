@@ -1,9 +1,9 @@
 import { ClientTls } from '../net/tls/client-tls.ts'
 import { MuxShared } from '../mux/mux-connection.ts'
 import { encodeLatin1 } from '../net/http/latin1.ts'
-import { Http2Pool } from '../net/http/http2-pool.ts'
-import { SocketPool } from '../net/http/socket-pool.ts'
-import type { TickFlush } from '../net/loop/tick-flush.ts'
+import { Http2Pool } from '../net/pool/http2-pool.ts'
+import { SocketPool } from '../net/pool/socket-pool.ts'
+import type { TurnFlush } from '../net/loop/turn-flush.ts'
 import type { Logger } from '../log/logger.ts'
 import { CodedError } from '../std/errors.ts'
 import type { HostPort } from '../std/host-port.ts'
@@ -54,7 +54,7 @@ export class HttpBench {
     const runtime = new MuxShared()
     this.upstreams = this.createUpstreams(runtime, logger.child('upstream'))
     const address = addressOf(config.connect.proxyUrl)
-    this.http1 = createHttp1Pool(address, runtime.tick)
+    this.http1 = createHttp1Pool(address, runtime.turn)
     this.http2 = createHttp2Pool(address)
   }
 
@@ -188,7 +188,7 @@ function addressOf(proxyUrl: string): ProxyAddress {
 }
 
 /** Opens sockets. The clients themselves keep them. */
-function createHttp1Pool(address: ProxyAddress, tick: TickFlush): SocketPool {
+function createHttp1Pool(address: ProxyAddress, turn: TurnFlush): SocketPool {
   return new SocketPool({
     address,
     tls: address.tls,
@@ -197,7 +197,7 @@ function createHttp1Pool(address: ProxyAddress, tick: TickFlush): SocketPool {
     keepAliveMs: KEEP_ALIVE_MS,
     ageMaxMs: 0,
     reuse: 'none',
-    tick,
+    turn,
   })
 }
 

@@ -1,6 +1,6 @@
 import { constants, type ClientHttp2Stream } from 'node:http2'
-import type { Http2Connection } from '../net/http/http2-connection.ts'
-import type { Http2Pool } from '../net/http/http2-pool.ts'
+import type { PooledHttp2Connection } from '../net/pool/pooled-http2-connection.ts'
+import type { Http2Pool } from '../net/pool/http2-pool.ts'
 import { errorCode } from '../std/errors.ts'
 import type { BenchClientEvents } from './bench-client.ts'
 
@@ -36,7 +36,7 @@ export class Http2BenchClient {
     })
   }
 
-  private request(connection: Http2Connection, endpointId: string, startedMs: number): void {
+  private request(connection: PooledHttp2Connection, endpointId: string, startedMs: number): void {
     const { authority, body, timeoutMs } = this.options
     const stream = connection.request(
       {

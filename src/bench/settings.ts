@@ -23,7 +23,7 @@ const connectSection = section(
       help: 'How long it may take until requests reach all upstreams.',
     }),
   },
-  // The deployed Piko names this section `server`.
+  // The Go Piko names this section `server`.
   { aliases: ['server'], help: 'The servers to benchmark.' },
 )
 

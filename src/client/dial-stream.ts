@@ -12,7 +12,7 @@ export interface DialTarget extends ConnectTarget {
 
 /**
  * Opens a TCP connection to an endpoint, for `dial` and `piko forward`. The two directions end
- * separately if the server supports half-close; with the deployed Piko, both end together. Rejects
+ * separately if the server supports half-close; with the Go Piko, both end together. Rejects
  * with a PikoError.
  */
 export async function dialStream(

@@ -12,7 +12,7 @@ const DEFAULT_URL = 'http://localhost:8000'
 
 /**
  * Opens a TCP connection to `endpoint`, as `net.connect` does to a host. With `allowHalfOpen` the
- * two directions end separately; a server of the deployed Piko ends both together. Rejects with a
+ * two directions end separately; a server of the Go Piko ends both together. Rejects with a
  * PikoError: `no-upstream` if the endpoint has no upstream, `unauthorized`, …
  *
  *     const connection = await dial('my-redis', { url: 'https://piko.example.com:8000' })

@@ -1,11 +1,11 @@
 import { HeadRewrite, isHostHeader, ownHost } from '../net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
-  headerNameFlaw,
-  headerValueFlaw,
+  headerNameError,
+  headerValueError,
   readHeaderFile,
 } from '../net/http/header-rules.ts'
-import { HealthCheck, isHealthPath } from '../net/http/health-check.ts'
+import { HealthCheck, isHealthPath } from '../net/pool/health-check.ts'
 import { TlsDialer } from '../net/tls/tls-dialer.ts'
 import type { ClientLogger } from './connect/connect-options.ts'
 import { PikoError } from './connect/piko-error.ts'
@@ -81,20 +81,20 @@ function readChanges(option: string, headers: HeaderOptions = {}): HeaderChanges
   const set = Object.entries(headers.set ?? {})
   const setFromFile = Object.entries(headers.setFromFile ?? {})
   for (const name of [...[...set, ...setFromFile].map(([key]) => key), ...remove]) {
-    const flaw = headerNameFlaw(typeof name === 'string' ? name : '')
-    if (flaw !== undefined) refuse(option, flaw)
+    const error = headerNameError(typeof name === 'string' ? name : '')
+    if (error !== undefined) refuse(option, error)
   }
   for (const [name, value] of set) {
-    const flaw = typeof value === 'string' ? headerValueFlaw(value) : 'is not a string'
-    if (flaw !== undefined) refuse(option, `the value of ${name} ${flaw}`)
+    const error = typeof value === 'string' ? headerValueError(value) : 'is not a string'
+    if (error !== undefined) refuse(option, `the value of ${name} ${error}`)
   }
   for (const [, path] of setFromFile) {
     const read = readHeaderFile(path)
-    if ('flaw' in read) refuse(option, read.flaw)
+    if ('error' in read) refuse(option, read.error)
   }
   return { set, setFromFile, remove }
 }
 
-function refuse(option: string, flaw: string): never {
-  throw new PikoError('invalid-option', `${option}: ${flaw}`)
+function refuse(option: string, error: string): never {
+  throw new PikoError('invalid-option', `${option}: ${error}`)
 }

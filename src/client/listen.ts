@@ -209,9 +209,9 @@ function readLabels(labels: ListenOptions['labels'] = {}): ReadonlyMap<string, s
   if (entries.length > LABELS_MAX) {
     throw new PikoError('invalid-option', `labels: are more than ${LABELS_MAX}`)
   }
-  const flawed = entries.find(([key, value]) => !isLabel(key, value))
-  if (flawed === undefined) return new Map(entries)
+  const malformed = entries.find(([key, value]) => !isLabel(key, value))
+  if (malformed === undefined) return new Map(entries)
   const values = `values have up to ${LABEL_CHARACTERS_MAX} characters`
   const rule = `keys match ${LABEL_KEY.source}, ${values}`
-  throw new PikoError('invalid-option', `labels: ${flawed[0]} is invalid; ${rule}`)
+  throw new PikoError('invalid-option', `labels: ${malformed[0]} is invalid; ${rule}`)
 }

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 import type { Duplex } from 'node:stream'
 import type { ServiceFailure } from '../announcement/service-failure.ts'
-import { createHttp2Bridge } from '../net/http/http2-bridge.ts'
+import { createHttp2Bridge } from '../net/pool/http2-bridge.ts'
 import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
 import type { Stream } from '../yamux/session.ts'
 import { AcceptQueue } from './accept-queue.ts'

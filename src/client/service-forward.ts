@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { pipeline } from 'node:stream'
 import type { ServiceFailure } from '../announcement/service-failure.ts'
 import type { HeadRewrite } from '../net/http/head-rewrite.ts'
-import type { HealthCheck } from '../net/http/health-check.ts'
+import type { HealthCheck } from '../net/pool/health-check.ts'
 import { describeServiceFailure, DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
 import {
   type ServiceDialer,

@@ -91,25 +91,25 @@ test('ClusterTable: serviceUnreachable ejects a node for that endpoint only', ()
   expect(table.choose(asRouteKey('shop'), 1_000, { triedNodes, healthyOnly: true })?.id).toBe('n2')
 })
 
-test('ClusterTable: vanishedRecently is true for two seconds after the last owner is gone', () => {
+test('ClusterTable: disappearedRecently holds for two seconds after the last owner is gone', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
   serve(table, 'n3', 'shop')
   table.deleted('n3', endpointKey(asRouteKey('shop')), 100)
-  expect(table.vanishedRecently(asRouteKey('shop'), 100)).toBe(false)
+  expect(table.disappearedRecently(asRouteKey('shop'), 100)).toBe(false)
   table.unreachable('n2', 200)
-  expect(table.vanishedRecently(asRouteKey('shop'), 2_200)).toBe(true)
-  expect(table.vanishedRecently(asRouteKey('shop'), 2_201)).toBe(false)
-  expect(table.vanishedRecently(asRouteKey('never'), 200)).toBe(false)
+  expect(table.disappearedRecently(asRouteKey('shop'), 2_200)).toBe(true)
+  expect(table.disappearedRecently(asRouteKey('shop'), 2_201)).toBe(false)
+  expect(table.disappearedRecently(asRouteKey('never'), 200)).toBe(false)
   serve(table, 'n4', 'shop')
-  expect(table.vanishedRecently(asRouteKey('shop'), 300)).toBe(false)
+  expect(table.disappearedRecently(asRouteKey('shop'), 300)).toBe(false)
 })
 
-test('ClusterTable: the endpoints of a node that left have vanished recently', () => {
+test('ClusterTable: the endpoints of a node that left have disappeared recently', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
   table.left('n2', 100)
-  expect(table.vanishedRecently(asRouteKey('shop'), 200)).toBe(true)
+  expect(table.disappearedRecently(asRouteKey('shop'), 200)).toBe(true)
   expect(table.node('n2')?.endpoints.size).toBe(0)
 })
 
@@ -233,13 +233,13 @@ test('ClusterTable: finds case variants with the same prefix only', () => {
   expect(table.caseVariants('t/', 'SHOP')).toEqual(['Shop'])
 })
 
-test('ClusterTable: a variant that vanished is found while it is remembered', () => {
+test('ClusterTable: a variant that disappeared is found while it is remembered', () => {
   const table = newTable()
   serve(table, 'n2', 'Shop')
   table.deleted('n2', endpointKey(asRouteKey('Shop')), 1_000)
   expect(table.endpointOfLabel('', 'shop', 2_000)).toBe('Shop')
   expect(table.endpointOfLabel('', 'shop', 9_000)).toBe('shop')
-  // The next endpoint that vanishes removes the old one; served again, it is found again.
+  // The next endpoint that disappears removes the old one; served again, it is found again.
   serve(table, 'n2', 'other')
   table.deleted('n2', endpointKey(asRouteKey('other')), 9_000)
   serve(table, 'n2', 'Shop')

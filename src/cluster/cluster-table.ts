@@ -8,11 +8,11 @@ import { parseCount, parseNodeKey, type ClusterNode, type NodeStatus } from './n
 import { forgetFact, newRecord, setFact, type NodeRecord } from './node-record.ts'
 import { asRouteKey, type RouteKey } from './route-key.ts'
 import { TlsEndpoints } from './tls-endpoints.ts'
-import { VanishedEndpoints } from './vanished-endpoints.ts'
+import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 
 export interface ClusterTableConfig {
-  readonly vanishedMemoryMs: number
-  readonly vanishedEndpointsMax: number
+  readonly disappearedMemoryMs: number
+  readonly disappearedEndpointsMax: number
   /**
    * How long a node is ejected after its relay session failed. Doubles with each further failure.
    */
@@ -21,8 +21,8 @@ export interface ClusterTableConfig {
 }
 
 export const DEFAULT_CLUSTER_TABLE: ClusterTableConfig = {
-  vanishedMemoryMs: 2_000,
-  vanishedEndpointsMax: 4_096,
+  disappearedMemoryMs: 2_000,
+  disappearedEndpointsMax: 4_096,
   ejectMs: 1_000,
   ejectMaxMs: 30_000,
 }
@@ -84,8 +84,8 @@ export class ClusterTable {
     node: (id) => this.nodesById.get(id),
     owners: (routeKey) => this.owners.get(routeKey) ?? NO_NODES,
   })
-  private readonly vanished: VanishedEndpoints
-  /** The names of endpoints that are served or vanished recently. */
+  private readonly disappeared: DisappearedEndpoints
+  /** The names of endpoints that are served or disappeared recently. */
   private readonly names = new EndpointNames()
   private readonly watchers: Partial<ClusterTableWatcher>[] = []
   private readonly hosts = new HostClaims()
@@ -102,10 +102,10 @@ export class ClusterTable {
     this.ejections = new OutlierEjection(config)
     this.declines = new OutlierEjection(config)
     const bounds = {
-      rememberMs: config.vanishedMemoryMs,
-      endpointsMax: config.vanishedEndpointsMax,
+      rememberMs: config.disappearedMemoryMs,
+      endpointsMax: config.disappearedEndpointsMax,
     }
-    this.vanished = new VanishedEndpoints(bounds, (routeKey) => {
+    this.disappeared = new DisappearedEndpoints(bounds, (routeKey) => {
       if (this.owners.has(routeKey)) return
       this.names.remove(routeKey)
       this.listeners.forget(routeKey)
@@ -230,8 +230,8 @@ export class ClusterTable {
   }
 
   /** Whether a request for an endpoint without upstreams should wait a moment for one. */
-  vanishedRecently(routeKey: RouteKey, nowMs: number): boolean {
-    return !this.isServed(routeKey) && this.vanished.has(routeKey, nowMs)
+  disappearedRecently(routeKey: RouteKey, nowMs: number): boolean {
+    return !this.isServed(routeKey) && this.disappeared.has(routeKey, nowMs)
   }
 
   /** A node became known. It replaces an earlier node with the same id. */
@@ -254,7 +254,7 @@ export class ClusterTable {
 
   unreachable(id: string, nowMs: number): void {
     const node = this.setStatus(id, 'unreachable')
-    for (const routeKey of node?.endpoints.keys() ?? []) this.noteIfVanished(routeKey, nowMs)
+    for (const routeKey of node?.endpoints.keys() ?? []) this.noteIfDisappeared(routeKey, nowMs)
   }
 
   left(id: string, nowMs: number): void {
@@ -335,20 +335,20 @@ export class ClusterTable {
       const owners = this.owners.get(routeKey) ?? new Set()
       this.owners.set(routeKey, owners.add(node))
       this.names.add(routeKey)
-      this.vanished.appeared(routeKey)
+      this.disappeared.appeared(routeKey)
       this.tellOf(routeKey)
     } else if (node.endpoints.delete(routeKey)) {
       const owners = this.owners.get(routeKey)
       assert(owners?.delete(node) === true, 'owners mirror the endpoints of nodes')
       if (owners.size === 0) this.owners.delete(routeKey)
-      this.noteIfVanished(routeKey, nowMs)
+      this.noteIfDisappeared(routeKey, nowMs)
     }
     this.listeners.changed(routeKey)
   }
 
-  private noteIfVanished(routeKey: RouteKey, nowMs: number): void {
+  private noteIfDisappeared(routeKey: RouteKey, nowMs: number): void {
     if (this.isServed(routeKey)) return
-    this.vanished.vanished(routeKey, nowMs)
+    this.disappeared.disappeared(routeKey, nowMs)
     this.tellOf(routeKey)
   }
 
@@ -363,7 +363,7 @@ export class ClusterTable {
   }
 
   private isKnown(routeKey: RouteKey, nowMs: number): boolean {
-    return this.isServed(routeKey) || this.vanished.has(routeKey, nowMs)
+    return this.isServed(routeKey) || this.disappeared.has(routeKey, nowMs)
   }
 
   private isServed(routeKey: RouteKey): boolean {

@@ -1,5 +1,5 @@
-import { COLON, isBlank, skipBlanks, skipClass, TOKEN, trimBlanks } from './head/characters.ts'
-import { type Fields, isField } from './head/fields.ts'
+import { COLON, isBlank, skipBlanks, skipClass, TOKEN, trimBlanks } from '../http/characters.ts'
+import { type Fields, isField } from '../http/fields.ts'
 
 /**
  * Some old services write malformed heads that have only one meaning. This file converts them to

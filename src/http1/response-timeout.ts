@@ -1,4 +1,4 @@
-import { type Fields, fieldValue } from './head/fields.ts'
+import { type Fields, fieldValue } from '../http/fields.ts'
 
 /** How long an agent waits for the beginning of a response by default. */
 export const AGENT_TIMEOUT_MS = 120_000

@@ -72,7 +72,7 @@ test('without a list a line is compact: it has no header fields', () => {
   })
 })
 
-test('with all header fields a line has every key of the deployed Piko', () => {
+test('with all header fields a line has every key of the Go Piko', () => {
   expect(logged({})).toEqual({
     level: 'info',
     request: {

@@ -1,4 +1,4 @@
-import type { Fields } from '../http1/head/fields.ts'
+import type { Fields } from '../http/fields.ts'
 import { formatElapsed } from '../std/duration.ts'
 import { FieldSelection, type HeaderFilter, withoutQuery } from './field-selection.ts'
 import { JsonBytes } from './json-bytes.ts'
@@ -73,7 +73,7 @@ const KEYS = {
   cut: Buffer.from(',"cut":true'),
 } as const
 
-/** Writes one compact line per request; its keys are those of the deployed Piko, and more. */
+/** Writes one compact line per request; its keys are those of the Go Piko, and more. */
 export class AccessLog {
   private readonly logger: Logger
   private level: LogLevel

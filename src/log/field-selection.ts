@@ -1,4 +1,4 @@
-import type { Fields } from '../http1/head/fields.ts'
+import type { Fields } from '../http/fields.ts'
 import { detached } from './detached.ts'
 import { JsonBytes } from './json-bytes.ts'
 
@@ -163,7 +163,7 @@ function kindOf(lowerName: string): Logged['kind'] {
   return URLS.has(lowerName) ? 'url' : 'plain'
 }
 
-/** `content-type` → `Content-Type`: the form that log queries for the deployed Piko expect. */
+/** `content-type` → `Content-Type`: the form that log queries for the Go Piko expect. */
 function canonicalName(lowerName: string): string {
   return lowerName.replace(/(^|-)[a-z]/g, (start) => start.toUpperCase())
 }

@@ -43,7 +43,7 @@ class InFlight {
 
 /**
  * The five metrics of the requests that a program carries; names and buckets are those of the
- * deployed Piko. The proxy has one scope, the agent one per endpoint.
+ * Go Piko. The proxy has one scope, the agent one per endpoint.
  */
 export class RequestMetrics {
   private readonly families: Families

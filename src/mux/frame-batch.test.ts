@@ -65,7 +65,7 @@ test('FrameBatch: sends frames unchanged and in order, for any sizes and flushes
   )
 })
 
-test('FrameBatch: sends the small frames of a tick as one message of one piece', () => {
+test('FrameBatch: sends the small frames of a turn as one message of one piece', () => {
   const sink = new Sink(false)
   const batch = new FrameBatch(sink, new SlabPool())
   for (let i = 0; i < 50; i++) batch.data(0, i, Buffer.alloc(100))

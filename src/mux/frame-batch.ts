@@ -6,14 +6,14 @@ import type { Transport } from './transport.ts'
 /** Payloads from this size on are passed by reference: copying costs more than a second iovec. */
 const BY_REFERENCE_BYTES = 16 * 1024
 
-/** A batch of this size is sent before the end of the tick, so that the peer can start on it. */
+/** A batch of this size is sent before the end of the turn, so that the peer can start on it. */
 const BATCH_BYTES_MAX = 256 * 1024
 
 /**
- * Gathers the frames that a session writes in one tick of the event loop, and sends them as one
+ * Gathers the frames that a session writes in one turn of the event loop, and sends them as one
  * message with one `write`:
  *
- *     tick:    frame   frame    frame     frame            end of tick
+ *     turn:    frame   frame    frame     frame            end of turn
  *                │       │        │         │                   │
  *     slab:   [room│hdr pay│hdr│hdr pay│hdr─┐ ┌─│hdr pay│ … ]   ▼
  *     pieces:      └──────── run ───────────┘ │ └── run ──┘    send(pieces)

@@ -12,12 +12,12 @@ import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
 import { SlabPool } from './slab-pool.ts'
 import { isFlood } from './transport.ts'
 import type { Transport, TransportHandler } from './transport.ts'
-import { TickFlush } from '../net/loop/tick-flush.ts'
+import { TurnFlush } from '../net/loop/turn-flush.ts'
 
 /** The parts that all tunnels of a process share. Each program creates one instance. */
 export class MuxShared {
   readonly slabs = new SlabPool()
-  readonly tick = new TickFlush()
+  readonly turn = new TurnFlush()
   readonly delayed = new DelayedFlush()
   readonly timer = new CoarseTimer()
   readonly youngGc: YoungGenerationGc
@@ -52,7 +52,7 @@ const CONTROL_NUMBERS_KEPT = 384
 
 /**
  * One tunnel: a yamux session on a transport. Frames are gathered in a batch and sent at the end of
- * the tick. A full socket slows down the session, and thereby the source of each stream.
+ * the turn. A full socket slows down the session, and thereby the source of each stream.
  *
  * An ACK, and the FIN that closes a stream, are worth no packet of their own: they leave with the
  * next frame, or after a few milliseconds. They keep their place among the frames, so a reset never
@@ -69,7 +69,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private readonly stopTicking: () => void
   /**
    * Frames without payload that follow the batch, three numbers each. In the batch they would hold
-   * a slab until the end of the tick, and thousands of tunnels may answer a ping in one tick.
+   * a slab until the end of the turn, and thousands of tunnels may answer a ping in one turn.
    */
   private readonly controls: number[] = []
   private controlsEnd = 0
@@ -210,8 +210,8 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     this.session.close(undefined, new YamuxError(code, undefined, { cause }))
   }
 
-  /** At the end of a tick, sends all frames that streams wrote in it as one message. */
-  flushTick(): void {
+  /** At the end of a turn, sends all frames that streams wrote in it as one message. */
+  flushTurn(): void {
     this.flushing = false
     if (this.isUrgent) this.flush()
     else if (this.controlsEnd > 0) this.delay()
@@ -266,7 +266,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private scheduleFlush(): void {
     if (this.flushing) return
     this.flushing = true
-    this.runtime.tick.add(this)
+    this.runtime.turn.add(this)
   }
 
   private congest(): void {

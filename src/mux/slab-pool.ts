@@ -1,4 +1,4 @@
-/** A slab holds the frames of many small requests. A tick with more bytes takes several. */
+/** A slab holds the frames of many small requests. A turn with more bytes takes several. */
 const SLAB_BYTES = 64 * 1024
 const FREE_SLABS_MAX = 64
 

@@ -40,7 +40,7 @@ for (let i = 0; i < TEXT.length; i++) TEXT[i] = randomBelow(noise, 256)
 /** A socket whose other end is in this process. It moves bytes only when the test says so. */
 class VirtualSocket extends Socket {
   peer: VirtualSocket | undefined
-  /** The probability that it moves bytes in a tick. */
+  /** The probability that it moves bytes in a turn. */
   readonly pace: number
   private readonly network: Network
   private readonly capacityBytes: number
@@ -182,7 +182,7 @@ class Network {
     this.later.push(happen)
   }
 
-  /** One tick of the event loop, in which some sockets move bytes. */
+  /** One turn of the event loop, in which some sockets move bytes. */
   async turn(share: number): Promise<void> {
     if (this.later.length > 0 && this.chance(share)) {
       this.later.shift()?.()

@@ -12,7 +12,7 @@ import { StreamKind } from './peers/gossip-port.ts'
 import { RELAY_VERSION } from './relay/preamble.ts'
 import type { CallPreamble } from './relay/preamble.ts'
 import type { ServerConfig } from './settings.ts'
-import { buildWorker, type WorkerParts } from './parts/worker-parts.ts'
+import { buildWorker, type WorkerParts } from './node/worker-parts.ts'
 import { receivedSettings } from '../workers/sent-settings.ts'
 import { ConnectionReports } from './workers/connection-reports.ts'
 import { WorkerAnnouncer } from './workers/worker-announcer.ts'
@@ -134,7 +134,7 @@ export class Worker {
     this.begun = { parts, log }
     parts.events.subscribe((event) => primary.tell('happened', event))
     parts.upstream.tunnels.onAsked((listeners) => primary.tell('listenersAsked', listeners))
-    parts.usageMeter.onHourEnd((sheet) => primary.tell('hourEnded', sheet))
+    parts.usageMeter.onHourEnd((bucket) => primary.tell('hourEnded', bucket))
     parts.gossipPort.attach({
       packet: () => {},
       nodeAddresses: () => [],

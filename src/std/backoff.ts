@@ -11,7 +11,7 @@ export interface BackoffOptions {
 }
 
 /**
- * The delays of the deployed Piko's clients, except for the maximum, which is 15 s there: a
+ * The delays of the Go Piko's clients, except for the maximum, which is 15 s there: a
  * listener must reconnect within 10 s of its nodes' return.
  */
 export const RECONNECT_BACKOFF: BackoffOptions = { minMs: 100, maxMs: 8_000, jitter: 0.1 }

@@ -1,4 +1,4 @@
-import { type Fields, fieldValue } from '../http1/head/fields.ts'
+import { type Fields, fieldValue } from '../http/fields.ts'
 import { NetworkSet } from '../net/limits/network-set.ts'
 import { isMarkedSampled, type TraceParent, traceParentOf } from './trace-context.ts'
 

@@ -1,4 +1,4 @@
-import { type Fields, fieldCount, fieldValue } from '../http1/head/fields.ts'
+import { type Fields, fieldCount, fieldValue } from '../http/fields.ts'
 
 /** The ids of a span, by which others refer to it (W3C Trace Context). */
 export interface SpanContext {

@@ -2,15 +2,15 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import type { WebSocketTransport } from './transport.ts'
-import { connectThroughProxy, proxyName } from './http-proxy.ts'
-import { environmentProxy, noProxyOf } from './environment-proxy.ts'
-import type { ProxyChoice } from './environment-proxy.ts'
-import { connectionBy, directConnection } from './http-connection.ts'
-import type { CreateConnection } from './http-connection.ts'
-import { bypassesProxy } from './no-proxy.ts'
+import { connectThroughProxy, proxyName } from '../net/outbound/http-proxy.ts'
+import { environmentProxy, noProxyOf } from '../net/outbound/environment-proxy.ts'
+import type { ProxyChoice } from '../net/outbound/environment-proxy.ts'
+import { connectionBy, directConnection } from '../net/outbound/http-connection.ts'
+import type { CreateConnection } from '../net/outbound/http-connection.ts'
+import { bypassesProxy } from '../net/outbound/no-proxy.ts'
 import { SocketDialer } from '../net/socket/socket-dialer.ts'
 import { explainTlsFailure } from '../net/tls/explain-failure.ts'
-import { DialError } from './dial-error.ts'
+import { DialError } from '../net/outbound/dial-error.ts'
 
 /** The target of a dial, and its options. */
 export interface DialTarget {
@@ -43,7 +43,7 @@ export interface DialAttempt {
 }
 
 /** The connection to a target, and its description for errors. */
-export interface Route {
+export interface OutboundRoute {
   readonly connection: CreateConnection
   /** For example `http://piko:8001 through proxy squid:3128`. */
   readonly towards: () => string
@@ -56,7 +56,7 @@ export type RouteTarget = Pick<DialTarget, 'url' | 'tls' | 'proxyUrl' | 'dialer'
  * The connection for a request: through the proxy of the target or of the environment, or direct.
  * Throws a DialError if the environment's proxy is invalid.
  */
-export function routeTo(target: RouteTarget, signal: AbortSignal): Route {
+export function routeTo(target: RouteTarget, signal: AbortSignal): OutboundRoute {
   const { url, dialer = new SocketDialer() } = target
   const proxy = proxyFor(target)
   if (proxy === undefined) {

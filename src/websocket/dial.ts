@@ -4,10 +4,10 @@ import { request as requestHttps } from 'node:https'
 import { Socket } from 'node:net'
 import { urlToHttpOptions } from 'node:url'
 import { assert } from '../std/assert.ts'
-import type { CreateConnection } from './http-connection.ts'
+import type { CreateConnection } from '../net/outbound/http-connection.ts'
 import { networkError, routeTo } from './dial-attempt.ts'
 import type { DialAttempt, DialTarget } from './dial-attempt.ts'
-import { DialError, refusal } from './dial-error.ts'
+import { DialError, refusal } from '../net/outbound/dial-error.ts'
 import { acceptValue, makeKey, upgradesToWebSocket } from './handshake.ts'
 import { WEBSOCKET_VERSION } from './handshake.ts'
 import { WebSocketTransport } from './transport.ts'
@@ -50,15 +50,15 @@ function beginDial(target: DialTarget, failed: AbortSignal): DialAttempt {
   const settle = (): void => clearTimeout(timer)
   opened.then(settle, settle)
 
-  const noWebSocket = (flaw: string): void =>
-    fail(new DialError('network', `${url.origin} speaks no websocket: ${flaw}`))
+  const noWebSocket = (error: string): void =>
+    fail(new DialError('network', `${url.origin} speaks no websocket: ${error}`))
 
   request.once('upgrade', (response, socket, head) => {
-    const flaw = handshakeFlaw(response, key)
+    const error = handshakeError(response, key)
     assert(socket instanceof Socket, 'node:http upgrades sockets')
-    if (flaw !== undefined) {
+    if (error !== undefined) {
       socket.destroy()
-      return noWebSocket(flaw)
+      return noWebSocket(error)
     }
     target.answered?.(response.headers)
     return resolve(new WebSocketTransport(socket, head, 'client'))
@@ -98,7 +98,7 @@ function upgradeRequest(
 /**
  * Why a server's 101 is invalid (RFC 6455 §4.1). This client offers no extensions or subprotocols.
  */
-function handshakeFlaw({ headers, statusCode }: IncomingMessage, key: string): string | undefined {
+function handshakeError({ headers, statusCode }: IncomingMessage, key: string): string | undefined {
   if (statusCode !== 101) return `status ${statusCode} with an upgrade`
   if (!upgradesToWebSocket(headers)) return 'the upgrade is to something else'
   if (headers['sec-websocket-accept'] !== acceptValue(key)) return 'sec-websocket-accept is wrong'

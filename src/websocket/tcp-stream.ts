@@ -183,7 +183,7 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   /**
-   * With half-close, a WebSocket closes only after both directions ended. The deployed Piko sends
+   * With half-close, a WebSocket closes only after both directions ended. The Go Piko sends
    * no Close: it ends the connection, which means the end of both directions.
    */
   private isEnd(cause: Error | undefined): boolean {

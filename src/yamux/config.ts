@@ -68,7 +68,7 @@ export interface SessionConfig {
   /** Whether the peer distinguishes `finish` from a reset (ResetReason.ended). */
   readonly peerReadsEnded?: boolean
   /**
-   * Whether the peer goes on reading behind its FIN; by default it does. Programs of the deployed
+   * Whether the peer goes on reading behind its FIN; by default it does. Programs of the Go
    * Piko close a stream as a whole.
    */
   readonly peerHalfCloses?: boolean
@@ -97,7 +97,7 @@ export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams
 /**
  * Keep-alive between nodes and agents of this project: a silent peer is detected within ten
  * seconds, including ticks of one second. The listener pings first, so a node with ten thousand of
- * them rarely needs to. Agents of the deployed Piko get the slower values above: they may exit when
+ * them rarely needs to. Agents of the Go Piko get the slower values above: they may exit when
  * a tunnel breaks, so a short outage must not break it.
  */
 export const WATCHFUL_KEEP_ALIVE = {

@@ -53,7 +53,7 @@ export interface Stream {
 
   /**
    * Informs the opener that the service of the stream was reached. This is a window update without
-   * credit, which the deployed Piko ignores.
+   * credit, which the Go Piko ignores.
    */
   confirm(): void
 

@@ -81,7 +81,7 @@ function dropLater(pair: Interop): Interop {
 async function heard(peer: WebSocket, byteLength: number): Promise<Buffer> {
   const parts: Buffer[] = []
   let length = 0
-  // One listener for all messages, because two may arrive in one tick.
+  // One listener for all messages, because two may arrive in one turn.
   await new Promise<void>((resolve) => {
     peer.on('message', (data: Buffer) => {
       parts.push(data)

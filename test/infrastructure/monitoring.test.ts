@@ -25,7 +25,7 @@ skipTestsIf(whyNoPrometheus())
 const TENANT = 'acme'
 const key = makeSigningKey('HS256')
 
-/** The queries of the three dashboards that the deployed Piko has: operators may keep them. */
+/** The queries of the three dashboards that the Go Piko has: operators may keep them. */
 const DEPLOYED_DASHBOARDS: readonly string[] = [
   ...['active', 'unreachable'].map((status) => `piko_cluster_nodes{status="${status}"}`),
   ...['true', 'false'].map(
@@ -132,7 +132,7 @@ async function useNode({ proxy }: NodeProcess): Promise<void> {
 }
 
 test(
-  'every query of dashboards and alerts returns data, those of the deployed Piko too',
+  'every query of dashboards and alerts returns data, those of the Go Piko too',
   { timeout: 180_000 },
   async () => {
     let events = 0

@@ -175,7 +175,7 @@ export const GOSSIP_FAULTS: readonly Fault[] = [
     file: 'src/gossip/tombstones.ts',
     search: 'return tombstone !== undefined && isOver(incarnation, tombstone)',
     replace: 'return false',
-    why: 'Old copies of other nodes revive dead nodes, as in the deployed Piko.',
+    why: 'Old copies of other nodes revive dead nodes, as in the Go Piko.',
     tests: [CLUSTER_STATE, 'src/gossip/tombstones.test.ts'],
   },
   {

@@ -175,11 +175,11 @@ export const PROTOCOL_FAULTS: readonly Fault[] = [
   },
   {
     name: 'length-named-away',
-    file: 'src/http1/hop-by-hop.ts',
+    file: 'src/http/hop-by-hop.ts',
     search: "new Set(['content-length', 'host', 'trailer'])",
     replace: "new Set(['host', 'trailer'])",
     why: 'Connection: content-length turns a body into a second request.',
-    tests: ['src/http1/hop-by-hop.test.ts'],
+    tests: ['src/http/hop-by-hop.test.ts'],
   },
   {
     name: 'head-fields-in-trailers',

@@ -2,11 +2,11 @@ import type { Fault } from './fault.ts'
 
 const TABLE = 'src/cluster/cluster-table.test.ts'
 const RELAY_SESSIONS = 'src/server/relay/relay-sessions.test.ts'
-const NODE_CALLS = 'src/server/relay/node-calls.test.ts'
-const NODE_PARTS = 'src/server/parts/node-parts.test.ts'
+const NODE_CALLS = 'src/server/calls/node-calls.test.ts'
+const NODE_PARTS = 'src/server/node/node-parts.test.ts'
 const LISTENER_ROUTER = 'src/server/routing/listener-router.test.ts'
 const REGISTRY = 'src/server/upstreams/registry.test.ts'
-const VANISHED_CLIENTS = 'test/system/tcp-vanished-clients.test.ts'
+const DISAPPEARED_CLIENTS = 'test/system/tcp-disappeared-clients.test.ts'
 const PACED = 'src/server/upstreams/paced-upstream.test.ts'
 
 /** Faults in the routing table, relay sessions and tunnels. */
@@ -68,12 +68,12 @@ export const ROUTING_FAULTS: readonly Fault[] = [
     tests: [TABLE],
   },
   {
-    name: 'vanished-endpoints-not-remembered',
-    file: 'src/cluster/vanished-endpoints.ts',
+    name: 'disappeared-endpoints-not-remembered',
+    file: 'src/cluster/disappeared-endpoints.ts',
     search: 'return since !== undefined && nowMs - since <= this.bounds.rememberMs',
     replace: 'return since !== undefined && nowMs < since',
     why: 'Each rolling restart of a service fails requests.',
-    tests: [TABLE, 'src/cluster/vanished-endpoints.test.ts'],
+    tests: [TABLE, 'src/cluster/disappeared-endpoints.test.ts'],
   },
   {
     name: 'rebalance-below-the-average',
@@ -85,7 +85,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   },
   {
     name: 'calls-to-older-nodes',
-    file: 'src/server/relay/node-calls.ts',
+    file: 'src/server/calls/node-calls.ts',
     search: "!node.features.has('node-calls')",
     replace: 'false',
     why: 'A node of an earlier release takes a call for a request and responds with nonsense.',
@@ -93,7 +93,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   },
   {
     name: 'changes-without-secret',
-    file: 'src/server/relay/call-handlers.ts',
+    file: 'src/server/calls/call-handlers.ts',
     search: '=== true && !this.options.isAuthenticated',
     replace: '=== true && false',
     why: 'Every host that reaches an open gossip port can act on the node.',
@@ -133,7 +133,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   },
   {
     name: 'failed-relay-not-wired',
-    file: 'src/server/parts/routing-parts.ts',
+    file: 'src/server/node/routing-parts.ts',
     search: 'relays.watchLost((id) => table.ejections.failed(id, performance.now()))',
     replace: '',
     why: 'The same: the event of the relay sessions never reaches the routing table.',
@@ -141,7 +141,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   },
   {
     name: 'relay-drop-not-wired',
-    file: 'src/server/parts/node-parts.ts',
+    file: 'src/server/node/node-parts.ts',
     search: 'gone: (id) => relays.drop(id)',
     replace: 'gone: () => {}',
     why: 'Requests in flight to a node that died fail at a timeout only.',
@@ -268,32 +268,32 @@ export const ROUTING_FAULTS: readonly Fault[] = [
     tests: ['src/yamux/keep-alive.test.ts'],
   },
   {
-    name: 'vanished-clients-hold-up-their-node',
+    name: 'disappeared-clients-hold-up-their-node',
     file: 'src/server/proxy/tcp-route.ts',
     search: 'this.connections.start()',
     replace: '',
     why: 'A node whose TCP clients are gone takes the whole grace period to stop.',
-    tests: [VANISHED_CLIENTS],
+    tests: [DISAPPEARED_CLIENTS],
   },
   {
-    name: 'vanished-clients-hold-up-the-owner',
-    file: 'src/server/parts/node-traffic.ts',
+    name: 'disappeared-clients-hold-up-the-owner',
+    file: 'src/server/node/node-traffic.ts',
     search: 'this.parts.relays.leave()',
     replace: '',
     why: 'The same happens to the node to which their connections were relayed.',
-    tests: [VANISHED_CLIENTS],
+    tests: [DISAPPEARED_CLIENTS],
   },
   {
-    name: 'vanished-clients-hold-up-the-agent',
+    name: 'disappeared-clients-hold-up-the-agent',
     file: 'src/agent/tcp-listener.ts',
     search: 'this.connections.start()',
     replace: '',
     why: 'The same happens to the agent.',
-    tests: [VANISHED_CLIENTS],
+    tests: [DISAPPEARED_CLIENTS],
   },
   {
     name: 'relay-drain-not-wired',
-    file: 'src/server/parts/node-traffic.ts',
+    file: 'src/server/node/node-traffic.ts',
     search: 'await this.parts.relays.drain()',
     replace: '',
     why: 'Requests on their way to a node that stops are lost instead of sent back.',

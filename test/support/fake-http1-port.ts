@@ -1,5 +1,5 @@
 import { InFlightSet } from '../../src/net/loop/in-flight-set.ts'
-import { TickFlush } from '../../src/net/loop/tick-flush.ts'
+import { TurnFlush } from '../../src/net/loop/turn-flush.ts'
 import { Http1Connection } from '../../src/server/edge/http1/http1-connection.ts'
 import type { Http1Handler } from '../../src/server/edge/http1/http1-connection.ts'
 import { violationResponse } from '../../src/server/edge/http1/violation-response.ts'
@@ -19,7 +19,7 @@ export function acceptFake(
     headMs: () => HEAD_MS,
     idleMs: () => IDLE_MS,
     isLeaving,
-    tick: new TickFlush(),
+    turn: new TurnFlush(),
     heads: new InFlightSet(),
     handler: {
       upgrade: handler.request,

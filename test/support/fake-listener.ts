@@ -109,7 +109,7 @@ export class FakeListener implements MuxConnectionHandler {
   }
 
   /** Closes the connection, as when the listener's process ends. */
-  vanish(): void {
+  disappear(): void {
     this.conn.close(GoAwayCode.normal, new YamuxError('closed'))
   }
 }

@@ -2,7 +2,7 @@ import { asRouteKey } from '../../src/cluster/route-key.ts'
 import { ERROR_RESPONSES } from '../../src/net/http/error-response.ts'
 import { InFlightSet } from '../../src/net/loop/in-flight-set.ts'
 import type { AttemptsShared, Route, UpstreamSource } from '../../src/server/routing/attempts.ts'
-import type { Outcome } from '../../src/server/routing/carrier.ts'
+import type { Outcome } from '../../src/server/routing/client-exchange.ts'
 import { EndpointHolds } from '../../src/server/routing/endpoint-holds.ts'
 import type { Upstream } from '../../src/server/upstreams/upstream.ts'
 import { YamuxError, type YamuxErrorCode } from '../../src/yamux/errors.ts'
@@ -132,7 +132,7 @@ export class FakePort implements AttemptsShared {
   readonly picks: (FakeUpstream | undefined)[]
   readonly outcomes: Outcome[] = []
   /** Whether the endpoint had an upstream a moment ago. */
-  vanished = false
+  disappeared = false
   /** Whether the endpoint has upstreams, even if none can carry the request. */
   served = false
   retriesLeft = Number.POSITIVE_INFINITY
@@ -151,10 +151,12 @@ export class FakePort implements AttemptsShared {
       this.healthyOnly.push(healthyOnly)
       return this.picks.length > 1 ? this.picks.shift() : this.picks[0]
     },
-    mayAppear: () => this.vanished,
-    whyNone: ({ login }) =>
-      login !== undefined && this.served ? ERROR_RESPONSES.sharedLogin : ERROR_RESPONSES.noUpstream,
-    loginEnded: () => {},
+    mayAppear: () => this.disappeared,
+    whyNone: ({ pinning }) =>
+      pinning !== undefined && this.served
+        ? ERROR_RESPONSES.sharedLogin
+        : ERROR_RESPONSES.noUpstream,
+    pinEnded: () => {},
     isServed: () => this.served,
     hold: (routeKey, resume, untilMs) => this.holds.add(routeKey, resume, untilMs),
   }
@@ -164,7 +166,7 @@ export class FakePort implements AttemptsShared {
     grant: () => this.retriesLeft-- > 0,
   }
 
-  readonly journal = {
+  readonly telemetry = {
     started: () => performance.now(),
     finished: (_startedMs: number, outcome: Outcome) => void this.outcomes.push(outcome),
     connected: () => {},
@@ -185,7 +187,7 @@ export function routeTo(head: string, more: Partial<Route> = {}): Route {
     kind: 'request',
     triedNodes: new Set(),
     healthyOnly: false,
-    login: undefined,
+    pinning: undefined,
     head,
     rate: undefined,
     ...more,

@@ -43,7 +43,7 @@ function readMessage(credentials: string): { type: number; user: string } | unde
 }
 
 /** The login state of one TCP connection. */
-type LoginState =
+type PinState =
   | { readonly step: 'anonymous' | 'challenged' }
   | { readonly step: 'known'; readonly user: string }
 
@@ -57,7 +57,7 @@ export class NtlmService {
   readonly sockets = new Set<Socket>()
   /** The header fields of all requests, in order. */
   readonly fields: string[] = []
-  private readonly states = new WeakMap<Socket, LoginState>()
+  private readonly states = new WeakMap<Socket, PinState>()
 
   private constructor(server: Server) {
     this.port = (server.address() as AddressInfo).port
@@ -99,7 +99,7 @@ export class NtlmService {
     response.writeHead(401, { 'WWW-Authenticate': challenge }).end()
   }
 
-  private next(state: LoginState | undefined, credentials: string | undefined): LoginState {
+  private next(state: PinState | undefined, credentials: string | undefined): PinState {
     const message = credentials === undefined ? undefined : readMessage(credentials)
     if (message?.type === 1) return { step: 'challenged' }
     if (message?.type === 3 && state?.step === 'challenged') {

@@ -126,7 +126,7 @@ export class World implements SessionHost {
     return opened
   }
 
-  /** Advances the clock, with one tick per second. */
+  /** Advances the clock, with one turn per second. */
   pass(durationMs: number): void {
     for (const endMs = this.nowMs + durationMs; this.nowMs < endMs;) {
       this.nowMs += 1_000

@@ -72,7 +72,7 @@ class HandshakeRecorder {
     }
     return this.seen.map((headers) => {
       const agent = parseAgent(String(headers[AGENT_FIELD]))
-      if ('flaw' in agent) throw new Error(agent.flaw)
+      if ('error' in agent) throw new Error(agent.error)
       return agent
     })
   }
@@ -104,10 +104,10 @@ test('agents say how they keep logins apart', async () => {
   await startAgent(node.at, { port: 1 })
   await startTcpAgent(node.at, { port: 1 })
   const [http, tcp] = await node.announced(2)
-  const aboutLogins = [http, tcp].map((agent) =>
+  const aboutPins = [http, tcp].map((agent) =>
     (['connection-id', 'connection-per-stream'] as const).map((name) => agent?.features.has(name)),
   )
-  expect(aboutLogins).toEqual([
+  expect(aboutPins).toEqual([
     [true, false],
     [false, true],
   ])

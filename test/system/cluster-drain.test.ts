@@ -13,7 +13,7 @@ import {
   startMember,
   startNodeProcess,
 } from '../support/cluster.ts'
-import { DeployedListener } from '../support/deployed-listener.ts'
+import { GoListener } from '../support/go-listener.ts'
 import { bodyOf, openRequest, responseTo, send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { dialPort, startAgent } from '../support/piko.ts'
@@ -146,13 +146,13 @@ test('a cluster is replaced node by node, and no request fails', async () => {
 })
 
 test.each([1, 2])(
-  'a leaving node serves on while %i deployed agents hold a stream on it, and no GET fails',
+  'a leaving node serves on while %i Go agents hold a stream on it, and no GET fails',
   async (count) => {
     const flags = ['--grace-period', '7s', '--proxy.hold', '2s']
     const [n1, n2] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
     const upstreams = new Set([n1])
     const upstream = await balancerOf(upstreams, 'upstream')
-    for (let i = 0; i < count; i++) await DeployedListener.start(upstream)
+    for (let i = 0; i < count; i++) await GoListener.start(upstream)
     await knowsEndpoint(n2, 'n1', { upstreams: count })
     // One on each tunnel: there is no pause to end it in.
     const streams = await Promise.all(

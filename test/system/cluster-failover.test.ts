@@ -125,7 +125,7 @@ test('a killed node becomes unreachable, and comes back under its id', async () 
   expect(status).toBe(200)
 })
 
-test('a request for an endpoint that just vanished waits until it is back', async () => {
+test('a request for an endpoint that just disappeared waits until it is back', async () => {
   const [n1, n2, n3] = await threeNodes(['--proxy.hold', '1m'])
   const service = await namedService('service')
   const first = await startAgent(n1.addresses.upstream, service)
@@ -150,7 +150,7 @@ test('a request for an endpoint that stays away fails after the hold', async () 
   expect(performance.now() - startedMs).toBeGreaterThan(2_900)
 })
 
-test('without a hold, a request for an endpoint that just vanished fails', async () => {
+test('without a hold, a request for an endpoint that just disappeared fails', async () => {
   const [n1, , n3] = await threeNodes(['--proxy.hold', '0'])
   const only = await startAgent(n1.addresses.upstream, await namedService('service'))
   await knowsEndpoint(n3, 'n1')

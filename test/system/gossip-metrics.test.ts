@@ -3,13 +3,13 @@ import { adminPage, metricOf, startCluster } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
 import { startServer } from '../support/piko.ts'
 
-/** The metrics of gossip that dashboards of the deployed Piko ask for, with its labels. */
+/** The metrics of gossip that dashboards of the Go Piko ask for, with its labels. */
 
 const COUNTERS = ['connections', 'stream_bytes', 'packet_bytes', 'digest_entries', 'delta_entries']
   .flatMap((what) => [`${what}_inbound`, `${what}_outbound`])
   .map((name) => `piko_gossip_${name}_total`)
 
-test('a node alone has every metric of gossip that the deployed Piko has', async () => {
+test('a node alone has every metric of gossip that the Go Piko has', async () => {
   const { text } = await adminPage(await startServer(), '/metrics')
   for (const name of COUNTERS) expect(text).toContain(`\n# TYPE ${name} counter\n${name} 0\n`)
   expect(text).toContain('\n# TYPE piko_gossip_entries gauge\n')

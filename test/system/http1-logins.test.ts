@@ -96,7 +96,7 @@ test('when the tunnel at another node ends, the next request ends its connection
   await knowsEndpoint(edge!, 'n1')
   const client = await dialPort(edge!.addresses.proxy)
   expect(await logIn(client, 'alice')).toBe(alice)
-  // The second is known before the first is gone, so that the endpoint never vanishes.
+  // The second is known before the first is gone, so that the endpoint never disappears.
   await startAgent(owner!.addresses.upstream, service)
   await knowsEndpoint(edge!, 'n1', { upstreams: 2 })
   await agent.stop()

@@ -114,7 +114,7 @@ describe.each([
     expect(JSON.stringify(log.everything())).not.toContain('-secret')
   })
 
-  test('an upgrade reaches a Unix socket, and survives a client that vanishes', async () => {
+  test('an upgrade reaches a Unix socket, and survives a client that disappears', async () => {
     const server = createServer(echo).on('upgrade', ({ headers }, socket) => {
       socket.write(`HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n${headers.host}`)
       socket.on('error', () => {}).pipe(socket)

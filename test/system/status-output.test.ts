@@ -61,7 +61,7 @@ test('cluster node: endpoints with their upstreams, from either node', async () 
   expect(await status(n1, 'cluster node n2')).toBe(`id: n2\n${shown(' {}')}`)
 })
 
-test('gossip node: metadata, and entries in the form of the deployed Piko', async () => {
+test('gossip node: metadata, and entries in the form of the Go Piko', async () => {
   const [n1, n2] = await startShop()
   for (const node of [n1, n2]) {
     const printed = await status(node, 'gossip node n1')

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { metricOf } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { ENDPOINT, startServer, startTcpAgent } from '../support/piko.ts'
-import { DeployedListener } from '../support/deployed-listener.ts'
+import { GoListener } from '../support/go-listener.ts'
 import { PLACEMENTS, TcpRouteClient, tcpPiko } from '../support/tcp.ts'
 
 /** The proxy port's route for TCP connections, as a client that is not Piko's own sees it. */
@@ -48,7 +48,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await peer.ending()).toBe('end')
   })
 
-  test('a client without half-close that vanishes leaves nothing behind', async () => {
+  test('a client without half-close that disappears leaves nothing behind', async () => {
     const { edge, owner, service } = await tcpPiko(placement)
     const leave = [
       (client: TcpRouteClient) => client.socket.terminate(),
@@ -233,7 +233,7 @@ test('a service that speaks only when spoken to is reached', async () => {
   expect(await wire.until('hello')).toBe('hello')
 })
 
-test('a node that stops does not wait for clients that have vanished', async () => {
+test('a node that stops does not wait for clients that have disappeared', async () => {
   const { edge, service } = await tcpPiko('one node', [], ['--grace-period', '1m'])
   const client = await new TcpRouteClient(edge).opened()
   const peer = await service.connection()
@@ -244,12 +244,12 @@ test('a node that stops does not wait for clients that have vanished', async () 
 })
 
 test.each(PLACEMENTS)(
-  'nor for an upstream of the deployed Piko that keeps the stream of such a client: %s',
+  'nor for an upstream of the Go Piko that keeps the stream of such a client: %s',
   async (placement) => {
     const flags = ['--grace-period', '5s', '--shutdown.delay', '0s']
     const { edge, owner, agent } = await tcpPiko(placement, [], flags)
     await agent.stop()
-    await DeployedListener.start(owner.addresses.upstream)
+    await GoListener.start(owner.addresses.upstream)
     const client = await new TcpRouteClient(edge).opened()
     client.socket.send(Buffer.from('last words'))
     await expect.poll(async () => metricOf(owner, OPEN_STREAMS)).toBe(1)

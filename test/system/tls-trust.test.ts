@@ -4,7 +4,7 @@ import { startServer } from '../support/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { TlsSetup } from '../support/tls-setup.ts'
 
-/** Agents trust what the system trusts, as the deployed Piko's do. */
+/** Agents trust what the system trusts, as the Go Piko's do. */
 
 const setup = new TlsSetup('TLS')
 const stranger = new TlsSetup('TLS')

@@ -129,7 +129,7 @@ test.each([400, 401, 403, 404, 409])('a %i of a node is the last answer', async 
   expect(server.dials()).toBe(1)
 })
 
-test('so is a 401 in the words of a deployed server, which names no node', async () => {
+test('so is a 401 in the words of a Go server, which names no node', async () => {
   const server = await refusing([401], { error: 'invalid token' })
   const { log } = await startAgent(server.address, { port: 1 })
   await log.logged('refused by the server; giving up')

@@ -1,4 +1,4 @@
-import { type Fields, fieldValue } from '../../http1/head/fields.ts'
+import { type Fields, fieldValue } from '../../http/fields.ts'
 
 /** The statuses with which services refuse a Host that they do not know. */
 const REFUSALS: ReadonlySet<number> = new Set([400, 403, 421])

@@ -1,10 +1,10 @@
-import { offersBoundLogin } from '../../http1/connection-bound.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import { offersBoundAuth } from '../../http/connection-bound.ts'
+import type { Fields } from '../../http/fields.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { decodeLatin1 } from '../../net/http/latin1.ts'
-import type { PooledSocket, PooledSocketHandler } from '../../net/http/pooled-socket.ts'
-import type { SocketPool } from '../../net/http/socket-pool.ts'
+import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-socket.ts'
+import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import { formatServiceHead, type ServiceRequest } from './service-request.ts'
 
@@ -75,7 +75,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     // A service that has refused an upgrade may have stopped reading HTTP, as node:http does.
     const isRefusedUpgrade = this.request.upgrade !== undefined && handler.response.status >= 300
     if (!mayServeAgain || isRefusedUpgrade) return service.destroy()
-    if (offersBoundLogin(handler.response.fields)) this.service.bind(this.request.connectionId)
+    if (offersBoundAuth(handler.response.fields)) this.service.bind(this.request.connectionId)
     this.options.pool.release(service)
   }
 
@@ -127,10 +127,10 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
    * login without a known client connection gets a new socket, which serves no other request.
    */
   private takeSocket(): PooledSocket {
-    const { upgrade, connectionId, hasLogin } = this.request
+    const { upgrade, connectionId, hasBoundAuth } = this.request
     const { pool } = this.options
     if (upgrade !== undefined) return pool.dialDetachable(this)
-    if (connectionId === undefined && hasLogin) return pool.dial(this)
+    if (connectionId === undefined && hasBoundAuth) return pool.dial(this)
     const bound = connectionId === undefined ? undefined : pool.takeBound(this, connectionId)
     return bound ?? pool.obtain(this, this.handler.isReplayable)
   }
@@ -147,7 +147,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
 
   private sendHead(): void {
     const { service, request } = this
-    if (request.hasLogin) this.service.bind(this.request.connectionId)
+    if (request.hasBoundAuth) this.service.bind(this.request.connectionId)
     service.resume()
     service.write(formatServiceHead(request))
   }
@@ -160,9 +160,9 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
 
 /** Upgrades and logins belong to one connection, which HTTP/2 shares. */
 export function needsHttp1(
-  { head, upgrade, hasLogin, connectionId }: ServiceRequest,
+  { head, upgrade, hasBoundAuth, connectionId }: ServiceRequest,
   pool: Pick<SocketPool, 'hasBound'>,
 ): boolean {
-  if (upgrade !== undefined || hasLogin || head.method === 'CONNECT') return true
+  if (upgrade !== undefined || hasBoundAuth || head.method === 'CONNECT') return true
   return connectionId !== undefined && pool.hasBound(connectionId)
 }

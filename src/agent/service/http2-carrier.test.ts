@@ -3,9 +3,9 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeStream } from '../../../test/support/fake-stream.ts'
 import { frames } from '../../../test/support/http2-frames.ts'
 import { Http2Peer, type Http2Request } from '../../../test/support/http2-peer.ts'
-import { Http2Pool } from '../../net/http/http2-pool.ts'
-import { SocketPool } from '../../net/http/socket-pool.ts'
-import { TickFlush } from '../../net/loop/tick-flush.ts'
+import { Http2Pool } from '../../net/pool/http2-pool.ts'
+import { SocketPool } from '../../net/pool/socket-pool.ts'
+import { TurnFlush } from '../../net/loop/turn-flush.ts'
 import { FailureReasons } from './service-failure.ts'
 import { ServiceExchange } from './service-exchange.ts'
 import { eventually } from '../../../test/support/eventually.ts'
@@ -39,7 +39,7 @@ async function start(respond: (request: Http2Request) => readonly Buffer[]) {
     reuse: 'all',
     headBytesMax: 65_536,
   } as const
-  const pool = new SocketPool({ ...options, tick: new TickFlush() })
+  const pool = new SocketPool({ ...options, turn: new TurnFlush() })
   const http2 = new Http2Pool({ ...options, http1: (socket) => pool.adopt(socket) })
   onTestFinished(() => {
     http2.close()

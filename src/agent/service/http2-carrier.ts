@@ -1,15 +1,15 @@
 import { type ClientHttp2Stream, constants } from 'node:http2'
-import type { Fields } from '../../http1/head/fields.ts'
-import { withoutHopByHop } from '../../http1/hop-by-hop.ts'
+import type { Fields } from '../../http/fields.ts'
+import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
-import type { Http2Connection } from '../../net/http/http2-connection.ts'
+import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
 import {
   framedResponse,
   responseHead,
   sendFields,
   sendRequestHead,
-} from '../../net/http/http2-fields.ts'
-import { Http2ResponseBody } from '../../net/http/http2-response-body.ts'
+} from '../../net/pool/http2-fields.ts'
+import { Http2ResponseBody } from '../../net/pool/http2-response-body.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import type { ServiceRequest } from './service-request.ts'
 
@@ -25,7 +25,7 @@ export class Http2Carrier implements ServiceCarrier {
   private readonly handler: ServiceCarrierHandler
   /** Of the request. */
   private readonly method: string
-  private readonly connection: Http2Connection
+  private readonly connection: PooledHttp2Connection
   private readonly stream: ClientHttp2Stream
   private readonly body: Http2ResponseBody
   private requestTrailers: Fields = NO_TRAILERS
@@ -37,7 +37,7 @@ export class Http2Carrier implements ServiceCarrier {
   constructor(
     handler: ServiceCarrierHandler,
     request: ServiceRequest,
-    connection: Http2Connection,
+    connection: PooledHttp2Connection,
   ) {
     this.handler = handler
     this.method = request.head.method

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
 import type { ServiceResponse } from './service-response.ts'
 

@@ -1,6 +1,6 @@
 import type { ClientLogger } from '../../client/connect/connect-options.ts'
 import { type HeadRewrite, ownHost } from '../../net/http/head-rewrite.ts'
-import { HealthCheck } from '../../net/http/health-check.ts'
+import { HealthCheck } from '../../net/pool/health-check.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { TlsDialer } from '../../net/tls/tls-dialer.ts'

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import type { PooledSocket, PooledSocketHandler } from '../../net/http/pooled-socket.ts'
+import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-socket.ts'
 import { FakeStream } from '../../../test/support/fake-stream.ts'
-import { VanishedClients, type ClientConnection } from '../../net/socket/vanished-clients.ts'
+import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
 import { FailureReasons } from './service-failure.ts'
 import { ServiceTracer } from './service-trace.ts'
 import { ServiceExchange, type ServiceExchangeOptions } from './service-exchange.ts'
@@ -136,7 +136,7 @@ function start(options: Partial<ServiceExchangeOptions> = {}) {
   const stream = new FakeStream()
   const pool = new FakePool()
   const closed = vi.fn()
-  const connections = new VanishedClients<ClientConnection>()
+  const connections = new DisappearedClients<ClientConnection>()
   const failed = vi.fn()
   const exchange = new ServiceExchange(stream, {
     pool,

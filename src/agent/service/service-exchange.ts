@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { ServiceFailure } from '../../announcement/service-failure.ts'
 import { BodyDecoder, type BodyHandler } from '../../http1/body/body-decoder.ts'
-import { type Fields, fieldValue } from '../../http1/head/fields.ts'
+import { type Fields, fieldValue } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { HeadReader } from '../../http1/head/head-reader.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
@@ -12,14 +12,14 @@ import {
   renderErrorResponse,
   type ErrorResponse,
 } from '../../net/http/error-response.ts'
-import type { HealthCheck } from '../../net/http/health-check.ts'
-import type { Http2Connection } from '../../net/http/http2-connection.ts'
-import type { Http2Pool } from '../../net/http/http2-pool.ts'
+import type { HealthCheck } from '../../net/pool/health-check.ts'
+import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
+import type { Http2Pool } from '../../net/pool/http2-pool.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
-import type { SocketPool } from '../../net/http/socket-pool.ts'
+import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { Timed } from '../../net/loop/in-flight-set.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
-import type { ClientConnection, VanishedClients } from '../../net/socket/vanished-clients.ts'
+import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { assert } from '../../std/assert.ts'
 import { toError } from '../../std/errors.ts'
 import { peerReason, type YamuxError } from '../../yamux/errors.ts'
@@ -46,7 +46,7 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   /** The service could not be reached, or gave no whole response. */
   readonly failed: (failure: ServiceFailure) => void
   /** Gets upgraded connections, until they close. */
-  readonly connections: Pick<VanishedClients<ClientConnection>, 'add' | 'remove'>
+  readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
   /** Copies the body of the request while it passes. */
   readonly bodyCopy?: { push(bytes: Uint8Array): void } | undefined
   /** Called once, when both sides of the exchange are done. */
@@ -115,7 +115,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   isNotice = false
   requestBytes = 0
   private timeoutMs = 0
-  seat = 0
+  slot = 0
   dueMs = Number.POSITIVE_INFINITY
 
   constructor(stream: Stream, options: ServiceExchangeOptions) {
@@ -151,7 +151,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
 
   /**
    * The node's FIN. It normally follows the response; before it, it means that the client left. The
-   * deployed Piko's server signals this with a FIN, this project's with a reset.
+   * Go Piko's server signals this with a FIN, this project's with a reset.
    */
   end(): void {
     if (this.state.kind !== 'over') this.abort()
@@ -226,7 +226,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     })
   }
 
-  private useHttp2(state: Forwarding, connection: Http2Connection): void {
+  private useHttp2(state: Forwarding, connection: PooledHttp2Connection): void {
     try {
       this.carry(state, new Http2Carrier(this, state.request, connection))
     } catch (error) {

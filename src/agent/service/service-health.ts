@@ -4,7 +4,7 @@ import {
   CHECK_INTERVAL_MS,
   CHECK_TIMEOUT_MS,
   type HealthCheck,
-} from '../../net/http/health-check.ts'
+} from '../../net/pool/health-check.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import type { HostPort } from '../../std/host-port.ts'

@@ -1,15 +1,15 @@
 import { requestBodyFraming, type BodyFraming } from '../../http1/body/body-framing.ts'
 import {
-  bringsBoundLogin,
+  bringsBoundAuth,
   CONNECTION_ID_FIELD,
   CONNECTION_OVER_FIELD,
   isConnectionId,
-} from '../../http1/connection-bound.ts'
-import { type Fields, fieldValue, withoutField } from '../../http1/head/fields.ts'
+} from '../../http/connection-bound.ts'
+import { type Fields, fieldValue, withoutField } from '../../http/fields.ts'
 import { parseRequestHead, type RequestHead } from '../../http1/head/head-parser.ts'
 import { formatRequestHead } from '../../http1/head/head-writer.ts'
-import { withoutHopByHop, wantsUpgrade } from '../../http1/hop-by-hop.ts'
-import { isIdempotent } from '../../http1/idempotent.ts'
+import { withoutHopByHop, wantsUpgrade } from '../../http/hop-by-hop.ts'
+import { isIdempotent } from '../../http/idempotent.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import type { HeadRewrite } from '../../net/http/head-rewrite.ts'
 import type { ServiceTrace, ServiceTracer } from './service-trace.ts'
@@ -27,7 +27,7 @@ export interface ServiceRequest {
   /** The client connection of the request, if the node names it. */
   readonly connectionId: string | undefined
   /** Whether the request has credentials that log a user in to the connection. */
-  readonly hasLogin: boolean
+  readonly hasBoundAuth: boolean
   readonly isIdempotent: boolean
   /** Of a request that is recorded. */
   readonly trace: ServiceTrace | undefined
@@ -72,7 +72,7 @@ export function readServiceRequest(
     fields: trace?.fieldsOf(fields) ?? fields,
     upgrade,
     connectionId,
-    hasLogin: bringsBoundLogin(head.fields),
+    hasBoundAuth: bringsBoundAuth(head.fields),
     isIdempotent: isIdempotent(head.method),
     trace,
   }

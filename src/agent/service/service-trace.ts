@@ -1,4 +1,4 @@
-import { type Fields, fieldValue, isField, withoutField } from '../../http1/head/fields.ts'
+import { type Fields, fieldValue, isField, withoutField } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { RequestAttributes } from '../../tracing/request-attributes.ts'
 import { formatServiceCall, type ServiceCall, spansOf } from '../../tracing/returned-spans.ts'

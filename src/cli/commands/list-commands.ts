@@ -1,16 +1,16 @@
 import { choice, text } from '../../config/schema/text-fields.ts'
 import { section, type Section } from '../../config/schema/section.ts'
-import type { BlockDocument } from '../../server/admin/api/block-operations.ts'
+import type { BlockDocument } from '../../server/features/blocks/block-operations.ts'
 import type {
   CaptureDocument,
   CapturedRequestDocument,
-} from '../../server/admin/api/capture-operations.ts'
-import type { EndpointDocument } from '../../server/admin/api/endpoint-operations.ts'
-import type { RevocationDocument } from '../../server/admin/api/token-operations.ts'
+} from '../../server/features/inspector/capture-operations.ts'
+import type { EndpointDocument } from '../../server/features/presence/endpoint-operations.ts'
+import type { RevocationDocument } from '../../server/features/revocations/token-operations.ts'
 import type {
   MissingNodeDocument,
   TunnelDocument,
-} from '../../server/admin/api/tunnel-operations.ts'
+} from '../../server/features/presence/tunnel-operations.ts'
 import { type Command, defineCommand, type Invocation } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/api-client.ts'

@@ -144,7 +144,7 @@ const ENTRIES = [
 ]
 
 /** What `piko server status` of Piko v0.9.0 (Go) prints. */
-test('gossip nodes prints what the deployed Piko prints, expiry included', async () => {
+test('gossip nodes prints what the Go Piko prints, expiry included', async () => {
   const { url } = await adminPort({ '/status/gossip/nodes': [GOSSIP_N2, GOSSIP_N1] })
   expect((await piko('status gossip nodes', url)).stdout).toBe(
     `nodes:
@@ -175,7 +175,7 @@ test('gossip nodes prints what the deployed Piko prints, expiry included', async
   )
 })
 
-test('gossip node prints what the deployed Piko prints', async () => {
+test('gossip node prints what the Go Piko prints', async () => {
   const { url } = await adminPort({
     '/status/gossip/nodes/n1': { ...GOSSIP_N1, Entries: ENTRIES },
   })
@@ -245,7 +245,7 @@ test.each([
     { wiki: 1, 'Wiki.1': 1, no: 1, 'a:b': 1, '123': 1, '10:20': 1, '~': 1, '2020-01-02': 1 },
     '"10:20": 1\n"123": 1\n"2020-01-02": 1\nWiki.1: 1\na:b: 1\n"no": 1\nwiki: 1\n"~": 1\n',
   ],
-])('upstream endpoints prints %j as the deployed Piko does', async (endpoints, printed) => {
+])('upstream endpoints prints %j as the Go Piko does', async (endpoints, printed) => {
   const { url } = await adminPort({ '/status/upstream/endpoints': endpoints })
   expect((await piko('status upstream endpoints', url)).stdout).toBe(printed)
   const { stdout } = await piko('status upstream endpoints --output json', url)

@@ -39,7 +39,7 @@ interface StatusCommandOptions<Own extends Section> {
   readonly ask: (invocation: Invocation<typeof statusConfig, Own>) => Promise<StatusDocument>
 }
 
-/** Defines `piko status …` with the alias `piko server status …`, its name in the deployed Piko. */
+/** Defines `piko status …` with the alias `piko server status …`, its name in the Go Piko. */
 function statusCommand<Own extends Section>(options: StatusCommandOptions<Own>): Command {
   const { ask, words, ...texts } = options
   return defineCommand({
@@ -165,7 +165,7 @@ const proxyEndpoints = statusCommand({
   },
 })
 
-/** Each upstream of each endpoint. The deployed Piko and older nodes report only their number. */
+/** Each upstream of each endpoint. The Go Piko and older nodes report only their number. */
 async function askUpstreams(config: StatusConfig, what: string): Promise<EndpointUpstreams> {
   const status = await askStatus(config, { what, path: 'upstream/endpoints?verbose' })
   const upstreams = status as EndpointUpstreams

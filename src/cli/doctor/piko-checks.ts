@@ -18,9 +18,9 @@ import {
 import { formatDuration } from '../../std/duration.ts'
 import { toError } from '../../std/errors.ts'
 import { proxyFor, routeTo } from '../../websocket/dial-attempt.ts'
-import { NODE_FIELD, refusal, type DialError } from '../../websocket/dial-error.ts'
-import { portOf } from '../../websocket/http-connection.ts'
-import { proxyName } from '../../websocket/http-proxy.ts'
+import { NODE_FIELD, refusal, type DialError } from '../../net/outbound/dial-error.ts'
+import { portOf } from '../../net/outbound/http-connection.ts'
+import { proxyName } from '../../net/outbound/http-proxy.ts'
 import { CheckError, type CheckList } from './check.ts'
 import { checkTunnel, type PikoTarget } from './tunnel-check.ts'
 
@@ -155,7 +155,7 @@ function checkPort(answer: DialError, target: PikoTarget): string {
   const wrongPort = explainWrongPort(answer, listenerUrl(target.url, target.endpointId))
   if (wrongPort !== undefined) throw new CheckError(wrongPort)
   if (isFromNode) return 'the upstream port of a Piko node'
-  // The deployed Piko does not name its nodes; its errors are known.
+  // The Go Piko does not name its nodes; its errors are known.
   if (status === 401 && error !== undefined) return 'the upstream port of a server'
   if (status === 400 || status === 426) return 'a port for WebSockets'
   throw new CheckError(

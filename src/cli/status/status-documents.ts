@@ -52,7 +52,7 @@ interface UpstreamStatus {
   readonly share?: number
 }
 
-/** The expiry of a node that does not expire, as the deployed Piko writes it. */
+/** The expiry of a node that does not expire, as the Go Piko writes it. */
 const NO_EXPIRY = '0001-01-01T00:00:00Z'
 /** The times that nodes write (RFC 3339). */
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/
@@ -104,7 +104,7 @@ export function gossipNodesDocument(nodes: readonly GossipNodeStatus[]): StatusD
 export function gossipNodeDocument(node: GossipNodeDetail): StatusDocument {
   const entries = node.Entries ?? []
   return {
-    // The deployed Piko prints these names in this order.
+    // The Go Piko prints these names in this order.
     value: {
       nodemetadata: gossipMetadata(node),
       entries: entries.map(({ key, value, version, internal, deleted }) => ({

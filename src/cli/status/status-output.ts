@@ -9,7 +9,7 @@ import type { TableRow } from './text-table.ts'
 export interface StatusDocument {
   /** The value for yaml and json, which print maps as objects. */
   readonly value: unknown
-  /** Whether yaml ends with an empty line, as in the deployed Piko. */
+  /** Whether yaml ends with an empty line, as in the Go Piko. */
   readonly endsWithEmptyLine?: boolean
   readonly headings: readonly string[]
   readonly rows: readonly TableRow[]

@@ -16,7 +16,7 @@ test('connectError: few statuses of a node are final', () => {
   expect(finalStatuses({ isFromNode: true })).toEqual([400, 401, 403, 404, 409])
 })
 
-test('connectError: the same statuses with an error text of the deployed Piko are final', () => {
+test('connectError: the same statuses with an error text of the Go Piko are final', () => {
   const origin = { isFromNode: false, error: 'endpoint not permitted' }
   expect(finalStatuses(origin)).toEqual([400, 401, 403, 404, 409])
 })

@@ -49,7 +49,7 @@ const FINAL_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
   [409, 'rejected'],
 ])
 
-/** Errors of nodes that do not name themselves: the deployed Piko, and this project’s TLS ports. */
+/** Errors of nodes that do not name themselves: the Go Piko, and this project’s TLS ports. */
 const PIKO_MESSAGES: ReadonlySet<string> = new Set([
   'missing authorization',
   'invalid authorization',

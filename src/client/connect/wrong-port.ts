@@ -1,5 +1,5 @@
 import { portOfError, portWithDefault, type PortName } from '../../net/http/port-routes.ts'
-import type { DialError } from '../../websocket/dial-error.ts'
+import type { DialError } from '../../net/outbound/dial-error.ts'
 
 /**
  * Explains a refusal by another port of a node than the one that `url` should lead to. Undefined

@@ -43,7 +43,7 @@ export interface ListenerTunnelOptions extends ConnectTarget {
 export interface ListenerTunnelHandler {
   /**
    * A request or connection arrived: attach a handler to the stream, or reset it, before returning.
-   * `halfCloses`: its client can end each direction separately, which the deployed Piko does not
+   * `halfCloses`: its client can end each direction separately, which the Go Piko does not
    * support. `peerAddress`: the other end of the tunnel. `features`: those of its node.
    */
   accepted(

@@ -107,7 +107,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return this.state.kind === 'waiting' && this.state.hasFailed
   }
 
-  /** The id of its node, percent-encoded; undefined with the deployed Piko. */
+  /** The id of its node, percent-encoded; undefined with the Go Piko. */
   get node(): string | undefined {
     return this.isConnected ? this.facts.node : undefined
   }

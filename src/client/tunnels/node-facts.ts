@@ -9,7 +9,7 @@ import { parseRenewIn, RENEW_IN_FIELD } from '../../announcement/token-renewal.t
 
 /** What a node says about itself and its cluster in the response to a handshake. */
 export interface NodeFacts {
-  /** The node's id, percent-encoded; undefined with the deployed Piko. */
+  /** The node's id, percent-encoded; undefined with the Go Piko. */
   readonly node: string | undefined
   /** The number of live nodes in the cluster. */
   readonly clusterNodes: number

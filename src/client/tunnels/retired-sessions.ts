@@ -59,7 +59,7 @@ export class RetiredSessions {
 
 /**
  * Sends GoAway and ends the session when its streams are done; servers of this project end it
- * themselves, the deployed Piko does not. A stream that the server opened in the meantime is
+ * themselves, the Go Piko does not. A stream that the server opened in the meantime is
  * refused, and the server sends its request to another upstream.
  */
 export function leave(session: MuxConnection): void {

@@ -48,7 +48,7 @@ export interface TunnelGroupHandler extends ListenerTunnelHandler {
  * dialled at once and the others about a second later; a tunnel that reaches the node of another
  * one continues its search.
  *
- * The handler learns when the first tunnel opens and when the last one is lost. The deployed Piko
+ * The handler learns when the first tunnel opens and when the last one is lost. The Go Piko
  * does not name its node; there the group has one tunnel.
  */
 export class TunnelGroup {
@@ -88,7 +88,7 @@ export class TunnelGroup {
     return this.tunnels.filter(({ isConnected }) => isConnected).length
   }
 
-  /** The round trip time of each open tunnel; `node` is '' with the deployed Piko. */
+  /** The round trip time of each open tunnel; `node` is '' with the Go Piko. */
   roundTrips(): { readonly node: string; readonly rttMs: number }[] {
     return this.tunnels.flatMap(({ node = '', rttMs }) =>
       rttMs === undefined ? [] : [{ node, rttMs }],

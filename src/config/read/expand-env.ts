@@ -14,7 +14,7 @@ interface Expanded {
  *
  *     written             when VAR is empty or not set
  *     $VAR  ${VAR}        an empty text
- *     ${VAR:default}      the default as it is written, as in the deployed Piko
+ *     ${VAR:default}      the default as it is written, as in the Go Piko
  *     ${VAR:-default}     the default with its variables replaced, as in a shell
  *     ${VAR:?message}     a refusal with the message, as in a shell
  *

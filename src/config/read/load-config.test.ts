@@ -176,7 +176,7 @@ test('a problem has its place, its path, what was found and what is allowed', ()
   })
 })
 
-test('the message of the error is the first problem, in the words of the deployed Piko', () => {
+test('the message of the error is the first problem, in the words of the Go Piko', () => {
   expect(() => load('tenants:\n  - token: a\nproxy:\n  level: ""\n')).toThrow(
     'config: tenants[0]: missing id (and 1 more)',
   )

@@ -13,7 +13,7 @@ export function flagName(path: readonly string[]): string {
   return path.join('.').replaceAll('_', '-')
 }
 
-/** `bind_addr` → `bind addr`, as in the deployed Piko's messages: `missing bind addr`. */
+/** `bind_addr` → `bind addr`, as in the Go Piko's messages: `missing bind addr`. */
 export function spokenName(name: string): string {
   return name.replaceAll('_', ' ')
 }

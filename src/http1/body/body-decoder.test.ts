@@ -5,7 +5,7 @@ import { BodyDecoder } from './body-decoder.ts'
 import type { BodyFraming } from './body-framing.ts'
 import { CHUNK_LINE_BYTES_MAX } from './chunk-size.ts'
 import { CHUNK_TAIL, chunkLead, lastChunk } from './chunked-encoder.ts'
-import type { Fields } from '../head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 
 const TRAILER_BYTES_MAX = 200
 const CHUNKED: BodyFraming = { kind: 'chunked' }

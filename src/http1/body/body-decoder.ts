@@ -1,7 +1,7 @@
 import { unreachable } from '../../std/assert.ts'
 import type { BodyFraming } from './body-framing.ts'
 import { CHUNK_LINE_BYTES_MAX, parseChunkSize, withoutPadding } from './chunk-size.ts'
-import type { Fields } from '../head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import type { DecodeLatin1 } from '../head/head-reader.ts'
 import { LineReader } from './line-reader.ts'
 import { parseTrailers } from './trailers.ts'

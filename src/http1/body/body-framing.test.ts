@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { requestBodyFraming, responseBodyFraming } from './body-framing.ts'
-import type { Fields } from '../head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 const show = (framing: object) => (framing instanceof HttpViolation ? framing.code : framing)

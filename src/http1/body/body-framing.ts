@@ -1,4 +1,4 @@
-import { type Fields, isField } from '../head/fields.ts'
+import { type Fields, isField } from '../../http/fields.ts'
 import type { RequestHead, ResponseHead } from '../head/head-parser.ts'
 import { HttpViolation } from '../head/violation.ts'
 

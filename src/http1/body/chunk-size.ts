@@ -1,4 +1,4 @@
-import { HTAB, SP } from '../head/characters.ts'
+import { HTAB, SP } from '../../http/characters.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 /**

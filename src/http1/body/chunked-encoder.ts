@@ -1,6 +1,6 @@
 import { assert } from '../../std/assert.ts'
 import { formatFieldLines } from '../head/field-lines.ts'
-import type { Fields } from '../head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 
 /**
  * Chunked framing around the data, which is not copied (RFC 9112 §7.1):

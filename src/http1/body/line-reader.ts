@@ -1,4 +1,4 @@
-import { CR, LF } from '../head/characters.ts'
+import { CR, LF } from '../../http/characters.ts'
 import type { DecodeLatin1 } from '../head/head-reader.ts'
 import { HeldBytes } from '../head/held-bytes.ts'
 

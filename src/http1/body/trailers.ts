@@ -1,5 +1,5 @@
 import { parseFieldLines } from '../head/field-lines.ts'
-import type { Fields } from '../head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 /**

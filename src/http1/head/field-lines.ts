@@ -1,7 +1,7 @@
 import { assert } from '../../std/assert.ts'
-import { COLON, CR, LF, TEXT, TOKEN } from './characters.ts'
-import { isAllOfClass, isBlank, skipBlanks, skipClass, trimBlanks } from './characters.ts'
-import type { Fields } from './fields.ts'
+import { COLON, CR, LF, TEXT, TOKEN } from '../../http/characters.ts'
+import { isAllOfClass, isBlank, skipBlanks, skipClass, trimBlanks } from '../../http/characters.ts'
+import type { Fields } from '../../http/fields.ts'
 import { HttpViolation } from './violation.ts'
 
 /**

@@ -1,6 +1,6 @@
-import { SP, TARGET, TEXT, TOKEN, skipClass } from './characters.ts'
+import { SP, TARGET, TEXT, TOKEN, skipClass } from '../../http/characters.ts'
 import { badCharacter, isLineEnd, parseFieldLines, RESPONSE_FIELDS_MAX } from './field-lines.ts'
-import { type Fields, fieldCount } from './fields.ts'
+import { type Fields, fieldCount } from '../../http/fields.ts'
 import { HttpViolation } from './violation.ts'
 
 export interface RequestHead {

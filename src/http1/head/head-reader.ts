@@ -1,5 +1,5 @@
 import { assert } from '../../std/assert.ts'
-import { CR, LF } from './characters.ts'
+import { CR, LF } from '../../http/characters.ts'
 import { HeldBytes } from './held-bytes.ts'
 import { HttpViolation } from './violation.ts'
 

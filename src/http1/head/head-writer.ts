@@ -1,5 +1,5 @@
 import { assert } from '../../std/assert.ts'
-import { TARGET, TEXT, TOKEN, isAllOfClass } from './characters.ts'
+import { TARGET, TEXT, TOKEN, isAllOfClass } from '../../http/characters.ts'
 import { formatFieldLines } from './field-lines.ts'
 import type { RequestHead, ResponseHead } from './head-parser.ts'
 

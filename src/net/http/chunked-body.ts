@@ -1,5 +1,5 @@
 import { CHUNK_TAIL, chunkLead, lastChunk } from '../../http1/body/chunked-encoder.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import { encodeLatin1 } from './latin1.ts'
 
 /**

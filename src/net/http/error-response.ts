@@ -7,7 +7,7 @@ export interface ErrorResponse {
   readonly status: number
   readonly error: string
   /**
-   * The first two kinds differ in content type and line end, as in the deployed Piko. The third has
+   * The first two kinds differ in content type and line end, as in the Go Piko. The third has
    * no body.
    */
   readonly kind: 'gateway' | 'request' | 'empty'
@@ -50,7 +50,7 @@ export const ERROR_CAUSES = [
 ] as const
 export type ErrorCause = (typeof ERROR_CAUSES)[number]
 
-/** Clients of the deployed Piko rely on status, text and form. */
+/** Clients of the Go Piko rely on status, text and form. */
 export const ERROR_RESPONSES = {
   missingEndpoint: { status: 400, error: 'missing endpoint id', kind: 'request' },
   cutBody: {

@@ -1,5 +1,5 @@
-import { type Fields, fieldValue, isField } from '../../http1/head/fields.ts'
-import { isHost } from '../../http1/request-rules.ts'
+import { type Fields, fieldValue, isField } from '../../http/fields.ts'
+import { isHost } from '../../http/request-rules.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import type { SocketAddress } from '../socket/socket-dialer.ts'
 import { type HeaderChanges, HeaderRules } from './header-rules.ts'

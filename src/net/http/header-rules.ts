@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs'
-import { isAllOfClass, TOKEN } from '../../http1/head/characters.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import { isAllOfClass, TOKEN } from '../../http/characters.ts'
+import type { Fields } from '../../http/fields.ts'
 import { describeError } from '../../std/errors.ts'
 
 /** Changes to the fields of a head. */
@@ -35,29 +35,29 @@ const VALUE_BYTES_MAX = 16 * 1024
 const FILE_AGE_MS = 1_000
 
 /** Why no rule may have this name. What is no name may be a secret, and is not repeated. */
-export function headerNameFlaw(name: string): string | undefined {
+export function headerNameError(name: string): string | undefined {
   if (name === '' || !isAllOfClass(name, TOKEN)) return 'a header name is invalid'
   if (keyOf(name) === 'host') return 'Host has a setting of its own, the host header'
   return FIXED.has(keyOf(name)) ? `${name} cannot be changed: Piko manages it` : undefined
 }
 
 /** Why a field cannot have this value, without repeating it. */
-export function headerValueFlaw(value: string): string | undefined {
+export function headerValueError(value: string): string | undefined {
   if (value.length > VALUE_BYTES_MAX) return 'is longer than 16 KiB'
   return /^[\t -~]*$/.test(value) ? undefined : 'is not one line of printable ASCII'
 }
 
 /** The value in a file, without blanks and line breaks around it. */
-export function readHeaderFile(path: string): { value: string } | { flaw: string } {
+export function readHeaderFile(path: string): { value: string } | { error: string } {
   try {
     const stats = statSync(path)
-    if (!stats.isFile()) return { flaw: `${path} is not a file` }
-    if (stats.size > VALUE_BYTES_MAX) return { flaw: `${path} is longer than 16 KiB` }
+    if (!stats.isFile()) return { error: `${path} is not a file` }
+    if (stats.size > VALUE_BYTES_MAX) return { error: `${path} is longer than 16 KiB` }
     const value = readFileSync(path, 'utf8').trim()
-    const flaw = value === '' ? 'is empty' : headerValueFlaw(value)
-    return flaw === undefined ? { value } : { flaw: `${path} ${flaw}` }
+    const error = value === '' ? 'is empty' : headerValueError(value)
+    return error === undefined ? { value } : { error: `${path} ${error}` }
   } catch (error) {
-    return { flaw: `${path} cannot be read: ${describeError(error)}` }
+    return { error: `${path} cannot be read: ${describeError(error)}` }
   }
 }
 
@@ -65,14 +65,14 @@ export function readHeaderFile(path: string): { value: string } | { flaw: string
 export class HeaderRules {
   private readonly dropped: ReadonlySet<string>
   private readonly changes: HeaderChanges
-  private readonly unreadable: (flaw: string) => void
+  private readonly unreadable: (error: string) => void
   /** By path: the last valid value. */
   private readonly fileValues = new Map<string, string>()
-  private lastFlaws = ''
+  private lastErrors = ''
   private readMs = 0
 
   /** `unreadable` hears of files that have become invalid. Their last values stay in use. */
-  constructor(changes: HeaderChanges, unreadable: (flaw: string) => void) {
+  constructor(changes: HeaderChanges, unreadable: (error: string) => void) {
     const { set, setFromFile, remove } = changes
     this.dropped = new Set(
       [...[...set, ...setFromFile].map(([name]) => name), ...remove].map(keyOf),
@@ -106,15 +106,15 @@ export class HeaderRules {
 
   private readFiles(): void {
     this.readMs = performance.now()
-    const flaws: string[] = []
+    const errors: string[] = []
     for (const [, path] of this.changes.setFromFile) {
       const read = readHeaderFile(path)
       if ('value' in read) this.fileValues.set(path, read.value)
-      else flaws.push(read.flaw)
+      else errors.push(read.error)
     }
-    const text = flaws.join('; ')
-    if (text !== '' && text !== this.lastFlaws) this.unreadable(text)
-    this.lastFlaws = text
+    const text = errors.join('; ')
+    if (text !== '' && text !== this.lastErrors) this.unreadable(text)
+    this.lastErrors = text
   }
 }
 

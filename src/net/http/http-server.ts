@@ -12,7 +12,7 @@ import { parserErrorKind } from './parser-error.ts'
 import type { ServerTls } from '../tls/server-tls.ts'
 import { inheritPeer } from '../socket/peer-address.ts'
 import { connectionBelow } from '../socket/socket-below-tls.ts'
-import { throttled, PerTickQueue } from '../limits/per-tick-queue.ts'
+import { throttled, PerTurnQueue } from '../limits/per-turn-queue.ts'
 
 /** The TLS of a port, and the callback for failed handshakes. */
 export interface PortSecurity {
@@ -193,7 +193,7 @@ function serveDetached(connection: ServerConnection, serve: () => void): void {
 
 /**
  * Thousands of connections may expire at once, and their clients reconnect as soon as they are
- * closed. So the handler gets a few per tick.
+ * closed. So the handler gets a few per turn.
  */
 function onClientError(
   server: Server,
@@ -206,7 +206,7 @@ function onClientError(
     if (answer === undefined || !socket.readable || socket.destroyed) socket.destroy()
     else connection.malformed(answer)
   }
-  const slow = new PerTickQueue<[Error, ServerConnection]>((late) => refuse(...late), throttled)
+  const slow = new PerTurnQueue<[Error, ServerConnection]>((late) => refuse(...late), throttled)
   const refused = new WeakSet<Socket>()
   server.on('clientError', (error: Error, stream) => {
     const socket = stream as Socket

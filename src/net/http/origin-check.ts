@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import { fieldCount, fieldValue, fieldValues, type Fields } from '../../http1/head/fields.ts'
+import { fieldCount, fieldValue, fieldValues, type Fields } from '../../http/fields.ts'
 import type { HostNames } from './host-names.ts'
 import { isLoopback } from '../../std/host-port.ts'
 

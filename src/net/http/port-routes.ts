@@ -35,7 +35,7 @@ export const GOSSIP_PORT_RESPONSE: ErrorResponse = {
   kind: 'request',
 }
 
-/** Errors that only the proxy port of a node responds with, here and in the deployed Piko. */
+/** Errors that only the proxy port of a node responds with, here and in the Go Piko. */
 const PROXY_ERRORS: ReadonlySet<string> = new Set([
   'missing endpoint id',
   'no available upstreams',

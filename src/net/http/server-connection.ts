@@ -6,7 +6,7 @@ import { closeGently, closeGentlyBehindResponse } from '../socket/close-gently.t
 /** A request whose response is in progress. */
 export interface InFlight {
   /** The connection has closed. */
-  clientGone(): void
+  clientDone(): void
   /** The rest of the request is malformed. Sends this response unless another one has begun. */
   refuse(answer: ErrorResponse): void
 }
@@ -181,7 +181,7 @@ export class ServerConnection {
   private closed(): void {
     this.state = 'closed'
     this.pipelined.length = 0
-    this.inFlight?.clientGone()
+    this.inFlight?.clientDone()
   }
 }
 

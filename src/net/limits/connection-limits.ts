@@ -6,7 +6,7 @@ import type { NetworkSet } from './network-set.ts'
 import { peerAddress } from '../socket/peer-address.ts'
 import type { YoungGenerationGc } from '../loop/young-generation-gc.ts'
 import { SilentConnections } from './first-byte-wait.ts'
-import { PerTickQueue } from './per-tick-queue.ts'
+import { PerTurnQueue } from './per-turn-queue.ts'
 
 /**
  * The garbage that an accepted connection counts for. It uses about half as much JavaScript heap,
@@ -105,7 +105,7 @@ export class ConnectionLimits {
 
   /**
    * Puts itself before the server's present `connection` listeners: they receive only connections
-   * within the limits that have sent a first byte, a few per tick of the event loop. A connection
+   * within the limits that have sent a first byte, a few per turn of the event loop. A connection
    * above a limit is closed before any of its bytes is read.
    */
   limit(server: Server, port: LimitedPort): void {
@@ -119,7 +119,7 @@ export class ConnectionLimits {
     const read = (socket: Socket): void => {
       for (const reader of readers) reader.call(server, socket)
     }
-    const accepted = new PerTickQueue((socket: Socket) => {
+    const accepted = new PerTurnQueue((socket: Socket) => {
       socket.off('error', destroyIt)
       if (!socket.destroyed) read(socket)
     })

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { throttled, PerTickQueue } from './per-tick-queue.ts'
+import { throttled, PerTurnQueue } from './per-turn-queue.ts'
 
 /**
  * Holds unwanted connections open without reading or writing until their time is over. A client
@@ -10,7 +10,7 @@ export class Tarpit {
   heldMax: number
   private readonly held = new Set<Socket>()
   /** All connections of an address expire at the same moment; their closes are spaced out. */
-  private readonly closing = new PerTickQueue<Socket>((socket) => socket.destroy(), throttled)
+  private readonly closing = new PerTurnQueue<Socket>((socket) => socket.destroy(), throttled)
 
   constructor(heldMax: number) {
     this.heldMax = heldMax

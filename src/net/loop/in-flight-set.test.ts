@@ -6,7 +6,7 @@ beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'
 afterEach(() => void vi.useRealTimers())
 
 function timed(dueMs = Number.POSITIVE_INFINITY, expired = () => {}): Timed {
-  return { seat: 0, dueMs, expired }
+  return { slot: 0, dueMs, expired }
 }
 
 test('the set holds the members that were added and not removed, in any order', () => {

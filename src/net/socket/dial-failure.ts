@@ -26,7 +26,7 @@ export function isDialFailure(error: unknown): boolean {
   return isDialFailure(error.cause)
 }
 
-/** Go's words, which logs of the deployed Piko have too. */
+/** Go's words, which logs of the Go Piko have too. */
 const WORDS: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset by peer',

@@ -3,7 +3,7 @@ import { peerReason, type YamuxError } from '../../yamux/errors.ts'
 import { abortSocket } from './abort-socket.ts'
 import { closeGently } from './close-gently.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { ClientConnection } from './vanished-clients.ts'
+import type { ClientConnection } from './disappeared-clients.ts'
 
 /** What a connection to a service needs of its stream. */
 export type SplicedStream = Pick<
@@ -87,7 +87,7 @@ export class Splice implements StreamHandler, ClientConnection {
     return bytesRead + bytesWritten - writableLength
   }
 
-  vanish(): void {
+  disappear(): void {
     this.stream.reset()
     this.reset()
   }

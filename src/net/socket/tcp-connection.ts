@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { describeServiceFailure, explainSystemError } from './dial-failure.ts'
 import { formatSocketAddress, type ServiceDialer, type SocketAddress } from './socket-dialer.ts'
 import { Splice, type SplicedStream } from './socket-splice.ts'
-import type { ClientConnection } from './vanished-clients.ts'
+import type { ClientConnection } from './disappeared-clients.ts'
 import { plainReason, type ServiceFailure } from '../../announcement/service-failure.ts'
 import { CodedError } from '../../std/errors.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -89,7 +89,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     return this.splice?.progress ?? 0
   }
 
-  vanish(): void {
+  disappear(): void {
     this.abort()
   }
 

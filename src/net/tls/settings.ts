@@ -29,7 +29,7 @@ export function clientTlsSection(whom: string) {
 }
 
 /**
- * The same settings where nothing is dialled: accepted, so that files of the deployed Piko load.
+ * The same settings where nothing is dialled: accepted, so that files of the Go Piko load.
  */
 export function unusedClientTlsSection(reason: string) {
   const help = `Accepted and not used: ${reason}.`

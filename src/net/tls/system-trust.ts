@@ -36,7 +36,7 @@ const CERTIFICATES_MAX = 2_000
 
 /**
  * The authorities of Node's own list and of the system, in PEM. A company's own authorities are in
- * the system's list, which agents of the deployed Piko use, too. SSL_CERT_FILE and SSL_CERT_DIR
+ * the system's list, which agents of the Go Piko use, too. SSL_CERT_FILE and SSL_CERT_DIR
  * (separated by colons) replace the usual places, as in OpenSSL and Go; NODE_EXTRA_CA_CERTS adds to
  * them. Unreadable files and invalid certificates are skipped.
  */

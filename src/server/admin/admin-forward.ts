@@ -1,5 +1,4 @@
-import { request as requestHttp } from 'node:http'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { request as requestHttp, type IncomingMessage, type ServerResponse } from 'node:http'
 import { request as requestHttps } from 'node:https'
 import { urlToHttpOptions } from 'node:url'
 import type { Logger } from '../../log/logger.ts'
@@ -9,7 +8,7 @@ import {
   type ErrorResponse,
 } from '../../net/http/error-response.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
-import { directConnection } from '../../websocket/http-connection.ts'
+import { directConnection } from '../../net/outbound/http-connection.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
 import { describeError } from '../../std/errors.ts'

@@ -2,9 +2,8 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
-import { DENIALS } from '../../auth/denial.ts'
-import type { RefusalReason } from '../../auth/denial.ts'
-import { requestViolation } from '../../http1/request-rules.ts'
+import { DENIALS, type RefusalReason } from '../../auth/denial.ts'
+import { requestViolation } from '../../http/request-rules.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import {
@@ -13,8 +12,7 @@ import {
   type ErrorResponse,
 } from '../../net/http/error-response.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
-import { ServerConnections } from '../../net/http/server-connection.ts'
-import type { ServerConnection } from '../../net/http/server-connection.ts'
+import { ServerConnections, type ServerConnection } from '../../net/http/server-connection.ts'
 import { createPortServer, type PortSecurity } from '../../net/http/http-server.ts'
 import { parserErrorResponse } from '../../net/http/parser-error.ts'
 import { closeServer, listen } from '../../net/socket/listen.ts'
@@ -22,17 +20,15 @@ import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { AdminForwarder } from './admin-forward.ts'
 import { Api } from './api/api.ts'
+import type { BoundOperation } from './api/operation.ts'
 import { DashboardPages } from './dashboard-pages.ts'
-import { OPERATIONS, type ApiSource } from './api/operations.ts'
 import { statusPage } from './status-routes.ts'
-import { statusJson } from './status-source.ts'
+import { statusJson, type StatusSource } from './status-source.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
-import type { StatusSource } from './status-source.ts'
 
 export interface AdminServerOptions {
   readonly status: StatusSource
-  /** What the operations of the API read and change. */
-  readonly api: ApiSource
+  readonly operations: readonly BoundOperation[]
   readonly metrics: Metrics
   readonly logger: Logger
   /** The port speaks TLS. */
@@ -86,7 +82,7 @@ const JSON_TYPE = { contentType: 'application/json; charset=utf-8' }
 export class AdminServer {
   private readonly status: StatusSource
   private readonly metrics: Metrics
-  private readonly api: Api<ApiSource>
+  private readonly api: Api
   private readonly dashboard: DashboardPages | undefined
   private readonly forwarder: AdminForwarder
   private readonly http: Server
@@ -106,8 +102,7 @@ export class AdminServer {
     this.isOwnHost = options.isOwnHost
     this.openPaths = new Set(['/health', '/ready', ...(openMetrics ? ['/metrics'] : [])])
     this.api = new Api({
-      operations: OPERATIONS,
-      source: options.api,
+      operations: options.operations,
       rules: { isOpen: gate.isOpen, isLoopbackPort: options.isLoopbackPort },
       logger,
     })
@@ -172,7 +167,7 @@ export class AdminServer {
     }
     if (!response.shouldKeepAlive) connection.last()
     connection.begin(request, {
-      clientGone: () => {},
+      clientDone: () => {},
       // The response itself stays open, since the page that is being created still writes to it.
       refuse: (errorResponse) => {
         if (response.headersSent) response.destroy()

@@ -5,7 +5,7 @@ type StatusPage = (status: StatusSource, asked: Asked) => unknown
 
 interface Asked {
   readonly id: string
-  /** `?verbose` asks for more than the deployed Piko shows. */
+  /** `?verbose` asks for more than the Go Piko shows. */
   readonly verbose: boolean
 }
 

@@ -1,7 +1,7 @@
 import { parseAffinityMode, type AffinityMode } from '../../announcement/affinity-mode.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { assert } from '../../std/assert.ts'
-import { EndpointRules } from './endpoint-rules.ts'
+import { EndpointRules } from '../policy/endpoint-rules.ts'
 import { type LabelRoute, labelRouteOf } from './label-route.ts'
 import type { AffinityRule, RouteRule } from './settings.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import { labelRouteOf, listenersFor, routedLabels } from './label-route.ts'
 
 const ROUTES = [

@@ -1,5 +1,5 @@
 import type { ListenerTraits } from '../../cluster/listener-traits.ts'
-import { fieldValue, type Fields } from '../../http1/head/fields.ts'
+import { fieldValue, type Fields } from '../../http/fields.ts'
 import type { RouteRule } from './settings.ts'
 
 /** Leads requests with a certain field to the listeners with certain labels. */

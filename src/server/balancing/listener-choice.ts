@@ -1,7 +1,7 @@
 import type { AffinityMode } from '../../announcement/affinity-mode.ts'
 import type { EndpointListeners, ListenerTarget } from '../../cluster/listener-table.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { tagCookie, withMcpTag } from './session-fields.ts'
 import type { SessionTags } from './session-tags.ts'

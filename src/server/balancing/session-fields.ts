@@ -1,4 +1,4 @@
-import { fieldValue, fieldValues, isField, type Fields } from '../../http1/head/fields.ts'
+import { fieldValue, fieldValues, isField, type Fields } from '../../http/fields.ts'
 import { SESSION_TAG } from './session-tags.ts'
 
 /** The field of the Model Context Protocol that names a session, in requests and responses. */

@@ -1,9 +1,9 @@
 import type { Server, Socket } from 'node:net'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
-import { PerTickQueue, throttled } from '../../net/limits/per-tick-queue.ts'
+import { PerTurnQueue, throttled } from '../../net/limits/per-turn-queue.ts'
 import type { Ticking } from '../../net/loop/coarse-timer.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
-import type { TickFlush } from '../../net/loop/tick-flush.ts'
+import type { TurnFlush } from '../../net/loop/turn-flush.ts'
 import type { ClientRequest } from './client-request.ts'
 import type { Http1Connection, Http1Handler } from './http1/http1-connection.ts'
 import { Http1Connections } from './http1/http1-connections.ts'
@@ -42,7 +42,7 @@ export interface ClientConnectionsHandler
 
 export interface ClientConnectionsOptions {
   readonly settings: ConnectionSettings
-  readonly tick: TickFlush
+  readonly turn: TurnFlush
   readonly isLeaving: () => boolean
   readonly handler: ClientConnectionsHandler
 }
@@ -53,10 +53,10 @@ export class ClientConnections implements Ticking {
   private readonly http1: Http1Connections
   private readonly http2: Http2Connections
 
-  constructor({ settings, tick, isLeaving, handler }: ClientConnectionsOptions) {
+  constructor({ settings, turn, isLeaving, handler }: ClientConnectionsOptions) {
     this.settings = settings
     // Thousands of heads may be late at the same moment, and their clients connect again at once.
-    const late = new PerTickQueue((connection: Http1Connection) => {
+    const late = new PerTurnQueue((connection: Http1Connection) => {
       if (connection.isReadingHead) connection.refuse(handler.late(connection.socket))
     }, throttled)
     this.http1 = new Http1Connections({
@@ -64,7 +64,7 @@ export class ClientConnections implements Ticking {
       headMs: () => this.settings.http.readHeaderTimeoutMs,
       idleMs: () => this.settings.http.idleTimeoutMs,
       isLeaving,
-      tick,
+      turn,
       heads: new InFlightSet(),
       handler: {
         request: (request) => handler.request(request),
@@ -75,11 +75,11 @@ export class ClientConnections implements Ticking {
       },
     })
     this.http2 = new Http2Connections(http2Limits(settings), {
-      tick,
+      turn,
       handler: {
         request: (connection, received) => {
           const head = readHttp2Head(received.fields, received.hasBody)
-          handler.request(new Http2Request(connection, { received, head, tick }))
+          handler.request(new Http2Request(connection, { received, head, turn }))
         },
         malformed: (socket) => handler.malformedHttp2(socket),
         flooded: (socket) => handler.flooded(socket),

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { Expectation } from '../../net/http/http-server.ts'
@@ -37,7 +37,7 @@ export interface SentResponse {
 }
 
 /**
- * Writes the response to one request, in the protocol of the client. What is written within a tick
+ * Writes the response to one request, in the protocol of the client. What is written within a turn
  * of the event loop leaves together at its end.
  */
 export interface ResponseWriter {

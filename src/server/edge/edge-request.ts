@@ -1,8 +1,8 @@
-import { fieldValue, isField } from '../../http1/head/fields.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import { fieldValue, isField } from '../../http/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
-import { DecidingFields, isHost, TOO_MANY_FIELDS } from '../../http1/request-rules.ts'
-import type { RequestViolation } from '../../http1/request-rules.ts'
+import { DecidingFields, isHost, TOO_MANY_FIELDS } from '../../http/request-rules.ts'
+import type { RequestViolation } from '../../http/request-rules.ts'
 import { ERROR_RESPONSES } from '../../net/http/error-response.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { Expectation } from '../../net/http/http-server.ts'
@@ -29,7 +29,7 @@ export interface ReceivedHead {
   /** HTTP/2 only, where frames tell whether a body follows. */
   readonly hasBody?: boolean
   /** HTTP/2 only: the reason why the head is malformed. */
-  readonly flaw?: string | undefined
+  readonly error?: string | undefined
   /** HTTP/2 only: the protocol that the stream is to carry (RFC 8441). */
   readonly upgrade?: string | undefined
 }
@@ -80,10 +80,10 @@ export function receivedHead({ minorVersion, method, target, fields }: RequestHe
  * Refuses requests that a proxy must not forward, and finds the endpoint that the request names.
  */
 export function readEdgeRequest(
-  { protocol, method, target, fields, hasBody, flaw }: ReceivedHead,
+  { protocol, method, target, fields, hasBody, error: headError }: ReceivedHead,
   { fieldsMax, ids, endpointHeader = true }: EdgeSettings,
 ): EdgeRequest | RequestViolation {
-  if (flaw !== undefined) return { status: 400, error: flaw }
+  if (headError !== undefined) return { status: 400, error: headError }
   if (method === 'CONNECT') return { status: 400, error: 'CONNECT is not supported' }
   if (fields.length > 2 * fieldsMax) return TOO_MANY_FIELDS
   const deciding = new DecidingFields()

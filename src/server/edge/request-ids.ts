@@ -1,5 +1,5 @@
 import { randomFillSync } from 'node:crypto'
-import { isField, withoutField, type Fields } from '../../http1/head/fields.ts'
+import { isField, withoutField, type Fields } from '../../http/fields.ts'
 
 const FIELD = 'x-request-id'
 

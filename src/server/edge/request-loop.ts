@@ -1,4 +1,4 @@
-import { type Fields, fieldValue, listMembers } from '../../http1/head/fields.ts'
+import { type Fields, fieldValue, listMembers } from '../../http/fields.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 
 /**

@@ -1,5 +1,5 @@
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 import type { InFlight } from '../../net/http/server-connection.ts'
@@ -49,13 +49,13 @@ export class UpgradeBody implements InFlight, BodyHandler {
     request.body.read(this)
   }
 
-  clientGone(): void {
+  clientDone(): void {
     this.isOver = true
     clearTimeout(this.timer)
   }
 
   refuse(errorResponse: ErrorResponse): void {
-    this.clientGone()
+    this.clientDone()
     this.request.refuse(errorResponse)
   }
 

@@ -1,12 +1,12 @@
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
-import { withoutHopByHop } from '../../http1/hop-by-hop.ts'
+import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import type { ResponseHandler } from '../../http1/response-reader.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { ListenerChoice } from '../balancing/listener-choice.ts'
 import type { ResponseWriter, ResponseWriterHandler } from '../edge/client-request.ts'
-import type { BodyObserver } from '../routing/carrier.ts'
+import type { BodyObserver } from '../routing/client-exchange.ts'
 import { reportedFailure } from '../routing/failure.ts'
 
 export interface ClientResponseHandler {
@@ -19,7 +19,7 @@ export interface ClientResponseHandler {
   /** The upstream's response is complete, and all of it was written. */
   responded(): void
   /** The client has its response, or is gone. */
-  clientGone(): void
+  clientDone(): void
 }
 
 /** Passes an upstream's response on to the client, and counts what the client was sent. */
@@ -99,6 +99,6 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   }
 
   closed(): void {
-    this.handler.clientGone()
+    this.handler.clientDone()
   }
 }

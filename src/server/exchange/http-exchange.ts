@@ -1,4 +1,4 @@
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
@@ -8,7 +8,7 @@ import type { Stream } from '../../yamux/session.ts'
 import type { ClientRequest, RequestBody } from '../edge/client-request.ts'
 import type { IncomingBody, SlowBodies } from '../edge/slow-bodies.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
-import type { BodyObserver, Carrier } from '../routing/carrier.ts'
+import type { BodyObserver, ClientExchange } from '../routing/client-exchange.ts'
 import { lateResponse, malformedResponse, TRUNCATED_RESPONSE } from '../routing/failure.ts'
 import { ClientResponse, type ClientResponseHandler } from './client-response.ts'
 import { Upload, type UploadFraming } from './upload.ts'
@@ -30,7 +30,7 @@ export interface HttpExchangeOptions extends AttemptsOptions {
  * socket has taken them. When one side fails, the other one is told: a client that left resets the
  * stream, and a response that broke off ends in a broken connection, never in a clean end.
  */
-export class HttpExchange implements Carrier, ClientResponseHandler, IncomingBody, InFlight {
+export class HttpExchange implements ClientExchange, ClientResponseHandler, IncomingBody, InFlight {
   private readonly body: RequestBody
   private readonly options: HttpExchangeOptions
   private readonly response: ClientResponse
@@ -49,7 +49,7 @@ export class HttpExchange implements Carrier, ClientResponseHandler, IncomingBod
     this.options = options
     const { shared, request, isUpgrade } = options
     // After an upgrade the bodies are another protocol.
-    this.observer = isUpgrade ? undefined : shared.journal.bodyObserver(request)
+    this.observer = isUpgrade ? undefined : shared.telemetry.bodyObserver(request)
     this.response = new ClientResponse(response, this, this.observer)
     this.reader = new ResponseReader(this.response, {
       requestMethod: request.method,
@@ -197,7 +197,7 @@ export class HttpExchange implements Carrier, ClientResponseHandler, IncomingBod
   }
 
   /** The response is over, or its connection. */
-  clientGone(): void {
+  clientDone(): void {
     if (this.attempts.isClosed) return
     this.attempts.close()
     this.options.slowBodies.forget(this)

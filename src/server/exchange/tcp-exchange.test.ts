@@ -76,7 +76,7 @@ function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | un
     flooded: () => events.push('flooded'),
     closed: () => events.push('closed'),
   })
-  client.once('close', () => exchange.clientGone())
+  client.once('close', () => exchange.clientDone())
   exchange.start(routeTo('', { kind: 'connection' }))
   return { port, client, upstream, exchange, transport, events }
 }
@@ -216,7 +216,7 @@ test('TcpExchange: a client that left as its service was reached counts as gone'
 test('TcpExchange: a stop breaks the connection off, and the service gets what was sent', () => {
   const { upstream, transport, exchange } = asked()
   upstream.stream.opened()
-  exchange.vanish()
+  exchange.disappear()
   expect(upstream.stream.calls).toEqual(['open', 'finish'])
   expect(transport.closeCode).toBe(4_001)
 })

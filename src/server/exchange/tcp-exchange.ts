@@ -3,13 +3,13 @@ import type { CountedConnection } from '../../metrics/connection-metrics.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { InFlight } from '../../net/http/server-connection.ts'
-import type { ClientConnection } from '../../net/socket/vanished-clients.ts'
+import type { ClientConnection } from '../../net/socket/disappeared-clients.ts'
 import type { MessageTransport } from '../../websocket/message-transport.ts'
 import { WebSocketStream } from '../../websocket/tcp-stream.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
-import type { Carrier } from '../routing/carrier.ts'
+import type { ClientExchange } from '../routing/client-exchange.ts'
 import { lateResponse } from '../routing/failure.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
@@ -56,7 +56,7 @@ type State =
  *      │  └──┼────────┼─ no upstream: error response ─▶
  *      └─────┴────────┘ failed, and another may be tried
  */
-export class TcpExchange implements Carrier, InFlight, ClientConnection, CountedConnection {
+export class TcpExchange implements ClientExchange, InFlight, ClientConnection, CountedConnection {
   private readonly socket: Socket
   private readonly waiting: WaitingSocket
   private readonly options: TcpExchangeOptions
@@ -106,13 +106,13 @@ export class TcpExchange implements Carrier, InFlight, ClientConnection, Counted
     this.attempts.refuse(errorResponse)
   }
 
-  vanish(): void {
+  disappear(): void {
     this.attempts.stream?.finish()
     this.client?.reset()
   }
 
   /** The client's socket is gone. */
-  clientGone(): void {
+  clientDone(): void {
     this.options.closed(this)
     this.attempts.close()
   }
@@ -121,7 +121,7 @@ export class TcpExchange implements Carrier, InFlight, ClientConnection, Counted
 
   begin(stream: Stream, _head: string, upstream: Upstream): void {
     this.halfCloses = this.options.halfCloses && upstream.halfCloses !== false
-    this.setState({ kind: upstream.confirms === true ? 'confirming' : 'opening' })
+    this.state = { kind: upstream.confirms === true ? 'confirming' : 'opening' }
     stream.flushOpen()
   }
 
@@ -135,7 +135,7 @@ export class TcpExchange implements Carrier, InFlight, ClientConnection, Counted
 
   sendErrorResponse(errorResponse: ErrorResponse): void {
     this.status = errorResponse.status
-    this.setState({ kind: 'closing' })
+    this.state = { kind: 'closing' }
     this.waiting.sendErrorResponse(errorResponse)
   }
 
@@ -190,11 +190,7 @@ export class TcpExchange implements Carrier, InFlight, ClientConnection, Counted
     const { halfCloses, options } = this
     const client = new WebSocketStream(transport, { halfCloses, flooded: options.flooded })
     const { fromB: fromTunnel } = spliceStreams(client, stream)
-    this.setState({ kind: 'spliced', client, fromTunnel })
+    this.state = { kind: 'spliced', client, fromTunnel }
     this.options.connected(this)
-  }
-
-  private setState(state: State): void {
-    this.state = state
   }
 }

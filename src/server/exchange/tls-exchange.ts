@@ -3,11 +3,11 @@ import type { CountedConnection } from '../../metrics/connection-metrics.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { closeGently } from '../../net/socket/close-gently.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
-import type { ClientConnection } from '../../net/socket/vanished-clients.ts'
+import type { ClientConnection } from '../../net/socket/disappeared-clients.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
-import type { Carrier } from '../routing/carrier.ts'
+import type { ClientExchange } from '../routing/client-exchange.ts'
 import { lateResponse } from '../routing/failure.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
@@ -36,7 +36,7 @@ const INTERNAL_ERROR = 80
  *     searching ─▶ begun ─reached─▶ spliced
  *         └─ no upstream: alert ──▶ closed
  */
-export class TlsExchange implements Carrier, ClientConnection, CountedConnection {
+export class TlsExchange implements ClientExchange, ClientConnection, CountedConnection {
   private readonly socket: Socket
   private readonly waiting: WaitingSocket
   private readonly options: TlsExchangeOptions
@@ -89,9 +89,9 @@ export class TlsExchange implements Carrier, ClientConnection, CountedConnection
     this.attempts.refuse(errorResponse)
   }
 
-  vanish(): void {
+  disappear(): void {
     if (this.splice === undefined) this.socket.destroy()
-    else this.splice.vanish()
+    else this.splice.disappear()
   }
 
   // Called by Attempts.

@@ -6,7 +6,7 @@ import {
   fakeUpstream,
   routeTo,
 } from '../../../test/support/fake-upstream.ts'
-import { VanishedClients, type ClientConnection } from '../../net/socket/vanished-clients.ts'
+import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
 import { UpgradeExchange } from './upgrade-exchange.ts'
 
 const TIMEOUT_MS = 10_000
@@ -33,7 +33,7 @@ function asked(
   const client = new FakeSocket()
   onTestFinished(() => void client.destroy())
   const kept: string[] = []
-  const connections = new VanishedClients<ClientConnection>()
+  const connections = new DisappearedClients<ClientConnection>()
   const fields = ['Upgrade', 'chat', 'Connection', 'Upgrade']
   const request = {
     protocol: 'HTTP/1.1' as const,
@@ -57,7 +57,7 @@ function asked(
     headBytesMax: 16_384,
     connections,
   })
-  client.once('close', () => exchange.clientGone())
+  client.once('close', () => exchange.clientDone())
   exchange.start(routeTo(HEAD))
   return {
     port,

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../http1/head/head-writer.ts'
-import { wantsUpgrade, withoutHopByHop } from '../../http1/hop-by-hop.ts'
+import { wantsUpgrade, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { type ResponseHandler, ResponseReader } from '../../http1/response-reader.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { type ErrorResponse, renderErrorResponse } from '../../net/http/error-response.ts'
@@ -11,13 +11,13 @@ import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import type { InFlight } from '../../net/http/server-connection.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
-import type { ClientConnection, VanishedClients } from '../../net/socket/vanished-clients.ts'
+import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { assert } from '../../std/assert.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ListenerChoice } from '../balancing/listener-choice.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
-import type { Carrier } from '../routing/carrier.ts'
+import type { ClientExchange } from '../routing/client-exchange.ts'
 import {
   lateResponse,
   malformedResponse,
@@ -41,7 +41,7 @@ export interface UpgradeExchangeOptions extends AttemptsOptions {
   readonly upgrade: string
   readonly headBytesMax: number
   /** Gets the connection while it speaks another protocol. */
-  readonly connections: Pick<VanishedClients<ClientConnection>, 'add' | 'remove'>
+  readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
 }
 
 type State =
@@ -60,7 +60,7 @@ type State =
  *        ├─────other response──▶ responding ──▶ kept, closing
  *        └─────error response──▶ closing
  */
-export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
+export class UpgradeExchange implements ClientExchange, InFlight, ClientConnection {
   private readonly socket: Socket
   private readonly options: UpgradeExchangeOptions
   private readonly reader: ResponseReader
@@ -117,13 +117,13 @@ export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
     return this.state.kind === 'spliced' ? this.state.splice.progress : 0
   }
 
-  vanish(): void {
+  disappear(): void {
     this.attempts.stream?.finish()
     abortSocket(this.socket)
   }
 
   /** The client's connection is closed. */
-  clientGone(): void {
+  clientDone(): void {
     this.options.connections.remove(this)
     this.attempts.close()
   }
@@ -147,12 +147,12 @@ export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
   sendErrorResponse(errorResponse: ErrorResponse): void {
     this.status = errorResponse.status
     this.responseFields = renderErrorResponse(errorResponse).fields
-    this.setState({ kind: 'closing' })
+    this.state = { kind: 'closing' }
     this.waiting.sendErrorResponse(errorResponse)
   }
 
   breakOff(): void {
-    this.setState({ kind: 'closing' })
+    this.state = { kind: 'closing' }
     abortSocket(this.socket)
   }
 
@@ -214,7 +214,7 @@ export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
     const keepsClient = framing.kind !== 'until-close' && this.waiting.isQuiet && mayKeep()
     const connection = ['Connection', keepsClient ? 'keep-alive' : 'close']
     const coding = isChunked ? ['Transfer-Encoding', 'chunked'] : []
-    this.setState({ kind: 'responding', isChunked, keepsClient })
+    this.state = { kind: 'responding', isChunked, keepsClient }
     this.writeHead(head, [...this.responseFields, ...connection, ...coding])
   }
 
@@ -225,10 +225,10 @@ export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
     attempts.stream?.end()
     if (state.isChunked) socket.write(encodeLastChunk(trailers))
     if (!state.keepsClient) {
-      this.setState({ kind: 'closing' })
+      this.state = { kind: 'closing' }
       return this.waiting.close()
     }
-    this.setState({ kind: 'kept' })
+    this.state = { kind: 'kept' }
     socket.off('drain', this.repay)
     // Else the responses for a client that reads nothing would pile up.
     socket.write('', () => {
@@ -250,7 +250,7 @@ export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
     socket.off('drain', this.repay)
     socket.setKeepAlive(true, CLIENT_PROBE_MS)
     const splice = new Splice(stream, socket)
-    this.setState({ kind: 'spliced', splice })
+    this.state = { kind: 'spliced', splice }
     this.options.connections.add(this)
     socket.resume()
     // The splice returns the credit for all that follows the head.
@@ -263,9 +263,5 @@ export class UpgradeExchange implements Carrier, InFlight, ClientConnection {
     const { owedBytes } = this
     this.owedBytes = 0
     if (owedBytes > 0) this.attempts.stream?.consumed(owedBytes)
-  }
-
-  private setState(state: State): void {
-    this.state = state
   }
 }

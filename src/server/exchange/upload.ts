@@ -1,5 +1,5 @@
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { assert } from '../../std/assert.ts'
 import type { Stream } from '../../yamux/session.ts'

@@ -48,7 +48,7 @@ export interface EntryCount {
   readonly deleted: number
 }
 
-/** Go's zero time: what the deployed Piko shows for a node that does not expire. */
+/** Go's zero time: what the Go Piko shows for a node that does not expire. */
 const NO_EXPIRY = '0001-01-01T00:00:00Z'
 
 /** The cluster as this node sees it, for operators. */

@@ -8,20 +8,20 @@ import { DENIALS } from '../../auth/denial.ts'
 import type { Denied as DeniedIdentity } from '../../auth/denial.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { TlsEndpoints } from '../../cluster/tls-endpoints.ts'
-import { isField, withoutField } from '../../http1/head/fields.ts'
-import type { Fields } from '../../http1/head/fields.ts'
+import { isField, withoutField } from '../../http/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import type { NetworkSet } from '../../net/limits/network-set.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import { ERROR_RESPONSES, badRequest } from '../../net/http/error-response.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
-import type { BlockedEndpoints } from '../tenants/blocked-endpoints.ts'
-import { endpointIdFlaw, routeKeyOf, tenantPrefix } from '../tenants/route-key.ts'
+import type { BlockedEndpoints } from '../policy/blocked-endpoints.ts'
+import { endpointIdError, routeKeyOf, tenantPrefix } from '../tenants/route-key.ts'
 import type { Release, TenantLimit, TenantQuotas } from '../tenants/quotas.ts'
 import type { ClientRequest } from '../edge/client-request.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
-import type { HostDirectory, HostTarget } from '../routing/host-directory.ts'
+import type { HostDirectory, HostTarget } from '../policy/host-directory.ts'
 
 /** A request that may be routed. */
 export interface Allowed {
@@ -171,8 +171,8 @@ export class AccessControl {
     }
     const namespace = tenantNamespaces ? tenantId : ''
     // A path can hold any name, also the route key of another tenant's endpoint.
-    const flaw = endpointIdFlaw(endpointId, namespace)
-    if (flaw !== undefined) return { request, errorResponse: badRequest(flaw) }
+    const error = endpointIdError(endpointId, namespace)
+    if (error !== undefined) return { request, errorResponse: badRequest(error) }
     const routeKey = routeKeyOf(namespace, endpointId)
     const denied = (errorResponse: ErrorResponse): Denied => ({ request, routeKey, errorResponse })
     if (blocked.has(routeKey)) return denied(ERROR_RESPONSES.blocked)
@@ -218,7 +218,7 @@ export async function onceDecided(
 ): Promise<void> {
   let isOver = false
   request.begin({
-    clientGone: () => {
+    clientDone: () => {
       isOver = true
     },
     refuse: (errorResponse) => {

@@ -7,7 +7,7 @@ import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { createSocketServer } from '../../net/http/socket-server.ts'
 import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
-import type { TickFlush } from '../../net/loop/tick-flush.ts'
+import type { TurnFlush } from '../../net/loop/turn-flush.ts'
 import { adoptConnection, boundPort, listen } from '../../net/socket/listen.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'
@@ -19,13 +19,13 @@ import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { AttemptsShared, RetryLimit, UpstreamSource } from '../routing/attempts.ts'
 import type { AccessControl } from './access-control.ts'
-import { ClientLogins } from './client-logins.ts'
+import { PinnedConnections } from './pinned-connections.ts'
 import { RequestDispatch } from './dispatch.ts'
 import type { DispatchParts } from './dispatch.ts'
 import { RequestIds } from '../edge/request-ids.ts'
 import { ProxyProtocol } from './proxy-protocol.ts'
 import { RefusedRequests } from './refused-requests.ts'
-import type { RequestJournal } from './request-journal.ts'
+import type { RequestTelemetry } from './request-telemetry.ts'
 import { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
 import { TcpRoute } from './tcp-route.ts'
@@ -43,9 +43,9 @@ export interface ProxyPortOptions {
   readonly access: AccessControl
   /** Decides which web pages may open TCP connections. */
   readonly origins: OriginCheck
-  readonly journal: RequestJournal
+  readonly telemetry: RequestTelemetry
   readonly tcpCounters: ConnectionCounters
-  readonly tick: TickFlush
+  readonly turn: TurnFlush
   readonly timer: CoarseTimer
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
@@ -66,7 +66,7 @@ export class ProxyPort {
   private readonly server: Server
   private readonly connections: ClientConnections
   private readonly timeouts: ClientTimeouts
-  private readonly logins: ClientLogins
+  private readonly pins: PinnedConnections
   private readonly routes: RequestRoutes
   private readonly tcp: TcpRoute
   private readonly requests: RequestDispatch
@@ -92,9 +92,9 @@ export class ProxyPort {
       timer,
       exceeded: (limit) => exceeded.note(`proxy.http.${limit}`),
     })
-    this.logins = new ClientLogins(connections, upstreams, config.connectionAuth)
+    this.pins = new PinnedConnections(connections, upstreams, config.connectionAuth)
     this.routes = new RequestRoutes(
-      { scheme: security ? 'https' : 'http', logins: this.logins, choices: options.choices },
+      { scheme: security ? 'https' : 'http', pins: this.pins, choices: options.choices },
       config,
     )
     const parts = this.dispatchParts(refused)
@@ -149,8 +149,8 @@ export class ProxyPort {
     this.edge = this.edgeSettings()
     this.routes.configure(config)
     this.balancers?.configure(config.trustedProxies)
-    this.logins.configure(config.connectionAuth)
-    this.options.journal.configure(config.accessLog)
+    this.pins.configure(config.connectionAuth)
+    this.options.telemetry.configure(config.accessLog)
     this.timeouts.configure(config.http)
     this.connections.configure(config)
   }
@@ -209,10 +209,10 @@ export class ProxyPort {
   }
 
   private createConnections(refused: RefusedRequests): ClientConnections {
-    const { config, tick, guard, exceeded } = this.options
+    const { config, turn, guard, exceeded } = this.options
     return new ClientConnections({
       settings: config,
-      tick,
+      turn,
       isLeaving: () => this.isLeaving,
       handler: {
         request: (request) => this.requests.dispatch(request),
@@ -228,12 +228,12 @@ export class ProxyPort {
   }
 
   private dispatchParts(refused: RefusedRequests): DispatchParts {
-    const { upstreams, retryAllowance, journal, tracer, access, guard } = this.options
+    const { upstreams, retryAllowance, telemetry, tracer, access, guard } = this.options
     return {
       shared: {
         upstreams,
         retryAllowance,
-        journal,
+        telemetry,
         tracer,
         waiting: new InFlightSet(),
         showsDetail: () => this.config.errorDetail,

@@ -12,7 +12,7 @@ import { receivedHead, refusedRequest } from '../edge/edge-request.ts'
 import type { ReceivedHead } from '../edge/edge-request.ts'
 import type { MalformedRequest } from '../edge/http1/http1-connection.ts'
 import { violationResponse } from '../edge/http1/violation-response.ts'
-import type { RequestJournal } from './request-journal.ts'
+import type { RequestTelemetry } from './request-telemetry.ts'
 
 /** Each reason is logged at most this often. */
 const LOG_INTERVAL_MS = 10_000
@@ -29,7 +29,7 @@ const LIMITS: Partial<Record<HttpViolationCode, Limit>> = {
 export type Refusal = Pick<ErrorResponse, 'status' | 'error'>
 
 export interface RefusedRequestsOptions {
-  readonly journal: RequestJournal
+  readonly telemetry: RequestTelemetry
   readonly exceeded: ExceededLimits
   readonly guard: PortGuard
   readonly metrics: Metrics
@@ -56,11 +56,11 @@ export class RefusedRequests {
 
   /** Counts a request whose head could be read, and which is refused. */
   request(head: ReceivedHead, socket: Socket, { status, error }: Refusal): void {
-    const { journal, exceeded } = this.options
+    const { telemetry, exceeded } = this.options
     const address = peerAddress(socket)
     if (status === 431) exceeded.note('proxy.http.max_headers', address)
     this.count(error, address, status !== 431)
-    journal.finished(journal.started(), {
+    telemetry.finished(telemetry.started(), {
       request: refusedRequest(head),
       routeKey: undefined,
       clientAddress: address,

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { fieldValue, type Fields } from '../../http1/head/fields.ts'
+import { fieldValue, type Fields } from '../../http/fields.ts'
 import { NetworkSet } from '../../net/limits/network-set.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { ListenerChoice } from '../balancing/listener-choice.ts'
@@ -9,7 +9,7 @@ import { withoutMcpTag } from '../balancing/session-fields.ts'
 import { forwardedHead, type ClientInfo } from '../edge/forwarded-head.ts'
 import type { Route } from '../routing/attempts.ts'
 import { clientAddress, type Allowed } from './access-control.ts'
-import type { ClientLogins } from './client-logins.ts'
+import type { PinnedConnections } from './pinned-connections.ts'
 import type { ProxyConfig } from './settings.ts'
 
 type RouteSettings = Pick<ProxyConfig, 'trustedProxies' | 'forwarded'>
@@ -17,22 +17,22 @@ type RouteSettings = Pick<ProxyConfig, 'trustedProxies' | 'forwarded'>
 export interface RequestRoutesOptions {
   /** Of the port. */
   readonly scheme: 'http' | 'https'
-  readonly logins: ClientLogins
+  readonly pins: PinnedConnections
   readonly choices: ListenerChoices
 }
 
 /** Makes the route of each request: its endpoint, and the head that the upstream receives. */
 export class RequestRoutes {
   private readonly scheme: 'http' | 'https'
-  private readonly logins: ClientLogins
+  private readonly pins: PinnedConnections
   private readonly choices: ListenerChoices
   private forwarded: ProxyConfig['forwarded']
   /** The load balancers whose word about a client counts. */
   trusted: NetworkSet
 
-  constructor({ scheme, logins, choices }: RequestRoutesOptions, settings: RouteSettings) {
+  constructor({ scheme, pins, choices }: RequestRoutesOptions, settings: RouteSettings) {
     this.scheme = scheme
-    this.logins = logins
+    this.pins = pins
     this.choices = choices
     this.forwarded = settings.forwarded
     this.trusted = new NetworkSet(settings.trustedProxies)
@@ -82,7 +82,7 @@ export class RequestRoutes {
       kind: 'request',
       triedNodes: new Set(),
       healthyOnly: false,
-      login: this.logins.of({ socket, mayBind, fields, client, routeKey }),
+      pinning: this.pins.of({ socket, mayBind, fields, client, routeKey }),
       choice,
       head: forwardedHead(forwarded, client, upgrade),
       rate,

@@ -10,7 +10,7 @@ import { proxyTlsSection, unchecked, unusedClientTlsSection } from '../../net/tl
 import { allowedOrigins } from '../../net/http/web-page-settings.ts'
 import { authSection, isAuthEnabled } from '../../auth/settings.ts'
 import { affinitySetting, routesSetting, unreachedRules } from '../balancing/settings.ts'
-import { hostRules, unreachableRules } from '../routing/host-settings.ts'
+import { hostRules, unreachableRules } from '../policy/host-settings.ts'
 
 /** The fields that agents read in a head, less those that Piko adds. */
 const RECEIVED_FIELDS_MAX = FIELDS_MAX - 10
@@ -66,7 +66,7 @@ export const proxySection = section(
       help:
         'Which fields about the client (X-Forwarded-* and the like) reach services from clients ' +
         'that are not in trusted_proxies. replace: none. append: X-Forwarded-For, with the ' +
-        "client's address at its end, as in the deployed Piko. trust: all, as from a trusted " +
+        "client's address at its end, as in the Go Piko. trust: all, as from a trusted " +
         'proxy.',
     }),
     hosts: hostRules,
@@ -84,7 +84,7 @@ export const proxySection = section(
         'Logins that belong to a connection (NTLM, Negotiate). direct: the login of a client ' +
         'that connects directly stays with its connection; a client behind a proxy logs in again ' +
         'with each request. always: also for clients behind trusted_proxies, if each of them has ' +
-        'its own connection. off: nodes do not handle such logins; agents of the deployed Piko ' +
+        'its own connection. off: nodes do not handle such logins; agents of the Go Piko ' +
         'then share them between clients.',
     }),
     tls: proxyTlsSection(

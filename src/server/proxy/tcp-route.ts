@@ -4,7 +4,7 @@ import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { peerAddress, proxyHeaderFor } from '../../net/socket/peer-address.ts'
 import { handshakeRefusal, refuseHandshake, WebSocketAcceptor } from '../../websocket/accept.ts'
 import type { HandshakeRequest } from '../../websocket/accept.ts'
-import { VanishedClients, type ClientConnection } from '../../net/socket/vanished-clients.ts'
+import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
 import { HALF_CLOSE_FIELD } from '../../websocket/tcp-stream.ts'
 import { writeUpgradeError } from '../tunnels/upstream-errors.ts'
 import type { UpstreamError } from '../tunnels/upstream-errors.ts'
@@ -46,7 +46,7 @@ interface AcceptedRequest extends TcpRequest {
 export class TcpRoute {
   private readonly options: TcpRouteOptions
   /** Also gets the connections that were upgraded: a shutdown treats them alike. */
-  readonly connections = new VanishedClients<ClientConnection>()
+  readonly connections = new DisappearedClients<ClientConnection>()
   private readonly acceptor = new WebSocketAcceptor<HandshakeRequest>()
   private readonly halfCloseAcceptor = new WebSocketAcceptor<HandshakeRequest>(() => ({
     [HALF_CLOSE_FIELD]: 'true',
@@ -124,7 +124,7 @@ export class TcpRoute {
       proxyHeader: proxyHeaderFor(socket),
       triedNodes: new Set(),
       healthyOnly: false,
-      login: undefined,
+      pinning: undefined,
       choice: routes.choiceOf(socket, routeKey, edgeRequest.fields),
       head: '',
       rate,
@@ -133,8 +133,8 @@ export class TcpRoute {
 
   private accountRefused(asked: TcpRequest, { status, error }: UpstreamError): void {
     const { decision, clientAddress } = asked
-    const { journal } = this.options.shared
-    journal.finished(journal.started(), {
+    const { telemetry } = this.options.shared
+    telemetry.finished(telemetry.started(), {
       request: decision.request,
       routeKey: decision.routeKey,
       clientAddress,

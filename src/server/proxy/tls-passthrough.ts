@@ -4,7 +4,7 @@ import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { addFirstStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
 import { peerAddress, proxyHeaderFor } from '../../net/socket/peer-address.ts'
-import type { ClientConnection, VanishedClients } from '../../net/socket/vanished-clients.ts'
+import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { type EdgeRequest, endpointOfHost } from '../edge/edge-request.ts'
 import { TlsExchange } from '../exchange/tls-exchange.ts'
 import type { AttemptsShared } from '../routing/attempts.ts'
@@ -19,7 +19,7 @@ export interface TlsPassthroughOptions {
   readonly hasCertificate: boolean
   readonly counters: ConnectionCounters
   /** The TCP connections of the port, for its shutdown. */
-  readonly connections: VanishedClients<ClientConnection>
+  readonly connections: DisappearedClients<ClientConnection>
   /** How long a ClientHello may take. */
   readonly helloMs: () => number
   /** How long the search for an upstream may take; 0 is no limit. */
@@ -133,7 +133,7 @@ export class TlsPassthrough {
       proxyHeader: proxyHeaderFor(socket),
       triedNodes: new Set(),
       healthyOnly: false,
-      login: undefined,
+      pinning: undefined,
       choice: routes.choiceOf(socket, decision.routeKey, []),
       head: '',
       rate: decision.rate,

@@ -1,4 +1,4 @@
-import { wantsUpgrade } from '../../http1/hop-by-hop.ts'
+import { wantsUpgrade } from '../../http/hop-by-hop.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { readEdgeRequest } from '../edge/edge-request.ts'
 import type { Http1Request } from '../edge/http1/http1-request.ts'

@@ -2,7 +2,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import type { ClusterNode } from '../../cluster/node.ts'
 import type { Logger } from '../../log/logger.ts'
 import { CodedError, describeError } from '../../std/errors.ts'
-import type { NodeCalls } from '../relay/node-calls.ts'
+import type { NodeCalls } from '../calls/node-calls.ts'
 import { DELETIONS_KEPT_MS, type NewRecord, RecordSet, type RecordPage } from './record-set.ts'
 import {
   isRecordKind,

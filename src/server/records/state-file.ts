@@ -46,12 +46,12 @@ export class StateFile {
     )
   }
 
-  /** The error for content that makes no sense. `flaw` must not quote it: it may hold keys. */
-  damaged(flaw: string): StateFileError {
+  /** The error for content that makes no sense. `error` must not quote it: it may hold keys. */
+  damaged(error: string): StateFileError {
     return new StateFileError(
       'damaged',
       `the state file ${this.path} cannot be read; move it away to begin without it, or restore ` +
-        `it from a backup: ${flaw}`,
+        `it from a backup: ${error}`,
     )
   }
 

@@ -1,8 +1,8 @@
 import { spliceStreams } from '../../mux/stream-splice.ts'
-import type { ClientConnection, VanishedClients } from '../../net/socket/vanished-clients.ts'
+import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import { DISREGARD } from '../upstreams/client-login.ts'
+import { DISREGARD } from '../upstreams/connection-pin.ts'
 import type { CarriedKind } from '../upstreams/upstream.ts'
 import { RelayVerdict } from './preamble.ts'
 import type { RelaySpan } from './relay-span.ts'
@@ -20,7 +20,7 @@ interface FirstResponseOptions {
   readonly hasSibling: () => boolean
   /** The upstream confirms connections. */
   readonly awaits: boolean
-  readonly connections: VanishedClients<ClientConnection>
+  readonly connections: DisappearedClients<ClientConnection>
   /** Of a request that is recorded. */
   readonly span: RelaySpan | undefined
 }
@@ -48,7 +48,7 @@ export class FirstResponse implements StreamHandler {
   private readonly kind: CarriedKind
   private readonly hasSibling: () => boolean
   private readonly awaits: boolean
-  private readonly connections: VanishedClients<ClientConnection>
+  private readonly connections: DisappearedClients<ClientConnection>
   private readonly span: RelaySpan | undefined
   private connection: RelayedConnection | undefined
   private joined: Joined | undefined

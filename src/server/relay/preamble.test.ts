@@ -24,10 +24,10 @@ test.each([
   [{ step: 'pinned', connectionId: ID }, 3],
   [{ step: 'single' }, 4],
   [{ step: 'over', connectionId: ID }, 5],
-] as const)('preamble: a login is read as it was written: %j', (login, kind) => {
-  const bytes = encodePreamble({ ...PLAIN, login })
+] as const)('preamble: a login is read as it was written: %j', (pinning, kind) => {
+  const bytes = encodePreamble({ ...PLAIN, pinning })
   expect(bytes[4]).toBe(kind)
-  const read = { kind: 'preamble', preamble: { ...PLAIN, login }, byteLength: bytes.length }
+  const read = { kind: 'preamble', preamble: { ...PLAIN, pinning }, byteLength: bytes.length }
   expect(decodePreamble(bytes)).toEqual(read)
   expect(decodePreamble(Buffer.concat([bytes, Buffer.from('GET')]))).toEqual(read)
   for (let length = 0; length < bytes.length; length++) {
@@ -49,8 +49,8 @@ const preambles: fc.Arbitrary<RelayPreamble> = fc.record({
 })
 
 test('preamble: a recorded request for a listener names both, also within a login', () => {
-  const login = { step: 'first', connectionId: ID } as const
-  const preamble = { ...PLAIN, login, trace: TRACE, listenerId: ID.replace('0', 'f') }
+  const pinning = { step: 'first', connectionId: ID } as const
+  const preamble = { ...PLAIN, pinning, trace: TRACE, listenerId: ID.replace('0', 'f') }
   const bytes = encodePreamble(preamble)
   expect(decodePreamble(bytes)).toEqual({ kind: 'preamble', preamble, byteLength: bytes.length })
   expect(decodePreamble(bytes.subarray(0, -1))).toEqual({ kind: 'more' })

@@ -14,7 +14,7 @@ export interface RelayPreamble {
   readonly clientAddress: string
   readonly kind: CarriedKind
   /** The request takes part in a login that belongs to the client's connection. */
-  readonly login?: RelayedLogin | undefined
+  readonly pinning?: RelayedPin | undefined
   /** The request is recorded, and this span caused it. */
   readonly trace?: SpanContext | undefined
   /** The only listener that may have the request (LocalUpstream.listenerId); without it, any. */
@@ -32,7 +32,7 @@ export interface RelayPreamble {
  * - over: the client's connection has ended; no request follows;
  * - single: nothing may be bound to the client's connection.
  */
-export type RelayedLogin =
+export type RelayedPin =
   | { readonly step: 'first' | 'pinned' | 'over'; readonly connectionId: string }
   | { readonly step: 'single'; readonly connectionId?: undefined }
 
@@ -50,8 +50,8 @@ const TEXTS = 3
 const KINDS: readonly CarriedKind[] = ['request', 'connection']
 
 /** Kinds of requests beyond those; only for nodes that announced the feature `connection-id`. */
-const LOGIN_KINDS = { first: 2, pinned: 3, single: 4, over: 5 } as const
-const LOGIN_STEPS = ['first', 'pinned', 'single', 'over'] as const
+const PIN_KINDS = { first: 2, pinned: 3, single: 4, over: 5 } as const
+const PIN_STEPS = ['first', 'pinned', 'single', 'over'] as const
 const CONNECTION_ID_BYTES = 16
 /** A call; only for nodes that announced `node-calls`. */
 const CALL_KIND = 6
@@ -100,14 +100,14 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   assert(longest <= TEXT_BYTES_MAX, 'names that are routed were measured where they came in')
   const address = Buffer.from(preamble.clientAddress).subarray(0, TEXT_BYTES_MAX)
   const texts = [endpoint, tenant, address]
-  const { trace, login, listenerId, proxyHeader } = preamble
+  const { trace, pinning, listenerId, proxyHeader } = preamble
   const bits =
     (trace === undefined ? 0 : TRACED) +
     (listenerId === undefined ? 0 : FOR_LISTENER) +
     (proxyHeader === undefined ? 0 : PROXIED)
   const header = [RELAY_VERSION, ...texts.map(({ length }) => length), kindOf(preamble) + bits]
   const traceIds = trace === undefined ? '' : trace.traceId + trace.spanId
-  const ids = (login?.connectionId ?? '') + traceIds + (listenerId ?? '')
+  const ids = (pinning?.connectionId ?? '') + traceIds + (listenerId ?? '')
   const last = proxyHeader === undefined ? [] : [Buffer.of(proxyHeader.length), proxyHeader]
   return Buffer.concat([Buffer.from(header), ...texts, Buffer.from(ids, 'hex'), ...last])
 }
@@ -123,12 +123,12 @@ export function encodeCallPreamble({ name, callerId }: CallPreamble): Uint8Array
   return Buffer.concat([Buffer.from(header), ...texts])
 }
 
-function kindOf({ kind, login }: RelayPreamble): number {
-  return login === undefined ? KINDS.indexOf(kind) : LOGIN_KINDS[login.step]
+function kindOf({ kind, pinning }: RelayPreamble): number {
+  return pinning === undefined ? KINDS.indexOf(kind) : PIN_KINDS[pinning.step]
 }
 
-function loginOf(kind: number, id: Uint8Array): RelayedLogin | undefined {
-  const step = LOGIN_STEPS[kind - LOGIN_KINDS.first]
+function pinOf(kind: number, id: Uint8Array): RelayedPin | undefined {
+  const step = PIN_STEPS[kind - PIN_KINDS.first]
   if (step === undefined || step === 'single') return step && { step }
   return { step, connectionId: hexOf(id) }
 }
@@ -138,7 +138,7 @@ function hexOf(bytes: Uint8Array): string {
 }
 
 function hasConnectionId(kind: number): boolean {
-  return kind >= LOGIN_KINDS.first && kind <= LOGIN_KINDS.over && kind !== LOGIN_KINDS.single
+  return kind >= PIN_KINDS.first && kind <= PIN_KINDS.over && kind !== PIN_KINDS.single
 }
 
 function traceOf(bytes: Uint8Array): SpanContext {
@@ -178,7 +178,7 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
     tenantId,
     clientAddress: text(HEADER_BYTES + endpoint + tenant, address),
     kind: KINDS[kind] ?? 'request',
-    login: loginOf(kind, bytes.subarray(textsEnd, idEnd)),
+    pinning: pinOf(kind, bytes.subarray(textsEnd, idEnd)),
     trace: isTraced ? traceOf(bytes.subarray(idEnd, traceEnd)) : undefined,
     listenerId: isForListener ? hexOf(bytes.subarray(traceEnd, listenerEnd)) : undefined,
     proxyHeader: isProxied

@@ -7,19 +7,19 @@ import {
   type MuxShared,
 } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
-import { VanishedClients, type ClientConnection } from '../../net/socket/vanished-clients.ts'
+import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
 import { describeError } from '../../std/errors.ts'
 import { DEFAULT_SESSION_CONFIG, type HeldBudget, type SessionConfig } from '../../yamux/config.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import { DISREGARD } from '../upstreams/client-login.ts'
+import { DISREGARD } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import { CallHandlers, type CallHandlersOptions } from './call-handlers.ts'
+import { CallHandlers, type CallHandlersOptions } from '../calls/call-handlers.ts'
 import type { RelayPreamble } from './preamble.ts'
 import type { RelayTracer } from './relay-span.ts'
 import { RelayUpstream, type ServiceUnreachable } from './relay-upstream.ts'
-import { RelayedLogins } from './relayed-logins.ts'
+import { RelayedPins } from './relayed-pins.ts'
 import { RelayedRequest, type RelayParts, type RelayWorkers } from './relayed-request.ts'
 
 /** Between nodes a silent peer is noticed sooner than by gossip. */
@@ -79,7 +79,7 @@ export class RelaySessions {
   private readonly outgoing = new Map<string, OutgoingSession>()
   private readonly incoming = new Set<IncomingSession>()
   /** TCP connections and upgraded ones that others relay here. */
-  private readonly connections = new VanishedClients<ClientConnection>()
+  private readonly connections = new DisappearedClients<ClientConnection>()
   /** For the requests of other nodes. */
   private readonly forNodes: RelayParts
   /** For those of other workers of this node: they go no further. */
@@ -93,7 +93,7 @@ export class RelaySessions {
     const { metrics, registry: upstreams, tracer, workers } = options
     this.calls = new CallHandlers({ ...options, ...workers })
     const { connections, calls } = this
-    const shared = { upstreams, logins: new RelayedLogins(), connections, tracer, calls }
+    const shared = { upstreams, pins: new RelayedPins(), connections, tracer, calls }
     const received = metrics.counter(
       'piko_upstreams_relayed_requests_total',
       'Requests and connections that other nodes relayed to this one.',

@@ -1,5 +1,5 @@
 import { endAndDiscard, type spliceStreams } from '../../mux/stream-splice.ts'
-import type { ClientConnection, VanishedClients } from '../../net/socket/vanished-clients.ts'
+import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
@@ -10,10 +10,10 @@ export type SplicedHandlers = ReturnType<typeof spliceStreams>
 export class RelayedConnection implements ClientConnection {
   private readonly relay: Stream
   private readonly tunnel: Stream
-  private readonly connections: VanishedClients<ClientConnection>
+  private readonly connections: DisappearedClients<ClientConnection>
   private hasServiceLeft = false
 
-  constructor(relay: Stream, tunnel: Stream, connections: VanishedClients<ClientConnection>) {
+  constructor(relay: Stream, tunnel: Stream, connections: DisappearedClients<ClientConnection>) {
     this.relay = relay
     this.tunnel = tunnel
     this.connections = connections
@@ -36,7 +36,7 @@ export class RelayedConnection implements ClientConnection {
     return this.tunnel.receivedBytes - this.relay.queuedBytes - this.tunnel.queuedBytes
   }
 
-  vanish(): void {
+  disappear(): void {
     this.tunnel.finish()
     this.relay.reset()
     this.over()

@@ -1,7 +1,7 @@
 import { UNKNOWN_CLIENT } from '../../first-bytes/proxy-header.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
-import type { ClientConnection, VanishedClients } from '../../net/socket/vanished-clients.ts'
+import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import {
   formatTraceparent,
   type SpanContext,
@@ -12,19 +12,19 @@ import type { ClusterNode } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import { withConnectionId } from '../upstreams/client-login.ts'
+import { withConnectionId } from '../upstreams/connection-pin.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
-import type { CallHandlers } from './call-handlers.ts'
+import type { CallHandlers } from '../calls/call-handlers.ts'
 import { FirstResponse, refuse } from './first-response.ts'
 import {
   decodePreamble,
   PREAMBLE_BYTES_MAX,
   RelayVerdict,
-  type RelayedLogin,
+  type RelayedPin,
   type RelayPreamble,
 } from './preamble.ts'
 import type { RelayTracer } from './relay-span.ts'
-import type { RelayedLogins } from './relayed-logins.ts'
+import type { RelayedPins } from './relayed-pins.ts'
 
 /** How many local upstreams are tried when one takes no more streams. */
 const PICKS_MAX = 8
@@ -32,9 +32,9 @@ const PICKS_MAX = 8
 /** The parts of the node that take what other nodes relay to it. */
 export interface RelayParts {
   readonly upstreams: EndpointRegistry
-  readonly logins: RelayedLogins
+  readonly pins: RelayedPins
   /** Gets the request while it is a connection: one of TCP, or an upgraded one. */
-  readonly connections: VanishedClients<ClientConnection>
+  readonly connections: DisappearedClients<ClientConnection>
   readonly tracer: RelayTracer | undefined
   /** Counts requests and connections, not calls. */
   readonly received: Counter | undefined
@@ -87,9 +87,9 @@ export class RelayedRequest implements StreamHandler {
       if (this.passOn(preamble)) return
       this.relay.consumed(byteLength)
       this.held = this.held.subarray(byteLength)
-      if (preamble.login?.step === 'over') return this.endLogin(preamble)
+      if (preamble.pinning?.step === 'over') return this.endPin(preamble)
       const isTraced = preamble.trace !== undefined && preamble.kind === 'request'
-      if (preamble.login === undefined && !isTraced) return this.handOver(preamble)
+      if (preamble.pinning === undefined && !isTraced) return this.handOver(preamble)
       this.preamble = preamble
       this.handOverWithLine(preamble)
     } else if (progress.kind === 'call') {
@@ -136,15 +136,15 @@ export class RelayedRequest implements StreamHandler {
   }
 
   /** Whether another upstream of this node may reach its service. */
-  private hasSibling({ routeKey, login, listenerId }: RelayPreamble): boolean {
+  private hasSibling({ routeKey, pinning, listenerId }: RelayPreamble): boolean {
     // A login that was begun belongs to one tunnel, and a session to one listener.
-    if (login?.step === 'pinned' || listenerId !== undefined) return false
+    if (pinning?.step === 'pinned' || listenerId !== undefined) return false
     const { upstreams, workers } = this.parts
     return upstreams.pick(routeKey) !== undefined || workers?.choice.hasSound(routeKey) === true
   }
 
   private handOver(preamble: RelayPreamble): void {
-    const { routeKey, kind, login, trace, proxyHeader } = preamble
+    const { routeKey, kind, pinning, trace, proxyHeader } = preamble
     const span = trace === undefined ? undefined : this.parts.tracer?.begin(trace, routeKey)
     for (let picks = 0; picks < PICKS_MAX; picks++) {
       const upstream = this.pick(preamble)
@@ -160,24 +160,24 @@ export class RelayedRequest implements StreamHandler {
       if (tunnel !== undefined) {
         const cause = kind === 'request' ? (span?.context ?? trace) : undefined
         if (upstream.readsProxyHeader === true) tunnel.write(proxyHeader ?? UNKNOWN_CLIENT)
-        return response.join(tunnel, this.requestFor(upstream, tunnel, { login, cause }))
+        return response.join(tunnel, this.requestFor(upstream, tunnel, { pinning, cause }))
       }
     }
     span?.ended('no upstream takes the request')
     refuse(this.relay, RelayVerdict.refused)
   }
 
-  private pick({ routeKey, login, listenerId }: RelayPreamble): LocalUpstream | undefined {
-    const { upstreams, logins } = this.parts
-    if (login !== undefined) return upstreams.pickFit(routeKey, logins.fitFor(login))
+  private pick({ routeKey, pinning, listenerId }: RelayPreamble): LocalUpstream | undefined {
+    const { upstreams, pins } = this.parts
+    if (pinning !== undefined) return upstreams.pickFit(routeKey, pins.fitFor(pinning))
     if (listenerId !== undefined) return upstreams.pickListener(routeKey, listenerId)
     return upstreams.pick(routeKey) ?? upstreams.pickEjected(routeKey)
   }
 
-  private endLogin(preamble: RelayPreamble): void {
+  private endPin(preamble: RelayPreamble): void {
     const upstream = this.pick(preamble)
     if (upstream !== undefined)
-      this.parts.logins.ended(upstream, preamble.login?.connectionId ?? '')
+      this.parts.pins.ended(upstream, preamble.pinning?.connectionId ?? '')
     refuse(this.relay, RelayVerdict.refused)
   }
 
@@ -190,11 +190,11 @@ export class RelayedRequest implements StreamHandler {
   private requestFor(
     upstream: LocalUpstream,
     tunnel: Stream,
-    { login, cause }: FieldsForAgent,
+    { pinning, cause }: FieldsForAgent,
   ): Uint8Array {
     const { held } = this
-    const connectionId = login?.connectionId
-    if (connectionId !== undefined) this.parts.logins.began(upstream, connectionId)
+    const connectionId = pinning?.connectionId
+    if (connectionId !== undefined) this.parts.pins.began(upstream, connectionId)
     const namesConnection =
       connectionId !== undefined && upstream.agent.features.has('connection-id')
     const namesCause = cause !== undefined && upstream.readsTrace === true
@@ -210,7 +210,7 @@ export class RelayedRequest implements StreamHandler {
 }
 
 interface FieldsForAgent {
-  readonly login: RelayedLogin | undefined
+  readonly pinning: RelayedPin | undefined
   /** The span that the agent's belong to. */
   readonly cause: SpanContext | undefined
 }

@@ -9,10 +9,10 @@ import {
 import { asRouteKey } from '../../cluster/route-key.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { YamuxErrorCode } from '../../yamux/errors.ts'
-import { ClientLogin, RequestLogin } from '../upstreams/client-login.ts'
+import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
 import { ByteRate } from '../upstreams/rate-limiter.ts'
 import { Attempts, type Route } from './attempts.ts'
-import type { Carrier } from './carrier.ts'
+import type { ClientExchange } from './client-exchange.ts'
 
 const TIMEOUT_MS = 10_000
 const HEAD = 'GET / HTTP/1.1\r\nHost: e\r\n\r\n'
@@ -27,8 +27,8 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-/** A carrier that writes the head alone, and notes its calls. */
-class NotingCarrier implements Carrier {
+/** A exchange that writes the head alone, and notes its calls. */
+class NotingCarrier implements ClientExchange {
   readonly attempts: Attempts
   readonly calls: string[] = []
   readonly errorResponses: ErrorResponse[] = []
@@ -54,7 +54,7 @@ class NotingCarrier implements Carrier {
     })
   }
 
-  begin: Carrier['begin'] = (stream, head) => void stream.write(Buffer.from(head, 'latin1'))
+  begin: ClientExchange['begin'] = (stream, head) => void stream.write(Buffer.from(head, 'latin1'))
   rewind = (): boolean => this.canRewind
   expired = (): void => {
     this.calls.push('expired')
@@ -68,7 +68,7 @@ class NotingCarrier implements Carrier {
   data = (): void => this.attempts.received()
   end = (): void => {}
   drain = (): void => {}
-  reset: Carrier['reset'] = (error) => this.attempts.failed(error)
+  reset: ClientExchange['reset'] = (error) => this.attempts.failed(error)
 }
 
 /** A request that was handed to the first of the upstreams. */
@@ -78,9 +78,9 @@ function started(
   route: Partial<Route> = {},
 ) {
   const port = new FakePort(...picks)
-  const carrier = new NotingCarrier(port, options)
-  carrier.attempts.start(routeTo(HEAD, route))
-  return { port, carrier, attempts: carrier.attempts }
+  const exchange = new NotingCarrier(port, options)
+  exchange.attempts.start(routeTo(HEAD, route))
+  return { port, exchange, attempts: exchange.attempts }
 }
 
 /** Some upstreams. */
@@ -101,9 +101,9 @@ test('Attempts: a request goes to the first upstream that takes a stream', () =>
 test('Attempts: upstreams that take no stream are picked a few times, not for ever', () => {
   const full = fakeUpstream()
   full.canOpen = false
-  const { port, carrier } = started([full])
+  const { port, exchange } = started([full])
   expect(port.healthyOnly.length).toBeLessThan(20)
-  expect(carrier.errorResponses).toMatchObject([{ status: 502, error: 'no available upstreams' }])
+  expect(exchange.errorResponses).toMatchObject([{ status: 502, error: 'no available upstreams' }])
 })
 
 test('Attempts: bytes of a request with a rate are paid for', () => {
@@ -115,8 +115,8 @@ test('Attempts: bytes of a request with a rate are paid for', () => {
 })
 
 test('Attempts: without an upstream, now or a moment ago, the response is 502 at once', () => {
-  const { port, carrier, attempts } = started([undefined])
-  expect(carrier.errorResponses).toMatchObject([{ status: 502, error: 'no available upstreams' }])
+  const { port, exchange, attempts } = started([undefined])
+  expect(exchange.errorResponses).toMatchObject([{ status: 502, error: 'no available upstreams' }])
   attempts.close()
   expect(port.outcomes).toMatchObject([
     { status: 502, attempts: 0, reason: 'no available upstreams' },
@@ -134,57 +134,57 @@ describe('what an upstream did not act on, or may be done twice, is sent again',
   ]
   test.each(CASES)('Attempts: %s behind %s: %s', (method, code, isSentAgain) => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-    const { carrier } = started([first, second], { method })
+    const { exchange } = started([first, second], { method })
     first.stream.fail(code)
     expect(second.streams.length).toBe(isSentAgain ? 1 : 0)
-    expect(carrier.errorResponses.length).toBe(isSentAgain ? 0 : 1)
+    expect(exchange.errorResponses.length).toBe(isSentAgain ? 0 : 1)
   })
 })
 
 test('Attempts: a request of which a byte of the response has come is not sent again', () => {
   const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-  const { carrier } = started([first, second])
+  const { exchange } = started([first, second])
   first.stream.send('HTTP/1.1 2')
   first.stream.fail('reset')
   expect(second.streams).toEqual([])
-  expect(carrier.errorResponses).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
+  expect(exchange.errorResponses).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
 })
 
 test('Attempts: a request whose bytes are not all kept is not sent again', () => {
   const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-  const { carrier } = started([first, second])
-  carrier.canRewind = false
+  const { exchange } = started([first, second])
+  exchange.canRewind = false
   first.stream.fail('refused')
   expect(second.streams).toEqual([])
-  expect(carrier.errorResponses).toHaveLength(1)
+  expect(exchange.errorResponses).toHaveLength(1)
 })
 
 test('Attempts: a request is handed to four upstreams at most', () => {
   const upstreams = several(5)
-  const { port, carrier, attempts } = started(upstreams)
+  const { port, exchange, attempts } = started(upstreams)
   for (const { stream } of upstreams.slice(0, 4)) stream.fail('reset')
   expect(upstreams.map(({ streams }) => streams.length)).toEqual([1, 1, 1, 1, 0])
-  expect(carrier.errorResponses).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
+  expect(exchange.errorResponses).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
   attempts.close()
   expect(port.outcomes).toMatchObject([{ attempts: 4 }])
 })
 
 test('Attempts: a retry that the budget denies is none', () => {
   const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-  const { port, carrier } = started([first, second])
+  const { port, exchange } = started([first, second])
   port.retriesLeft = 0
   first.stream.fail('declined')
   expect(second.streams).toEqual([])
-  expect(carrier.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
+  expect(exchange.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
 })
 
 test('Attempts: behind an unreachable service only healthy upstreams are picked, at once', () => {
   const first = fakeUpstream()
-  const { port, carrier } = started([first, undefined])
+  const { port, exchange } = started([first, undefined])
   first.stream.fail('declined')
   expect(port.healthyOnly).toEqual([false, true])
   // The endpoint is there, and its service is not: to wait would not help.
-  expect(carrier.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
+  expect(exchange.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
 })
 
 describe('waiting for an endpoint', () => {
@@ -199,22 +199,22 @@ describe('waiting for an endpoint', () => {
 
   test('Attempts: a request waits for an endpoint that had an upstream a moment ago', () => {
     const port = new FakePort(undefined)
-    port.vanished = true
-    const carrier = new NotingCarrier(port)
-    carrier.attempts.start(routeTo(HEAD))
+    port.disappeared = true
+    const exchange = new NotingCarrier(port)
+    exchange.attempts.start(routeTo(HEAD))
     const upstream = fakeUpstream()
     vi.advanceTimersByTime(HOLD_MS - 1)
-    expect(carrier.errorResponses).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
     port.appear(upstream)
     expect(upstream.stream.written).toBe(HEAD)
   })
 
   test('Attempts: a request whose upstream is lost waits for its replacement', () => {
-    const { port, carrier, second } = lost()
+    const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS - 1)
     port.appear(second)
     expect(second.stream.written).toBe(HEAD)
-    expect(carrier.errorResponses).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
   })
 
   test('Attempts: nodes that failed before a wait are tried again behind it', () => {
@@ -229,7 +229,7 @@ describe('waiting for an endpoint', () => {
   })
 
   test('Attempts: a request whose upstream is lost again while it waited waits on', () => {
-    const { port, carrier, second } = lost()
+    const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS / 2)
     port.appear(second)
     port.appear(undefined)
@@ -238,41 +238,43 @@ describe('waiting for an endpoint', () => {
     const third = fakeUpstream()
     port.appear(third)
     expect(third.streams).toHaveLength(1)
-    expect(carrier.errorResponses).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
   })
 
   test('Attempts: a node that has no upstream after all ends no wait', () => {
-    const { port, carrier, second } = lost()
+    const { port, exchange, second } = lost()
     port.appear(undefined)
-    expect(carrier.errorResponses).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
     port.appear(second)
     expect(second.streams).toHaveLength(1)
   })
 
   test('Attempts: all waits of a request together take no longer than one may', () => {
-    const { port, carrier, second } = lost()
+    const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS / 2)
     port.appear(second)
     port.appear(undefined)
     second.stream.fail('reset')
     vi.advanceTimersByTime(HOLD_MS / 2 - 1)
-    expect(carrier.errorResponses).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
     vi.advanceTimersByTime(1)
-    expect(carrier.errorResponses).toMatchObject([{ status: 502, error: 'no available upstreams' }])
+    expect(exchange.errorResponses).toMatchObject([
+      { status: 502, error: 'no available upstreams' },
+    ])
   })
 
   test('Attempts: a request that has waited as long as it may is not held again', () => {
     const port = new FakePort(undefined)
-    port.vanished = true
-    const carrier = new NotingCarrier(port)
-    carrier.attempts.start(routeTo(HEAD))
+    port.disappeared = true
+    const exchange = new NotingCarrier(port)
+    exchange.attempts.start(routeTo(HEAD))
     vi.advanceTimersByTime(HOLD_MS - 1)
     const upstream = fakeUpstream()
     port.appear(upstream)
     vi.advanceTimersByTime(1)
     port.appear(undefined)
     upstream.stream.fail('reset')
-    expect(carrier.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
+    expect(exchange.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
   })
 
   test('Attempts: a client that left while its request waited gets no upstream', () => {
@@ -286,61 +288,61 @@ describe('waiting for an endpoint', () => {
 
 describe('logins that belong to the connection', () => {
   /** A request of a client connection, and how that connection was ended. */
-  function login(isPinned: boolean) {
+  function pinning(isPinned: boolean) {
     const ends: boolean[] = []
-    const client = new ClientLogin('0'.repeat(32), (atOnce) => ends.push(atOnce))
+    const client = new PinnedConnection('0'.repeat(32), (atOnce) => ends.push(atOnce))
     if (isPinned) client.pin(asRouteKey('e'), { kind: 'node', nodeId: 'n2' })
-    return { ends, client, login: new RequestLogin(asRouteKey('e'), client) }
+    return { ends, client, pinning: new PinnedRequest(asRouteKey('e'), client) }
   }
 
   test('Attempts: the upstream that took the request is where the connection has logged in', () => {
-    const { client, login: requestLogin } = login(false)
-    requestLogin.picked = { kind: 'node', nodeId: 'n3' }
+    const { client, pinning: pinnedRequest } = pinning(false)
+    pinnedRequest.picked = { kind: 'node', nodeId: 'n3' }
     const upstream = fakeUpstream()
-    started([upstream], {}, { login: requestLogin })
+    started([upstream], {}, { pinning: pinnedRequest })
     expect(client.pinOf(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'n3' })
   })
 
   test('Attempts: the head names the connection where the upstream reads its id', () => {
-    const { login: requestLogin } = login(false)
-    requestLogin.namesConnection = true
+    const { pinning: pinnedRequest } = pinning(false)
+    pinnedRequest.namesConnection = true
     const upstream = fakeUpstream()
-    started([upstream], {}, { login: requestLogin })
+    started([upstream], {}, { pinning: pinnedRequest })
     expect(upstream.stream.written).toContain(`x-piko-connection-id: ${'0'.repeat(32)}\r\n`)
   })
 
   test('Attempts: a pinned request whose upstream is gone ends the client’s connection', () => {
-    const { ends, login: requestLogin } = login(true)
-    const { carrier } = started([undefined], {}, { login: requestLogin })
+    const { ends, pinning: pinnedRequest } = pinning(true)
+    const { exchange } = started([undefined], {}, { pinning: pinnedRequest })
     expect(ends).toEqual([true])
-    expect(carrier.errorResponses).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
   })
 
   test('Attempts: a pinned request whose service is unreachable goes nowhere else', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-    const { carrier } = started([first, second], {}, { login: login(true).login })
+    const { exchange } = started([first, second], {}, { pinning: pinning(true).pinning })
     first.stream.fail('declined')
     expect(second.streams).toEqual([])
-    expect(carrier.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
+    expect(exchange.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
   })
 
   test('Attempts: a login that no agent of a served endpoint can keep is refused as such', () => {
     const port = new FakePort(undefined)
     port.served = true
-    const carrier = new NotingCarrier(port)
-    carrier.attempts.start(routeTo(HEAD, { login: login(false).login }))
-    expect(carrier.errorResponses).toMatchObject([
+    const exchange = new NotingCarrier(port)
+    exchange.attempts.start(routeTo(HEAD, { pinning: pinning(false).pinning }))
+    expect(exchange.errorResponses).toMatchObject([
       { error: expect.stringContaining('takes no NTLM or Negotiate login') },
     ])
   })
 
   test('Attempts: a login whose agent is lost does not wait for other agents', () => {
     const first = fakeUpstream()
-    const { port, carrier } = started([first], {}, { login: login(false).login })
+    const { port, exchange } = started([first], {}, { pinning: pinning(false).pinning })
     port.served = true
     port.appear(undefined)
     first.stream.fail('reset')
-    expect(carrier.errorResponses).toMatchObject([
+    expect(exchange.errorResponses).toMatchObject([
       { error: expect.stringContaining('takes no NTLM or Negotiate login') },
     ])
   })
@@ -349,11 +351,11 @@ describe('logins that belong to the connection', () => {
 describe('deadline', () => {
   test('Attempts: a request without a response in time is over, and its stream is reset', () => {
     const upstream = fakeUpstream()
-    const { port, carrier, attempts } = started([upstream])
+    const { port, exchange, attempts } = started([upstream])
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
-    expect(carrier.errorResponses).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
     vi.advanceTimersByTime(200)
-    expect(carrier.errorResponses).toMatchObject([{ status: 504 }])
+    expect(exchange.errorResponses).toMatchObject([{ status: 504 }])
     expect(upstream.stream.calls).toEqual(['reset'])
     expect(port.waiting.size).toBe(0)
     attempts.close()
@@ -362,43 +364,43 @@ describe('deadline', () => {
 
   test('Attempts: the time runs on from the first upstream, however many follow', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-    const { carrier } = started([first, second])
+    const { exchange } = started([first, second])
     vi.advanceTimersByTime(TIMEOUT_MS / 2)
     first.stream.fail('reset')
     vi.advanceTimersByTime(TIMEOUT_MS / 2 + 200)
-    expect(carrier.errorResponses).toMatchObject([{ status: 504 }])
+    expect(exchange.errorResponses).toMatchObject([{ status: 504 }])
   })
 
   test('Attempts: a request that is still coming has its time anew', () => {
-    const { carrier, attempts } = started([fakeUpstream()])
+    const { exchange, attempts } = started([fakeUpstream()])
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
     attempts.renewDeadline()
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
-    expect(carrier.errorResponses).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
     vi.advanceTimersByTime(200)
-    expect(carrier.errorResponses).toHaveLength(1)
+    expect(exchange.errorResponses).toHaveLength(1)
   })
 
   test('Attempts: a response that has begun may take for ever', () => {
-    const { port, carrier, attempts } = started([fakeUpstream()])
+    const { port, exchange, attempts } = started([fakeUpstream()])
     attempts.responding()
     attempts.renewDeadline()
     vi.advanceTimersByTime(100 * TIMEOUT_MS)
-    expect(carrier.calls).toEqual([])
+    expect(exchange.calls).toEqual([])
     expect(port.waiting.size).toBe(0)
   })
 
   test('Attempts: with a timeout of 0 a request waits for ever', () => {
-    const { carrier, attempts } = started([fakeUpstream()], { timeoutMs: 0 })
+    const { exchange, attempts } = started([fakeUpstream()], { timeoutMs: 0 })
     attempts.renewDeadline()
     vi.advanceTimersByTime(100 * TIMEOUT_MS)
-    expect(carrier.calls).toEqual([])
+    expect(exchange.calls).toEqual([])
   })
 })
 
 test('Attempts: the time runs only while no bytes leave the queue', () => {
   const upstream = fakeUpstream()
-  const { carrier } = started([upstream])
+  const { exchange } = started([upstream])
   for (let queuedBytes = 5; queuedBytes > 0; queuedBytes--) {
     Object.defineProperty(upstream.stream, 'queuedBytes', {
       value: queuedBytes,
@@ -406,28 +408,28 @@ test('Attempts: the time runs only while no bytes leave the queue', () => {
     })
     vi.advanceTimersByTime(TIMEOUT_MS - 1_000)
   }
-  expect(carrier.calls).toEqual([])
+  expect(exchange.calls).toEqual([])
   vi.advanceTimersByTime(2_200)
-  expect(carrier.calls).toEqual(['expired'])
+  expect(exchange.calls).toEqual(['expired'])
 })
 
 describe('end', () => {
   test('Attempts: a client that leaves before a response resets the stream, and counts 499', () => {
     const upstream = fakeUpstream()
-    const { port, carrier, attempts } = started([upstream])
+    const { port, exchange, attempts } = started([upstream])
     attempts.close()
     attempts.close()
     expect(upstream.stream.calls).toEqual(['reset'])
-    expect(carrier.calls).toEqual(['release'])
+    expect(exchange.calls).toEqual(['release'])
     expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
     expect(port.waiting.size).toBe(0)
   })
 
   test('Attempts: a client that leaves behind its whole response is none that broke off', () => {
     const upstream = fakeUpstream()
-    const { port, carrier, attempts } = started([upstream])
+    const { port, exchange, attempts } = started([upstream])
     attempts.responding()
-    carrier.status = 200
+    exchange.status = 200
     attempts.done()
     attempts.close()
     expect(upstream.stream.calls).toEqual([])
@@ -436,12 +438,12 @@ describe('end', () => {
 
   test('Attempts: an upstream that fails in the middle of a response breaks it off', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-    const { port, carrier, attempts } = started([first, second])
+    const { port, exchange, attempts } = started([first, second])
     attempts.received()
     attempts.responding()
-    carrier.status = 200
+    exchange.status = 200
     first.stream.fail('refused')
-    expect(carrier.calls).toEqual(['broken off'])
+    expect(exchange.calls).toEqual(['broken off'])
     expect(second.streams).toEqual([])
     attempts.close()
     expect(port.outcomes).toMatchObject([
@@ -459,13 +461,13 @@ describe('end', () => {
 
   test('Attempts: a request that is over is neither refused nor sent again', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-    const { carrier, attempts } = started([first, second])
+    const { exchange, attempts } = started([first, second])
     attempts.responding()
     attempts.done()
     attempts.refuse({ status: 502, error: 'late', kind: 'gateway' })
     first.stream.fail('refused')
-    expect(carrier.errorResponses).toEqual([])
-    expect(carrier.calls).toEqual([])
+    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.calls).toEqual([])
     expect(second.streams).toEqual([])
   })
 

@@ -1,6 +1,6 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { UNKNOWN_CLIENT } from '../../first-bytes/proxy-header.ts'
-import { isIdempotent } from '../../http1/idempotent.ts'
+import { isIdempotent } from '../../http/idempotent.ts'
 import {
   CLIENT_CLOSED,
   ERROR_RESPONSES,
@@ -16,11 +16,11 @@ import { describeError } from '../../std/errors.ts'
 import type { YamuxError, YamuxErrorCode } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
-import type { LoginPin } from '../upstreams/client-login.ts'
+import type { ConnectionPin } from '../upstreams/connection-pin.ts'
 import { PacedUpstream } from '../upstreams/paced-upstream.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
-import type { Carrier, Journal, Outcome } from './carrier.ts'
+import type { ClientExchange, RequestObserver, Outcome } from './client-exchange.ts'
 import { lostStream } from './failure.ts'
 import type { BalancedSearch } from './listener-router.ts'
 import type { RequestTrace, RequestTracer } from './request-trace.ts'
@@ -34,7 +34,7 @@ export interface UpstreamSource {
   /** The response to a request for which there is no upstream. */
   whyNone(search: BalancedSearch): ErrorResponse
   /** A client connection is over that had logged in to the endpoint. */
-  loginEnded(routeKey: RouteKey, pin: LoginPin, connectionId: string): void
+  pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void
   /** Whether the endpoint has upstreams, whatever they can carry. */
   isServed(routeKey: RouteKey): boolean
   /**
@@ -56,7 +56,7 @@ export interface RetryLimit {
 export interface AttemptsShared {
   readonly upstreams: UpstreamSource
   readonly retryAllowance: RetryLimit
-  readonly journal: Journal
+  readonly telemetry: RequestObserver
   /** Those that wait for the beginning of a response, and not for ever. */
   readonly waiting: InFlightSet<Attempts>
   /** Whether clients get the reason of a failure, and not its kind only. */
@@ -106,13 +106,13 @@ const UNTOUCHED: ReadonlySet<YamuxErrorCode> = new Set(['refused', 'declined'])
  * - received: bytes have come, and none was sent to the client
  * - responding: the head of the response is on its way to the client
  * - done: the client has its response or connection, and nothing more is expected of the upstream
- * - closed: the client's side is over, and the journal has the outcome
+ * - closed: the client's side is over, and the telemetry has the outcome
  */
 type State = 'searching' | 'waiting' | 'received' | 'responding' | 'done' | 'closed'
 
 /**
  * The life of a request, upgrade or TCP connection: finds an upstream, tries another when the
- * first fails, ends what takes too long, and keeps the account. Its Carrier moves the bytes.
+ * first fails, ends what takes too long, and keeps the account. Its ClientExchange moves the bytes.
  *
  *     start ─▶ searching ─taken─▶ waiting ─bytes─▶ received ─head─▶ responding ─▶ done ─▶ closed
  *               │ ▲  ▲               │                │                 │          ▲
@@ -124,7 +124,7 @@ type State = 'searching' | 'waiting' | 'received' | 'responding' | 'done' | 'clo
  * upstream.
  */
 export class Attempts implements Timed {
-  private readonly carrier: Carrier
+  private readonly exchange: ClientExchange
   private readonly options: AttemptsOptions
   private readonly startedMs: number
   private state: State = 'searching'
@@ -143,13 +143,13 @@ export class Attempts implements Timed {
   private lateMs = 0
   /** The bytes in the stream's queue at the last check. */
   private queuedBytes = 0
-  seat = 0
+  slot = 0
   dueMs = Number.POSITIVE_INFINITY
 
-  constructor(carrier: Carrier, options: AttemptsOptions) {
-    this.carrier = carrier
+  constructor(exchange: ClientExchange, options: AttemptsOptions) {
+    this.exchange = exchange
     this.options = options
-    this.startedMs = options.shared.journal.started()
+    this.startedMs = options.shared.telemetry.started()
   }
 
   /** Whether nothing more is expected of the upstream. */
@@ -179,24 +179,24 @@ export class Attempts implements Timed {
 
   /** Bytes of a response have come. */
   received(): void {
-    if (this.state === 'waiting') this.setState('received')
+    if (this.state === 'waiting') this.state = 'received'
   }
 
   /** The response goes out to the client. */
   responding(): void {
     this.stopDeadline()
-    this.setState('responding')
+    this.state = 'responding'
   }
 
   /** The client has its whole response, or its connection. */
   done(): void {
     this.stopDeadline()
-    this.setState('done')
+    this.state = 'done'
     this.trace?.responded()
-    if (this.carrier.status !== 101) return
+    if (this.exchange.status !== 101) return
     // An upgraded connection may last for days; its handshake is what is recorded.
     this.trace?.ended(this.outcome())
-    this.options.shared.journal.connected(this.startedMs, () => this.outcome())
+    this.options.shared.telemetry.connected(this.startedMs, () => this.outcome())
   }
 
   /** Bytes behind the response: spans of the agent, or nothing that can have a meaning. */
@@ -213,7 +213,7 @@ export class Attempts implements Timed {
       this.stream?.reset()
     }
     this.stopDeadline()
-    this.setState('closed')
+    this.state = 'closed'
     this.options.release?.()
     this.account()
   }
@@ -221,9 +221,9 @@ export class Attempts implements Timed {
   /** The stream was reset: tries another upstream if that is allowed. */
   failed(error: YamuxError): void {
     if (this.isOver) return
-    if (this.state === 'waiting' && this.maySendAgain(error) && this.carrier.rewind()) {
+    if (this.state === 'waiting' && this.maySendAgain(error) && this.exchange.rewind()) {
       this.stream = undefined
-      this.setState('searching')
+      this.state = 'searching'
       this.trace?.failed(describeError(error))
       if (this.retry(error)) return
     }
@@ -241,9 +241,9 @@ export class Attempts implements Timed {
     this.cause = cause
     this.reason = detail === undefined ? text : `${text}: ${detail}`
     this.stream?.reset(this.reason)
-    if (hasBegun) return this.carrier.breakOff()
+    if (hasBegun) return this.exchange.breakOff()
     const { shared, request } = this.options
-    this.carrier.sendErrorResponse({
+    this.exchange.sendErrorResponse({
       ...errorResponse,
       showsDetail: shared.showsDetail?.() === true,
       fields: { ...errorResponse.fields, ...idField(request) },
@@ -267,11 +267,7 @@ export class Attempts implements Timed {
       return
     }
     this.options.shared.waiting.remove(this)
-    this.carrier.expired()
-  }
-
-  private setState(state: State): void {
-    this.state = state
+    this.exchange.expired()
   }
 
   private get trace(): RequestTrace | undefined {
@@ -315,17 +311,17 @@ export class Attempts implements Timed {
   private retry({ code }: YamuxError): boolean {
     const { route } = this
     assert(route !== undefined, 'a stream was opened for a route')
-    const { login, routeKey } = route
+    const { pinning, routeKey } = route
     if (this.count >= ATTEMPTS_MAX) return false
     if (code === 'declined') {
       // The service is out of reach for the one agent that the client has logged in through.
-      if (login?.pin !== undefined) return false
+      if (pinning?.pin !== undefined) return false
       route.healthyOnly = true
       return this.attempt(route)
     }
     if (this.attempt(route)) return true
     const isServed = this.options.shared.upstreams.isServed(routeKey)
-    if (login === undefined || !isServed) return this.hold(route)
+    if (pinning === undefined || !isServed) return this.hold(route)
     this.giveUp(route)
     return true
   }
@@ -333,7 +329,7 @@ export class Attempts implements Timed {
   private attempt(route: Route): boolean {
     const { upstreams, retryAllowance } = this.options.shared
     const upstream = upstreams.pick(route)
-    if (upstream === undefined) return route.login?.abandon() === true
+    if (upstream === undefined) return route.pinning?.abandon() === true
     if (this.count > 0 && !retryAllowance.grant()) return false
     return this.open(route, upstream)
   }
@@ -343,7 +339,7 @@ export class Attempts implements Timed {
     let upstream: Upstream | undefined = first
     for (let picks = 0; picks < PICKS_MAX && upstream !== undefined; picks++) {
       const opener: Upstream = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
-      const stream = opener.open(this.carrier)
+      const stream = opener.open(this.exchange)
       if (stream !== undefined) {
         this.begin(route, stream, upstream)
         return true
@@ -353,16 +349,16 @@ export class Attempts implements Timed {
     return false
   }
 
-  private begin({ login, head, proxyHeader }: Route, stream: Stream, upstream: Upstream): void {
+  private begin({ pinning, head, proxyHeader }: Route, stream: Stream, upstream: Upstream): void {
     if (this.count === 0) this.startDeadline()
     this.count += 1
     this.stream = stream
     this.upstream = upstream
-    this.setState('waiting')
+    this.state = 'waiting'
     if (upstream.readsProxyHeader === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT)
-    const ownHead = login === undefined ? head : login.headOf(head)
-    this.carrier.begin(stream, this.trace?.attempted(ownHead, upstream) ?? ownHead, upstream)
-    login?.started()
+    const ownHead = pinning === undefined ? head : pinning.headOf(head)
+    this.exchange.begin(stream, this.trace?.attempted(ownHead, upstream) ?? ownHead, upstream)
+    pinning?.started()
   }
 
   /**
@@ -388,21 +384,21 @@ export class Attempts implements Timed {
 
   private account(): void {
     const outcome = this.outcome()
-    this.options.shared.journal.finished(this.startedMs, outcome)
+    this.options.shared.telemetry.finished(this.startedMs, outcome)
     this.trace?.ended(outcome)
   }
 
   private outcome(): Outcome {
-    const { carrier } = this
+    const { exchange } = this
     return {
       request: this.options.request,
       routeKey: this.options.routeKey,
       clientAddress: this.options.clientAddress,
       upstream: this.upstream?.nodeId ?? this.upstream?.remoteAddress,
-      status: carrier.status === 0 ? CLIENT_CLOSED.status : carrier.status,
-      responseFields: carrier.responseFields,
-      requestBytes: carrier.requestBytes,
-      responseBytes: carrier.responseBytes,
+      status: exchange.status === 0 ? CLIENT_CLOSED.status : exchange.status,
+      responseFields: exchange.responseFields,
+      requestBytes: exchange.requestBytes,
+      responseBytes: exchange.responseBytes,
       attempts: this.count,
       reason: this.reason,
       cause: this.cause,

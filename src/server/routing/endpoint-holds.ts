@@ -3,7 +3,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 const WAITING_PER_ENDPOINT_MAX = 256
 const WAITING_MAX = 4_096
 
-/** Requests for endpoints that vanished moments ago, waiting for them to come back. */
+/** Requests for endpoints that disappeared moments ago, waiting for them to come back. */
 export class EndpointHolds {
   private readonly waiting = new Map<RouteKey, Set<() => void>>()
   private readonly holdMs: number

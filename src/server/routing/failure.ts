@@ -1,5 +1,5 @@
 import { FAILURE_FIELD, parseFailure } from '../../announcement/service-failure.ts'
-import { fieldValue } from '../../http1/head/fields.ts'
+import { fieldValue } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
 import {

@@ -4,7 +4,7 @@ import { formatServiceCall } from '../../tracing/returned-spans.ts'
 import type { Span } from '../../tracing/span.ts'
 import type { TraceParent } from '../../tracing/trace-context.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
-import type { Outcome } from './carrier.ts'
+import type { Outcome } from './client-exchange.ts'
 import { RequestTracer, type RequestTrace } from './request-trace.ts'
 
 const HEAD = 'GET / HTTP/1.1\r\nhost: a.b\r\n\r\n'

@@ -13,7 +13,7 @@ import {
 } from '../../tracing/trace-context.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Upstream, UpstreamSearch } from '../upstreams/upstream.ts'
-import type { Outcome } from './carrier.ts'
+import type { Outcome } from './client-exchange.ts'
 
 /** The values that the semantic conventions have for each protocol. */
 const PROTOCOL_VERSIONS = { 'HTTP/1.0': '1.0', 'HTTP/1.1': '1.1', 'HTTP/2.0': '2' } as const

@@ -7,7 +7,7 @@ import { asRouteKey } from '../../cluster/route-key.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import type { RelayPreamble } from '../relay/preamble.ts'
 import type { ServiceUnreachable } from '../relay/relay-upstream.ts'
-import { ClientLogin, RequestLogin } from '../upstreams/client-login.ts'
+import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import { Router } from './router.ts'
@@ -180,7 +180,7 @@ test('Router: an endpoint is served by tunnels here and by other nodes', () => {
   expect(router.isServed(E)).toBe(true)
 })
 
-test('Router: the endpoint of a node that is lost has vanished recently', () => {
+test('Router: the endpoint of a node that is lost has disappeared recently', () => {
   const { router, table, join } = world()
   expect(router.mayAppear(search())).toBe(false)
   join('n2', 1)
@@ -213,10 +213,10 @@ test('Router: requests that wait are bounded, for each endpoint and in all', () 
 test('Router: a login goes to a node that keeps logins apart, with its connection', () => {
   const { router, join, relayed } = world()
   join('n2', 1, 'connection-id')
-  const login = new RequestLogin(E, new ClientLogin('0'.repeat(32), () => {}))
-  router.pick({ ...search(), login })
+  const pinning = new PinnedRequest(E, new PinnedConnection('0'.repeat(32), () => {}))
+  router.pick({ ...search(), pinning })
   expect(relayed).toMatchObject([
-    { preamble: { login: { step: 'first', connectionId: '0'.repeat(32) } } },
+    { preamble: { pinning: { step: 'first', connectionId: '0'.repeat(32) } } },
   ])
 })
 
@@ -224,12 +224,12 @@ test('Router: the end of a login is told to its node, on a session that stands',
   const { router, join, relayed, relayUpstream, sessions } = world()
   join('n2', 1, 'connection-id')
   const ended = (): void => {
-    router.loginEnded(E, { kind: 'node', nodeId: 'n2' }, '0'.repeat(32))
+    router.pinEnded(E, { kind: 'node', nodeId: 'n2' }, '0'.repeat(32))
   }
   ended()
   expect(relayed).toEqual([])
   sessions.add('n2')
   ended()
-  expect(relayed).toMatchObject([{ preamble: { login: { step: 'over' } } }])
+  expect(relayed).toMatchObject([{ preamble: { pinning: { step: 'over' } } }])
   expect(relayUpstream.streams).toHaveLength(1)
 })

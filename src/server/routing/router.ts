@@ -6,13 +6,13 @@ import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 import { SESSION_GONE } from '../balancing/listener-choice.ts'
-import { DISREGARD, type LoginPin } from '../upstreams/client-login.ts'
+import { DISREGARD, type ConnectionPin } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Upstream, UpstreamSearch } from '../upstreams/upstream.ts'
 import { EndpointHolds } from './endpoint-holds.ts'
 import { type BalancedSearch, ListenerRouter } from './listener-router.ts'
-import { LoginRouter } from './login-router.ts'
-import type { RelayedLogin, RelayPreamble } from '../relay/preamble.ts'
+import { PinRouter } from './pin-router.ts'
+import type { RelayedPin, RelayPreamble } from '../relay/preamble.ts'
 import type { RelaySessions } from '../relay/relay-sessions.ts'
 import type { ServiceUnreachable } from '../relay/relay-upstream.ts'
 
@@ -21,7 +21,7 @@ export interface RouterOptions {
   readonly table: ClusterTable
   readonly relays: Pick<RelaySessions, 'upstream' | 'leadsTo' | 'inFlight'>
   readonly metrics: Metrics
-  /** How long a request waits for an endpoint that vanished moments ago. */
+  /** How long a request waits for an endpoint that disappeared moments ago. */
   readonly holdMs: number
 }
 
@@ -35,7 +35,7 @@ export class Router {
   private readonly relays: RouterOptions['relays']
   private readonly holds: EndpointHolds
   private readonly remoteRequests: Family<Counter>
-  private readonly logins: LoginRouter
+  private readonly pins: PinRouter
   private readonly listeners: ListenerRouter
 
   constructor({ registry, table, relays, metrics, holdMs }: RouterOptions) {
@@ -56,11 +56,11 @@ export class Router {
       relay: (node, search, { id, unreachable }) =>
         this.send(node, search, { listenerId: id === '' ? undefined : id }, unreachable),
     })
-    this.logins = new LoginRouter({
+    this.pins = new PinRouter({
       registry,
       table,
-      relay: (node, search, login) => this.relay(node, search, login),
-      tell: (node, routeKey, login) => {
+      relay: (node, search, pinning) => this.relay(node, search, pinning),
+      tell: (node, routeKey, pinning) => {
         // No session is opened for it: a node without one has nothing to forget, or is gone.
         if (!this.relays.leadsTo(node.id)) return
         const preamble = {
@@ -68,7 +68,7 @@ export class Router {
           clientAddress: '',
           tenantId: '',
           kind: 'request',
-          login,
+          pinning,
         } as const
         this.relays.upstream(node, preamble, () => {}).open(DISREGARD)
       },
@@ -82,13 +82,13 @@ export class Router {
 
   /** See UpstreamSource. */
   mayAppear({ routeKey, choice }: BalancedSearch): boolean {
-    return choice?.isBound === true || this.table.vanishedRecently(routeKey, performance.now())
+    return choice?.isBound === true || this.table.disappearedRecently(routeKey, performance.now())
   }
 
   /** See UpstreamSource. */
-  whyNone({ routeKey, login, choice }: BalancedSearch): ErrorResponse {
+  whyNone({ routeKey, pinning, choice }: BalancedSearch): ErrorResponse {
     if (!this.isServed(routeKey)) return ERROR_RESPONSES.noUpstream
-    if (login !== undefined) return ERROR_RESPONSES.sharedLogin
+    if (pinning !== undefined) return ERROR_RESPONSES.sharedLogin
     if (choice?.isBound !== true) return ERROR_RESPONSES.noUpstream
     this.listeners.lost(choice)
     return SESSION_GONE
@@ -105,8 +105,8 @@ export class Router {
   }
 
   /** See UpstreamSource. */
-  loginEnded(routeKey: RouteKey, pin: LoginPin, connectionId: string): void {
-    this.logins.ended(routeKey, pin, connectionId)
+  pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void {
+    this.pins.ended(routeKey, pin, connectionId)
   }
 
   /** An endpoint got an upstream, here or on another node. */
@@ -116,8 +116,8 @@ export class Router {
 
   /** An upstream that could not reach its service just now is only picked without another one. */
   pick(search: BalancedSearch): Upstream | undefined {
-    const { routeKey, login, choice } = search
-    if (login !== undefined) return this.logins.pick(search, login)
+    const { routeKey, pinning, choice } = search
+    if (pinning !== undefined) return this.pins.pick(search, pinning)
     if (choice !== undefined) {
       const listeners = this.table.listeners.of(routeKey)
       if (listeners !== undefined) return this.listeners.pick(search, choice, listeners)
@@ -132,10 +132,10 @@ export class Router {
     return node === undefined ? undefined : this.relay(node, search)
   }
 
-  private relay(node: ClusterNode, search: UpstreamSearch, login?: RelayedLogin): Upstream {
+  private relay(node: ClusterNode, search: UpstreamSearch, pinning?: RelayedPin): Upstream {
     const { routeKey, triedNodes } = search
     triedNodes.add(node.id)
-    return this.send(node, search, { login }, (hasSibling) => {
+    return this.send(node, search, { pinning }, (hasSibling) => {
       if (hasSibling) triedNodes.delete(node.id)
       else this.table.serviceUnreachable(node.id, routeKey, performance.now())
     })
@@ -144,7 +144,7 @@ export class Router {
   private send(
     node: ClusterNode,
     { routeKey, clientAddress, kind, trace: recorded, proxyHeader: header }: UpstreamSearch,
-    part: Pick<RelayPreamble, 'login' | 'listenerId'>,
+    part: Pick<RelayPreamble, 'pinning' | 'listenerId'>,
     serviceUnreachable: ServiceUnreachable,
   ): Upstream {
     if (!node.isWorker) this.remoteRequests.with(node.id).inc()

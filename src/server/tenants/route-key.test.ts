@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { ROUTE_KEY_BYTES_MAX, endpointIdFlaw, routeKeyOf, shownName } from './route-key.ts'
+import { ROUTE_KEY_BYTES_MAX, endpointIdError, routeKeyOf, shownName } from './route-key.ts'
 
 test('RouteKey: without a tenant it is the endpoint id; each tenant has its own keys', () => {
   expect(routeKeyOf('', 'orders')).toBe('orders')
@@ -15,18 +15,18 @@ test('RouteKey: the compiler refuses an endpoint id in the place of a route key'
   expect(route('orders')).toBe('orders')
 })
 
-test('endpointIdFlaw: an id that spells the route key of a tenant is refused', () => {
-  expect(endpointIdFlaw(routeKeyOf('acme', 'orders'), '')).toBe(
+test('endpointIdError: an id that spells the route key of a tenant is refused', () => {
+  expect(endpointIdError(routeKeyOf('acme', 'orders'), '')).toBe(
     'endpoint id has control characters',
   )
-  expect(endpointIdFlaw('', '')).toBe('endpoint id is empty')
+  expect(endpointIdError('', '')).toBe('endpoint id is empty')
 })
 
-test('endpointIdFlaw: the limit holds for the bytes of the route key', () => {
-  expect(endpointIdFlaw('x'.repeat(ROUTE_KEY_BYTES_MAX), '')).toBeUndefined()
-  expect(endpointIdFlaw('ü'.repeat(128), '')).toBe('endpoint id is longer than 255 bytes')
-  expect(endpointIdFlaw('x'.repeat(250), 'acme')).toBeUndefined()
-  expect(endpointIdFlaw('x'.repeat(251), 'acme')).toBe(
+test('endpointIdError: the limit holds for the bytes of the route key', () => {
+  expect(endpointIdError('x'.repeat(ROUTE_KEY_BYTES_MAX), '')).toBeUndefined()
+  expect(endpointIdError('ü'.repeat(128), '')).toBe('endpoint id is longer than 255 bytes')
+  expect(endpointIdError('x'.repeat(250), 'acme')).toBeUndefined()
+  expect(endpointIdError('x'.repeat(251), 'acme')).toBe(
     'endpoint id is longer than 250 bytes, the limit for tenant acme',
   )
 })

@@ -16,7 +16,7 @@ const CONTROL_CHARACTERS = /\p{Cc}/u
 export const ROUTE_KEY_BYTES_MAX = 255
 
 /** What is wrong with an endpoint's id, for a 400; undefined when nothing is. */
-export function endpointIdFlaw(id: string, tenantId: string): string | undefined {
+export function endpointIdError(id: string, tenantId: string): string | undefined {
   if (id === '') return 'endpoint id is empty'
   if (CONTROL_CHARACTERS.test(id)) return 'endpoint id has control characters'
   if (Buffer.byteLength(routeKeyOf(tenantId, id)) <= ROUTE_KEY_BYTES_MAX) return undefined

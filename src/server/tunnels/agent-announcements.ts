@@ -37,9 +37,9 @@ export class AgentAnnouncements {
     const field = headers[AGENT_FIELD]
     if (typeof field !== 'string') return UNANNOUNCED
     const agent = parseAgent(field)
-    if (!('flaw' in agent)) return agent
+    if (!('error' in agent)) return agent
     this.ignored.inc()
-    this.logger.warn('x-piko-agent ignored', { ...about, reason: agent.flaw })
+    this.logger.warn('x-piko-agent ignored', { ...about, reason: agent.error })
     return UNANNOUNCED
   }
 

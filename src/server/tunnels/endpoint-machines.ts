@@ -39,7 +39,7 @@ export class EndpointMachines {
     about: Readonly<Record<string, string>>,
   ): () => void {
     const { name } = agent
-    // The deployed Piko's agents do not name their machine.
+    // The Go Piko's agents do not name their machine.
     if (name === '') return () => {}
     const machines = this.machines.get(routeKey) ?? new Map<string, number>()
     this.machines.set(routeKey, machines)

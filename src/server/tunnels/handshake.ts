@@ -7,13 +7,13 @@ import { allows } from '../../auth/grant.ts'
 import { ANY_HOST, covers } from '../../auth/host-grant.ts'
 import { whenKnown, type Identity, type PortGate } from '../../auth/port-gate.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { requestViolation } from '../../http1/request-rules.ts'
+import { requestViolation } from '../../http/request-rules.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
-import type { BlockedEndpoints } from '../tenants/blocked-endpoints.ts'
+import type { BlockedEndpoints } from '../policy/blocked-endpoints.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
-import { endpointIdFlaw, routeKeyOf } from '../tenants/route-key.ts'
+import { endpointIdError, routeKeyOf } from '../tenants/route-key.ts'
 import { movesFirst, type AgentAnnouncements } from './agent-announcements.ts'
 import type { Placement } from './placement.ts'
 import { tokenTerm } from './token-expiry.ts'
@@ -145,8 +145,8 @@ export class Handshake {
       if (grant !== undefined && !allows(grant, 'listen', endpointId)) {
         return DENIALS[gate.refuse({ refused: 'endpoint-not-permitted' }).refused]
       }
-      const flaw = endpointIdFlaw(endpointId, this.namespaceOf(tenantId))
-      if (flaw !== undefined) return { status: 400, error: flaw }
+      const error = endpointIdError(endpointId, this.namespaceOf(tenantId))
+      if (error !== undefined) return { status: 400, error: error }
       if (hosts === undefined) return { status: 400, error: `invalid ${HOSTS_FIELD}` }
       return this.refusalOfHosts(hosts, identity) ?? { endpointId, hosts, identity }
     })
@@ -241,8 +241,8 @@ function endpointOf(url: string): string | UpstreamError {
   }
   try {
     const endpointId = decodeURIComponent(segment)
-    const flaw = endpointIdFlaw(endpointId, '')
-    return flaw === undefined ? endpointId : { status: 400, error: flaw }
+    const error = endpointIdError(endpointId, '')
+    return error === undefined ? endpointId : { status: 400, error: error }
   } catch {
     return { status: 400, error: 'endpoint id is not valid percent-encoding' }
   }

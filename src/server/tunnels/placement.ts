@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { ListenerName } from './expected-listeners.ts'
 import type { TunnelSet } from './tunnel-set.ts'
-import type { DialledListeners } from './upstream-search.ts'
+import type { DialledListeners } from './upstream-demand.ts'
 
 /** In the response to a listener: the node that it has reached, percent-encoded. */
 const NODE_FIELD = 'x-piko-node'

@@ -8,7 +8,7 @@ import {
 } from '../../cluster/rebalance.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
-import { UpstreamSearch, type DialledListeners } from './upstream-search.ts'
+import { UpstreamDemand, type DialledListeners } from './upstream-demand.ts'
 
 /** How often a node compares itself with the others. */
 const INTERVAL_MS = 1_000
@@ -47,17 +47,17 @@ export interface WorkerUpstreams {
 
 /**
  * Sends upstreams to other nodes while this one has far more than its share, or while another node
- * seeks some (UpstreamSearch) and has no more than this one. Otherwise it evens out the workers.
+ * seeks some (UpstreamDemand) and has no more than this one. Otherwise it evens out the workers.
  */
 export class Rebalancer {
   private readonly options: RebalancerOptions
-  private readonly search: UpstreamSearch
+  private readonly search: UpstreamDemand
   private seeksUpstreams = false
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: RebalancerOptions) {
     this.options = options
-    this.search = new UpstreamSearch(options.listeners)
+    this.search = new UpstreamDemand(options.listeners)
   }
 
   start(): void {

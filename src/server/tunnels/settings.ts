@@ -59,7 +59,7 @@ const limitsSection = section(
       max: 65_536,
       reload: 'workers',
       help:
-        'How many of them may wait until the listener takes them. Listeners of the deployed ' +
+        'How many of them may wait until the listener takes them. Listeners of the Go ' +
         'Piko reset those above 256.',
     }),
     maxBufferedBytes: bytes({
@@ -108,7 +108,7 @@ export const upstreamSection = section(
       help: 'Address that listeners connect to.',
     }),
     advertiseAddr: address({
-      help: 'Accepted as in the deployed Piko; no other node needs the address of this port.',
+      help: 'Accepted as in the Go Piko; no other node needs the address of this port.',
     }),
     publicUrl: url({
       reload: true,
@@ -125,7 +125,7 @@ export const upstreamSection = section(
       implied: true,
       help:
         'Whether each tenant has endpoints of its own. Turned off, all tenants share one set of ' +
-        'names, as in the deployed Piko: a tenant can then register for the endpoint of another.',
+        'names, as in the Go Piko: a tenant can then register for the endpoint of another.',
     }),
     rebalance: rebalanceSection,
   },

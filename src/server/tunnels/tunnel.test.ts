@@ -26,7 +26,7 @@ const LIMITS: UpstreamLimits = {
   maxBufferedBytes: 1_048_576,
 }
 
-/** Both ends of a tunnel. A listener of the deployed Piko unless it moves first. */
+/** Both ends of a tunnel. A listener of the Go Piko unless it moves first. */
 class TunnelPair {
   readonly listener = new FakeListener()
   /** The events that the handler of the tunnel received. */
@@ -125,7 +125,7 @@ test('Tunnel: watchers learn that it is gone, unless they stopped watching', () 
   tunnel.watchGone(() => gone.push('first'))
   tunnel.watchGone(() => gone.push('second'))()
   settle()
-  listener.vanish()
+  listener.disappear()
   settle()
   expect(gone).toEqual(['first'])
   expect(events.at(-1)).toMatch(/^closed: /)
@@ -169,7 +169,7 @@ test('Tunnel: one that moves first is not cut before the node', () => {
   expect(pair.events).toEqual([])
 })
 
-test('Tunnel: an idle listener of the deployed Piko gets the end of its tunnel at once', () => {
+test('Tunnel: an idle listener of the Go Piko gets the end of its tunnel at once', () => {
   const pair = new TunnelPair()
   settle()
   pair.drain()
@@ -283,7 +283,7 @@ test('Tunnel: no timer is left when it is closed', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.drain()
-  pair.listener.vanish()
+  pair.listener.disappear()
   settle()
   expect(pair.events.at(-1)).toMatch(/^closed: /)
   expect(vi.getTimerCount()).toBe(0)

@@ -248,7 +248,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
 
   /**
    * Ends the tunnel with GoAway 2: after it, unlike other ends of a tunnel, every listener dials
-   * again at once, those of the deployed Piko included.
+   * again at once, those of the Go Piko included.
    */
   end(): void {
     this.conn.close(GoAwayCode.internalError, new YamuxError('closed', 'the node is leaving'))

@@ -2,7 +2,7 @@ import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { SpanContext } from '../../tracing/trace-context.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { LoginTunnel, RequestLogin } from './client-login.ts'
+import type { PinnableTunnel, PinnedRequest } from './connection-pin.ts'
 
 /** A target for requests: a tunnel to a listener, or a node that has such a tunnel. */
 export interface Upstream {
@@ -28,7 +28,7 @@ export interface Upstream {
 }
 
 /** An upstream that is connected to this node. */
-export interface LocalUpstream extends Upstream, LoginTunnel {
+export interface LocalUpstream extends Upstream, PinnableTunnel {
   /** The address and port of the tunnel's other end. */
   readonly remoteAddress: string
   /** The agent's announcement: the listener's id and the features of the agent. */
@@ -57,7 +57,7 @@ export interface UpstreamSearch {
   /** An upstream could not reach its service, so that others known to fail are left out. */
   healthyOnly?: boolean
   /** The request's part in a login that belongs to the client's connection. */
-  readonly login?: RequestLogin | undefined
+  readonly pinning?: PinnedRequest | undefined
   /** It is recorded; `attempt` is the span that an upstream's belong to. */
   trace?: { readonly attempt: SpanContext } | undefined
 }

@@ -1,6 +1,6 @@
-import type { NodeReport } from '../admin/api/cluster-operations.ts'
-import type { NodeLimitsDocument } from '../admin/api/limit-operations.ts'
-import { joinParts, type CapturePart } from '../captures/capture-log.ts'
+import type { NodeReport } from '../features/nodes/cluster-operations.ts'
+import type { NodeLimitsDocument } from '../features/limits/limit-operations.ts'
+import { joinParts, type CapturePart } from '../features/inspector/capture-log.ts'
 
 /** Makes one result of those of all processes of a node; that of the primary process is first. */
 type Merge = (results: readonly unknown[]) => unknown

@@ -6,7 +6,7 @@ import type { KeyChange } from './worker-messages.ts'
 
 /**
  * Tells the primary process what a worker has; that process is the member of the cluster. The
- * changes of one tick are one message.
+ * changes of one turn are one message.
  */
 export class WorkerAnnouncer implements Announcer {
   private readonly table: ClusterTable

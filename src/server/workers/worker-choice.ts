@@ -21,7 +21,7 @@ export class WorkerChoice {
   }
 
   /** Undefined: this one keeps it. It goes on only if this worker has no sound upstream for it. */
-  workerFor({ routeKey, login, listenerId }: RelayPreamble): ClusterNode | undefined {
+  workerFor({ routeKey, pinning, listenerId }: RelayPreamble): ClusterNode | undefined {
     const { registry } = this.parts
     const table = this.parts.table()
     const others = table.candidates(routeKey).filter(({ isWorker }) => isWorker)
@@ -32,7 +32,7 @@ export class WorkerChoice {
       const target = table.listeners.of(routeKey)?.targets.find(({ id }) => id === listenerId)
       return target?.nodes.find(({ isWorker }) => isWorker)
     }
-    const { connectionId } = login ?? {}
+    const { connectionId } = pinning ?? {}
     if (connectionId !== undefined) {
       const local = registry.has(routeKey) ? [table.localNode] : []
       const keeper = keeperOf(connectionId, [...others, ...local])

@@ -4,11 +4,11 @@ import type { NewEvent } from '../events/event.ts'
 import type { PortName, SharedPort } from '../limits/node-limits.ts'
 import type { PeerEvent } from '../peers/membership-events.ts'
 import type { SharedRecord } from '../records/record.ts'
-import type { CallResponse } from '../relay/call-handlers.ts'
+import type { CallResponse } from '../calls/call-handlers.ts'
 import type { CallPreamble } from '../relay/preamble.ts'
 import type { TenantUse } from '../tenants/quotas.ts'
 import type { ListenerName } from '../tunnels/expected-listeners.ts'
-import type { SheetJson } from '../usage/usage-sheet.ts'
+import type { BucketJson } from '../features/usage/usage-bucket.ts'
 
 /** A key that a worker advertises; without a value it advertises the key no more. */
 export interface KeyChange {
@@ -24,7 +24,7 @@ export type TableChange =
 
 /** What a worker needs to begin. */
 export interface WorkerOrders {
-  /** The settings of this worker (server/worker-settings.ts). */
+  /** The settings of this worker (server/node/worker-settings.ts). */
   readonly settings: object
   readonly nodeId: string
   /** With it, workers resume each other's TLS sessions. */
@@ -83,7 +83,7 @@ export interface WorkerMethods {
   call(call: { readonly name: string; readonly body: unknown }): Promise<unknown>
   metrics(body: null): Promise<MetricValues>
   /** What was used in this hour. */
-  usage(body: null): Promise<SheetJson>
+  usage(body: null): Promise<BucketJson>
   /** The steps of NodeTraffic. */
   leave(body: null): void
   stay(body: null): void
@@ -115,7 +115,7 @@ export interface PrimaryMethods {
   /** These listeners of the worker were asked to dial again, this node or another. */
   listenersAsked(listeners: readonly ListenerName[]): void
   /** The last usage of an hour. */
-  hourEnded(sheet: SheetJson): void
+  hourEnded(bucket: BucketJson): void
   /** Another node called this one. */
   nodeCalled(call: { readonly call: CallPreamble; readonly body: unknown }): Promise<CallResponse>
 }

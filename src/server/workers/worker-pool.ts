@@ -12,9 +12,9 @@ import type { NodeLimits } from '../limits/node-limits.ts'
 import type { Announcer } from '../peers/membership.ts'
 import type { PeerEvent } from '../peers/membership-events.ts'
 import type { SharedRecord } from '../records/record.ts'
-import type { CallHandlers } from '../relay/call-handlers.ts'
+import type { CallHandlers } from '../calls/call-handlers.ts'
 import type { TenantUse } from '../tenants/quotas.ts'
-import type { SheetJson } from '../usage/usage-sheet.ts'
+import type { BucketJson } from '../features/usage/usage-bucket.ts'
 import { ConnectionDispatch, type ConnectionTaker } from './connection-dispatch.ts'
 import { isMerged, mergeResults } from './merged-calls.ts'
 import { MergedKeys } from './merged-keys.ts'
@@ -42,7 +42,7 @@ export interface PoolNode {
   /** The settings of a worker, as they are now. */
   readonly settings: () => object
   readonly records: () => readonly SharedRecord[]
-  readonly hourEnded: (processId: string, sheet: SheetJson) => void
+  readonly hourEnded: (processId: string, bucket: BucketJson) => void
   /** Another node asks for a reconciliation of gossip. */
   readonly syncAsked: (socket: Socket) => void
   /** Whether listeners have to go to other nodes. */
@@ -281,7 +281,7 @@ export class WorkerPool {
           if (!worker.isRetiring) this.tenantsUsed(worker, usage)
         }),
       listenersAsked: (listeners) => this.workers.tell('listenersAsked', listeners, id),
-      hourEnded: (sheet) => node.hourEnded(id, sheet),
+      hourEnded: (bucket) => node.hourEnded(id, bucket),
       nodeCalled: async ({ call, body }) => calls.respond(call, body),
     }
   }

@@ -24,7 +24,7 @@ const RARE_STATES = [
   'a damaged packet was dropped',
   'a pause was longer than dead nodes are remembered',
   'a clock went backwards',
-  'requests waited for an endpoint that had vanished',
+  'requests waited for an endpoint that had disappeared',
   'a process waited for its id',
   'a process kept its id from another',
   'a process yielded its id to an older one',
@@ -85,12 +85,12 @@ function watchStep(step: Step, reached: (state: RareState) => void, world: World
     reached('a deletion was forgotten before a node behind a partition got it')
   }
   for (const { process: ended } of world.endings) {
-    const vanished = ended.connected.keys().next().value
+    const disappeared = ended.connected.keys().next().value
     if (
-      vanished !== undefined &&
-      process.table.vanishedRecently(asRouteKey(vanished), process.nowMs)
+      disappeared !== undefined &&
+      process.table.disappearedRecently(asRouteKey(disappeared), process.nowMs)
     ) {
-      reached('requests waited for an endpoint that had vanished')
+      reached('requests waited for an endpoint that had disappeared')
     }
   }
 }

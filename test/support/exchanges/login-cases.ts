@@ -122,7 +122,7 @@ export const LOGIN_CASES: ExchangeCases = {
   'an agent that does not keep logins apart gets none': async ({ owner, other, get, send }) => {
     const prefix = randomUUID()
     const endpointId = `${prefix}0`
-    // It announces nothing, like agents of the deployed Piko.
+    // It announces nothing, like agents of the Go Piko.
     await ManyTunnels.open(owner.addresses.upstream, 1, 1, prefix)
     await knowsEndpoint(other, owner.id, { endpointId })
     expect(await get({ 'x-piko-endpoint': endpointId })).toMatchObject({ status: 200, body: 'ok' })

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { callerFlaw } from './api-caller.ts'
+import { callerError } from './api-caller.ts'
 import type { Scope } from './operation.ts'
 
 /** The status of the refusal of a request with these fields; 200 for none. */
@@ -9,7 +9,7 @@ function statusOf(
   rules = { isOpen: true, isLoopbackPort: true },
 ): number {
   const rawHeaders = Object.entries(headers).flat()
-  return callerFlaw({ headers, rawHeaders }, scope, rules)?.status ?? 200
+  return callerError({ headers, rawHeaders }, scope, rules)?.status ?? 200
 }
 
 const LOCAL = { host: 'localhost:8002' }
@@ -24,19 +24,19 @@ test.each([
   [{ ...LOCAL, 'x-forwarded-for': '10.0.0.7' }, 403],
   [{ ...LOCAL, forwarded: 'for=10.0.0.7' }, 403],
   [{ ...LOCAL, via: '1.1 proxy' }, 403],
-])('callerFlaw: without keys, a write with the fields %j gets %i', (headers, status) => {
+])('callerError: without keys, a write with the fields %j gets %i', (headers, status) => {
   expect(statusOf('write', headers)).toBe(status)
   expect(statusOf('local', headers)).toBe(status)
   expect(statusOf('read', headers)).toBe(200)
 })
 
-test('callerFlaw: without keys, no caller of a public port is local', () => {
+test('callerError: without keys, no caller of a public port is local', () => {
   const rules = { isOpen: true, isLoopbackPort: false }
   expect(statusOf('write', LOCAL, rules)).toBe(403)
   expect(statusOf('read', LOCAL, rules)).toBe(200)
 })
 
-test('callerFlaw: with keys, the token has decided', () => {
+test('callerError: with keys, the token has decided', () => {
   const rules = { isOpen: false, isLoopbackPort: false }
   expect(statusOf('write', { host: 'node-1:8002' }, rules)).toBe(200)
 })
@@ -52,7 +52,7 @@ test.each([
   [{ ...LOCAL, 'sec-fetch-site': 'same-site' }, 403],
   // A proxy with TLS has changed the host.
   [{ ...LOCAL, 'sec-fetch-site': 'same-origin', origin: 'https://piko.example' }, 200],
-])('callerFlaw: a page with the fields %j gets %i', (headers, status) => {
+])('callerError: a page with the fields %j gets %i', (headers, status) => {
   for (const isOpen of [true, false]) {
     expect(statusOf('read', headers, { isOpen, isLoopbackPort: true })).toBe(status)
   }

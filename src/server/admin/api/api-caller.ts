@@ -21,7 +21,7 @@ const FOREIGN_PAGE =
  * before. Without keys every host that reaches the port is a caller, so that operations that show
  * requests or change something are for this machine only.
  */
-export function callerFlaw(
+export function callerError(
   request: OriginRequest,
   scope: Scope,
   { isOpen, isLoopbackPort }: CallerRules,

@@ -1,19 +1,19 @@
-import type { Operation } from './operation.ts'
+import type { BoundOperation } from './operation.ts'
 
 /** What every path of the API begins with. */
 export const API_PREFIX = '/api/v1'
 
 /** An operation and the names in the path that was asked for. */
-export interface FoundOperation<Source> {
-  readonly operation: Operation<Source>
+export interface FoundOperation {
+  readonly operation: BoundOperation
   readonly names: readonly (readonly [name: string, text: string])[]
 }
 
 /** Finds operations by method and path. */
-export class ApiRoutes<Source> {
-  private readonly routes: readonly { operation: Operation<Source>; pattern: RegExp }[]
+export class ApiRoutes {
+  private readonly routes: readonly { operation: BoundOperation; pattern: RegExp }[]
 
-  constructor(operations: readonly Operation<Source>[]) {
+  constructor(operations: readonly BoundOperation[]) {
     this.routes = operations.map((operation) => ({
       operation,
       pattern: patternOf(operation.path),
@@ -21,7 +21,7 @@ export class ApiRoutes<Source> {
   }
 
   /** The operation, or the methods that the path has; none for an unknown path. */
-  find(method: string, pathname: string): FoundOperation<Source> | { methods: readonly string[] } {
+  find(method: string, pathname: string): FoundOperation | { methods: readonly string[] } {
     const path = pathname.slice(API_PREFIX.length)
     const methods = new Set<string>()
     for (const { operation, pattern } of this.routes) {

@@ -4,18 +4,21 @@ import type { Logger } from '../../../log/logger.ts'
 import { sendErrorResponse } from '../../../net/http/error-response.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import { describeError } from '../../../std/errors.ts'
-import { callerFields, callerFlaw, type CallerRules } from './api-caller.ts'
+import { callerFields, callerError, type CallerRules } from './api-caller.ts'
 import { API_PREFIX, ApiRoutes, type FoundOperation } from './api-routes.ts'
 import { EventStream } from './event-stream.ts'
-import { ApiError, type ApiRequest, type Operation } from './operation.ts'
+import {
+  ApiError,
+  type ApiRequest,
+  type BoundOperation,
+  type DescribedOperation,
+} from './operation.ts'
 import { readParameters } from './parameters.ts'
 import { readJsonBody } from './request-body.ts'
-import { valueFlaw } from './value-flaw.ts'
+import { valueError } from './value-error.ts'
 
-export interface ApiOptions<Source> {
-  readonly operations: readonly Operation<Source>[]
-  /** The parts of the node that the operations read and change. */
-  readonly source: Source
+export interface ApiOptions {
+  readonly operations: readonly BoundOperation[]
   readonly rules: CallerRules
   readonly logger: Logger
 }
@@ -37,11 +40,11 @@ export interface AdmittedRequest {
  *     request ─▶ operation? ─▶ caller? ─▶ values? ─▶ respond ─▶ JSON
  *                   404, 405     403         400, 415            and an audit line for each write
  */
-export class Api<Source> {
-  private readonly options: ApiOptions<Source>
-  private readonly routes: ApiRoutes<Source>
+export class Api {
+  private readonly options: ApiOptions
+  private readonly routes: ApiRoutes
 
-  constructor(options: ApiOptions<Source>) {
+  constructor(options: ApiOptions) {
     this.options = options
     this.routes = new ApiRoutes(options.operations)
   }
@@ -68,12 +71,12 @@ export class Api<Source> {
   }
 
   private async perform(
-    { operation, names }: FoundOperation<Source>,
+    { operation, names }: FoundOperation,
     { request, response, url }: AdmittedRequest,
     tellAudit: (about: AuditFields) => void,
   ): Promise<unknown> {
-    const flaw = callerFlaw(request, operation.scope, this.options.rules)
-    if (flaw !== undefined) return flaw
+    const refusal = callerError(request, operation.scope, this.options.rules)
+    if (refusal !== undefined) return refusal
     const params = readParameters(operation.params ?? {}, names, 'the path')
     if (params instanceof ApiError) return params
     const query = readParameters(operation.query ?? {}, url.searchParams, 'the query')
@@ -86,7 +89,7 @@ export class Api<Source> {
     const asked: ApiRequest = { params, query, body, signal: gone.signal }
     try {
       if (operation.isStream) return this.stream(operation, asked, { request, response })
-      return await operation.respond(this.options.source, asked)
+      return await operation.respond(asked)
     } catch (error) {
       this.options.logger.error('api request failed', {
         operation: operation.id,
@@ -97,13 +100,13 @@ export class Api<Source> {
   }
 
   private stream(
-    { stream }: Operation<Source>,
+    { stream }: BoundOperation,
     asked: ApiRequest,
     { request, response }: Pick<AdmittedRequest, 'request' | 'response'>,
   ): ApiError | undefined {
     const last = request.headers['last-event-id']
     const events = new EventStream<unknown>(response, typeof last === 'string' ? last : undefined)
-    const refusal = stream(this.options.source, asked, events)
+    const refusal = stream(asked, events)
     if (refusal === undefined) events.start()
     else events.cancel()
     return refusal
@@ -111,7 +114,7 @@ export class Api<Source> {
 
   /** Who did what, from where, and with which outcome. */
   private audit(
-    { operation, names }: FoundOperation<Source>,
+    { operation, names }: FoundOperation,
     { request, identity }: AdmittedRequest,
     { result, about }: { readonly result: unknown; readonly about: AuditFields },
   ): void {
@@ -136,15 +139,15 @@ function targetFields(values: Readonly<Record<string, unknown>>): AuditFields {
 
 /** Writes have a JSON body, if only `{}`; reads have none. */
 async function bodyOf(
-  { scope, body }: Operation<never>,
+  { scope, body }: DescribedOperation,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<unknown> {
   if (scope !== 'write' && body === undefined) return undefined
   const value = await readJsonBody(request, response)
   if (value instanceof ApiError || body === undefined) return value
-  const flaw = valueFlaw(body.json, value, 'the body')
-  return flaw === undefined ? value : new ApiError(400, flaw)
+  const error = valueError(body.json, value, 'the body')
+  return error === undefined ? value : new ApiError(400, error)
 }
 
 function refuseRoute(response: ServerResponse, asked: string, methods: readonly string[]): void {

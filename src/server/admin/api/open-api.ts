@@ -1,5 +1,5 @@
 import { API_PREFIX } from './api-routes.ts'
-import type { Operation, Scope } from './operation.ts'
+import type { Scope, DescribedOperation } from './operation.ts'
 import { object, text, type JsonSchema, type Members } from './schema.ts'
 
 type Json = Readonly<Record<string, unknown>>
@@ -20,7 +20,7 @@ const errorSchema = object('Error', 'Why a request was refused.', {
 })
 
 /** The OpenAPI document (3.1) of the operations. */
-export function openApiDocument(operations: readonly Operation<never>[]): Json {
+export function openApiDocument(operations: readonly DescribedOperation[]): Json {
   const components = new Components()
   const paths: Record<string, Record<string, Json>> = {}
   for (const operation of operations) {
@@ -54,7 +54,7 @@ export function openApiDocument(operations: readonly Operation<never>[]): Json {
   }
 }
 
-function operationJson(operation: Operation<never>, components: Components): Json {
+function operationJson(operation: DescribedOperation, components: Components): Json {
   const { id, scope, summary, description, params = {}, query = {}, body, response } = operation
   const type = operation.isStream ? 'text/event-stream' : 'application/json'
   const about = operation.isStream

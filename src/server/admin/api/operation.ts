@@ -84,29 +84,36 @@ interface Streaming<
   ) => ApiError | undefined
 }
 
-/** An operation of the API. `Source` is the part of the node that it needs. */
-export interface Operation<in Source> extends OperationFacts<Members, Members, unknown> {
+/** An operation as the OpenAPI document describes it. */
+export interface DescribedOperation extends OperationFacts<Members, Members, unknown> {
   readonly response: Schema
   /** The responses of a stream are events. */
   readonly isStream: boolean
-  readonly respond: (source: Source, request: ApiRequest) => unknown
-  readonly stream: (
-    source: Source,
-    request: ApiRequest,
-    events: EventStream<unknown>,
-  ) => ApiError | undefined
+}
+
+/** An operation of the API. `Source` is the part of the node that it needs. */
+export interface Operation<in Source> extends DescribedOperation {
+  readonly bind: (source: Source) => BoundOperation
+}
+
+/** An operation of a running node. */
+export interface BoundOperation extends DescribedOperation {
+  readonly respond: (request: ApiRequest) => unknown
+  readonly stream: (request: ApiRequest, events: EventStream<unknown>) => ApiError | undefined
 }
 
 /** An operation with one JSON document as its response. */
 export function operation<Source, Result, Params extends Members, Query extends Members, Body>(
   facts: Responding<Source, Params, Query, Body, Result>,
 ): Operation<Source> {
-  const { respond } = facts
+  const described = { ...facts, isStream: false }
   return {
-    ...facts,
-    isStream: false,
-    respond: (source, request) => respond(source, request as ApiRequest<Params, Query, Body>),
-    stream: () => undefined,
+    ...described,
+    bind: (source) => ({
+      ...described,
+      respond: (request) => facts.respond(source, request as ApiRequest<Params, Query, Body>),
+      stream: () => undefined,
+    }),
   }
 }
 
@@ -114,13 +121,14 @@ export function operation<Source, Result, Params extends Members, Query extends 
 export function eventOperation<Source, Event, Params extends Members, Query extends Members>(
   facts: Streaming<Source, Params, Query, Event>,
 ): Operation<Source> {
-  const { stream, event } = facts
+  const described = { ...facts, response: facts.event, isStream: true }
   return {
-    ...facts,
-    response: event,
-    isStream: true,
-    respond: () => undefined,
-    stream: (source, request, events) =>
-      stream(source, request as ApiRequest<Params, Query, undefined>, events),
+    ...described,
+    bind: (source) => ({
+      ...described,
+      respond: () => undefined,
+      stream: (request, events) =>
+        facts.stream(source, request as ApiRequest<Params, Query, undefined>, events),
+    }),
   }
 }

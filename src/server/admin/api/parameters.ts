@@ -1,6 +1,6 @@
 import { ApiError } from './operation.ts'
 import { membersJson, type JsonSchema, type Members } from './schema.ts'
-import { valueFlaw } from './value-flaw.ts'
+import { valueError } from './value-error.ts'
 
 type Values = Readonly<Record<string, unknown>>
 
@@ -26,8 +26,8 @@ export function readParameters(
       configurable: true,
     })
   }
-  const flaw = valueFlaw(membersJson(members), values, at)
-  return flaw === undefined ? values : new ApiError(400, flaw)
+  const error = valueError(membersJson(members), values, at)
+  return error === undefined ? values : new ApiError(400, error)
 }
 
 function valueOf({ type, items = {} }: JsonSchema, text: string): unknown {

@@ -26,7 +26,7 @@ function connected(isLeaving = false) {
     requests.push(received)
     received.response.attach({ drained: () => {}, closed: () => {} })
     received.begin({
-      clientGone: () => void gone.push(received.head.target),
+      clientDone: () => void gone.push(received.head.target),
       refuse: (errorResponse) => received.refuse(errorResponse),
     })
   }
@@ -79,7 +79,7 @@ test('Http1Connection: a malformed body is refused once', async () => {
   onTestFinished(() => void client.destroy())
   let refusals = 0
   acceptFake(client, {
-    request: (request) => request.begin({ clientGone: () => {}, refuse: () => {} }),
+    request: (request) => request.begin({ clientDone: () => {}, refuse: () => {} }),
     malformed: ({ violation }) => {
       refusals += 1
       return violationResponse(violation.code)

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { BodyFraming } from '../../../http1/body/body-framing.ts'
-import type { Fields } from '../../../http1/head/fields.ts'
+import type { Fields } from '../../../http/fields.ts'
 import type { RequestHead } from '../../../http1/head/head-parser.ts'
 import { RequestReader } from '../../../http1/request-reader.ts'
 import type { RequestHandler } from '../../../http1/request-reader.ts'
@@ -12,7 +12,7 @@ import {
 } from '../../../net/http/error-response.ts'
 import { decodeLatin1 } from '../../../net/http/latin1.ts'
 import type { InFlightSet, Timed } from '../../../net/loop/in-flight-set.ts'
-import type { TickFlush } from '../../../net/loop/tick-flush.ts'
+import type { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { closeGently } from '../../../net/socket/close-gently.ts'
 import { Http1Request } from './http1-request.ts'
 
@@ -25,7 +25,7 @@ export interface Http1Port {
   readonly idleMs: () => number
   /** Whether the node leaves: each new request is then the last of its connection. */
   readonly isLeaving: () => boolean
-  readonly tick: TickFlush
+  readonly turn: TurnFlush
   /** The connections that wait for the end of a head. */
   readonly heads: InFlightSet<Http1Connection>
   readonly handler: Http1Handler
@@ -103,7 +103,7 @@ export class Http1Connection implements RequestHandler, Timed {
   private isLast = false
   /** 0 until the first tick without a request. */
   private idleSinceMs = 0
-  seat = 0
+  slot = 0
   dueMs = Number.POSITIVE_INFINITY
 
   constructor(socket: Socket, port: Http1Port) {
@@ -156,7 +156,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.stopHeadDeadline()
     this.reader.stop()
     this.ahead = []
-    this.setState({ kind: 'closing' })
+    this.state = { kind: 'closing' }
     closeGently(this.socket)
   }
 
@@ -185,7 +185,7 @@ export class Http1Connection implements RequestHandler, Timed {
 
   /** Hands the socket over to another protocol. Returns the bytes behind the request. */
   detach(request: Http1Request): Buffer {
-    this.setState({ kind: 'detached', request })
+    this.state = { kind: 'detached', request }
     this.socket.off('data', this.onData).off('end', this.onEnd).off('drain', this.onDrain)
     this.socket.resume()
     return this.takeAhead()
@@ -205,7 +205,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.stopHeadDeadline()
     const request = new Http1Request(this, head, framing)
     this.isLast = !request.keepsConnection || this.port.isLeaving()
-    this.setState({ kind: 'inFlight', request })
+    this.state = { kind: 'inFlight', request }
     if (!request.asksForUpgrade) return this.port.handler.request(request)
     // Behind this read, when the bytes behind the request are known.
     process.nextTick(() => {
@@ -261,7 +261,7 @@ export class Http1Connection implements RequestHandler, Timed {
 
   private next(): void {
     this.idleSinceMs = 0
-    this.setState({ kind: 'idle' })
+    this.state = { kind: 'idle' }
     this.reader.next()
     if (this.socket.isPaused()) this.socket.resume()
     if (this.ahead.length > 0) this.read(this.takeAhead())
@@ -315,13 +315,13 @@ export class Http1Connection implements RequestHandler, Timed {
   private readonly onClose = (): void => {
     const { state } = this
     this.stopHeadDeadline()
-    this.setState({ kind: 'closed' })
-    if (state.kind === 'inFlight' || state.kind === 'detached') state.request.clientGone()
+    this.state = { kind: 'closed' }
+    if (state.kind === 'inFlight' || state.kind === 'detached') state.request.clientDone()
   }
 
   private awaitHead(): void {
     const limitMs = this.port.headMs()
-    this.setState({ kind: 'readingHead' })
+    this.state = { kind: 'readingHead' }
     if (limitMs === 0) return
     this.dueMs = performance.now() + limitMs
     this.port.heads.add(this)
@@ -331,9 +331,5 @@ export class Http1Connection implements RequestHandler, Timed {
     if (this.dueMs === Number.POSITIVE_INFINITY) return
     this.dueMs = Number.POSITIVE_INFINITY
     this.port.heads.remove(this)
-  }
-
-  private setState(state: State): void {
-    this.state = state
   }
 }

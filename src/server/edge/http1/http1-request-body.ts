@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
-import type { Fields } from '../../../http1/head/fields.ts'
+import type { Fields } from '../../../http/fields.ts'
 import type { RequestBody } from '../client-request.ts'
 
 /** How long a client may continue to send a body after it has received its whole response. */

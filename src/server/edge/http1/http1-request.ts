@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import type { BodyFraming } from '../../../http1/body/body-framing.ts'
-import { readConnection, type Connection } from '../../../http1/connection.ts'
-import { fieldValue } from '../../../http1/head/fields.ts'
+import { readConnection, type Connection } from '../../../http/connection.ts'
+import { fieldValue } from '../../../http/fields.ts'
 import type { RequestHead } from '../../../http1/head/head-parser.ts'
 import type { ErrorResponse } from '../../../net/http/error-response.ts'
 import type { Expectation } from '../../../net/http/http-server.ts'
@@ -60,7 +60,7 @@ export class Http1Request implements ClientRequest {
 
   begin(inFlight: InFlight): void {
     this.inFlight = inFlight
-    if (this.socket.destroyed) inFlight.clientGone()
+    if (this.socket.destroyed) inFlight.clientDone()
   }
 
   refuse(errorResponse: ErrorResponse): void {
@@ -89,12 +89,12 @@ export class Http1Request implements ClientRequest {
 
   responded(): void {
     this.isResponded = true
-    this.inFlight?.clientGone()
+    this.inFlight?.clientDone()
     this.connection.responded(this)
   }
 
-  clientGone(): void {
-    this.inFlight?.clientGone()
+  clientDone(): void {
+    this.inFlight?.clientDone()
   }
 
   /** The head as node:http has it, for the WebSocket handshake. */

@@ -2,7 +2,7 @@ import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import type { BodyFraming } from '../../../http1/body/body-framing.ts'
 import { CHUNK_TAIL, chunkLead, lastChunk } from '../../../http1/body/chunked-encoder.ts'
-import { isField, type Fields } from '../../../http1/head/fields.ts'
+import { isField, type Fields } from '../../../http/fields.ts'
 import type { ResponseHead } from '../../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../../http1/head/head-writer.ts'
 import {
@@ -11,7 +11,7 @@ import {
   type ErrorResponse,
 } from '../../../net/http/error-response.ts'
 import type { Expectation } from '../../../net/http/http-server.ts'
-import type { Flushable, TickFlush } from '../../../net/loop/tick-flush.ts'
+import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { abortSocket } from '../../../net/socket/abort-socket.ts'
 import type { ResponseWriter, ResponseWriterHandler, SentResponse } from '../client-request.ts'
 import type { ReceivedHead } from '../edge-request.ts'
@@ -19,7 +19,7 @@ import type { ReceivedHead } from '../edge-request.ts'
 /** Larger pieces of a body go to the socket at once, so that it tells when it is full. */
 const HELD_BYTES_MAX = 4_096
 
-/** So many bytes leave before the end of the tick: their credit keeps the upstream sending. */
+/** So many bytes leave before the end of the turn: their credit keeps the upstream sending. */
 const CORKED_BYTES_MAX = 96 * 1024
 
 /** Up to this size a response is copied into one buffer, which is cheaper than several writes. */
@@ -37,7 +37,7 @@ type Ending = 'none' | 'length' | 'chunked' | 'close'
 /** The connection that a response is written to. */
 export interface WritableConnection {
   readonly socket: Socket
-  readonly port: { readonly tick: TickFlush; readonly idleMs: () => number }
+  readonly port: { readonly turn: TurnFlush; readonly idleMs: () => number }
   /** Whether the connection closes behind this response. */
   readonly closesBehind: boolean
   /** No request is read behind the one in flight. */
@@ -139,7 +139,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     return !this.connection.socket.writableNeedDrain
   }
 
-  /** Several large pieces of one tick need one write to the operating system. */
+  /** Several large pieces of one turn need one write to the operating system. */
   private flushTogether(): void {
     const { socket } = this.connection
     if (socket.writableCorked === 0) socket.cork()
@@ -175,7 +175,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     else socket.destroy()
   }
 
-  flushTick(): void {
+  flushTurn(): void {
     this.isDue = false
     this.flush()
     this.connection.socket.uncork()
@@ -221,7 +221,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   private flushSoon(): void {
     if (this.isDue) return
     this.isDue = true
-    this.connection.port.tick.add(this)
+    this.connection.port.turn.add(this)
   }
 
   private flush(): void {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { fieldValue } from '../../../http1/head/fields.ts'
+import { fieldValue } from '../../../http/fields.ts'
 import { grpcErrorFields } from './grpc-error.ts'
 
 test.each([

@@ -1,4 +1,4 @@
-import { fieldValue, type Fields } from '../../../http1/head/fields.ts'
+import { fieldValue, type Fields } from '../../../http/fields.ts'
 import type { ErrorResponse } from '../../../net/http/error-response.ts'
 
 /** The gRPC status of each HTTP status with which Piko refuses requests. */

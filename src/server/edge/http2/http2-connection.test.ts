@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeSocket, settled } from '../../../../test/support/fake-socket.ts'
 import { frames, PREFACE } from '../../../../test/support/http2-frames.ts'
 import { http2Head } from '../../../../test/support/refused-http2-requests.ts'
-import { TickFlush } from '../../../net/loop/tick-flush.ts'
+import { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { Http2Connection } from './http2-connection.ts'
 import { Http2RequestBody } from './http2-request-body.ts'
 import { receiveStream } from './received-stream.ts'
@@ -33,7 +33,7 @@ function connected({ isRead = true } = {}) {
   const streams: ServerHttp2Stream[] = []
   const flooded = vi.fn<() => void>()
   const connection = new Http2Connection(socket.asSocket, LIMITS, {
-    tick: new TickFlush(),
+    turn: new TurnFlush(),
     handler: {
       request: (_connection, { stream }) => void streams.push(stream),
       flooded,
@@ -44,7 +44,7 @@ function connected({ isRead = true } = {}) {
   const send = (sent: readonly Uint8Array[]) => void socket.push(Buffer.concat(sent))
   let lastId = -1
   const newIds = (length: number) => Array.from({ length }, () => (lastId += 2))
-  /** Sends requests at once. Returns how many of them began in one tick at most. */
+  /** Sends requests at once. Returns how many of them began in one turn at most. */
   const burst = async (count: number): Promise<number> => {
     send(newIds(count).map(get))
     let most = 0
@@ -59,7 +59,7 @@ function connected({ isRead = true } = {}) {
   return { socket, connection, streams, flooded, send, newIds, burst }
 }
 
-test('Http2Connection: responses raise the requests per tick, and resets lower them', async () => {
+test('Http2Connection: responses raise the requests per turn, and resets lower them', async () => {
   const { connection, streams, send, burst } = connected()
   expect(await burst(40)).toBe(1)
   for (const stream of streams.splice(0)) stream.respond({}, { endStream: true })
@@ -250,7 +250,7 @@ async function lostInTrailers(isAborted: boolean): Promise<WeakRef<FakeSocket>> 
   socket.push(Buffer.concat([PREFACE, frames.settings(), post, trailers]))
   const streams: ServerHttp2Stream[] = []
   void new Http2Connection(socket.asSocket, LIMITS, {
-    tick: new TickFlush(),
+    turn: new TurnFlush(),
     handler: {
       request: (_connection, { stream }) => void streams.push(stream),
       flooded: () => {},

@@ -1,10 +1,10 @@
 import { constants, performServerHandshake } from 'node:http2'
 import type { ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
-import type { Fields } from '../../../http1/head/fields.ts'
+import type { Fields } from '../../../http/fields.ts'
 import type { InFlight } from '../../../net/http/server-connection.ts'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
-import type { TickFlush } from '../../../net/loop/tick-flush.ts'
+import type { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { errorCode } from '../../../std/errors.ts'
 import { queuedBytesOf } from '../../../net/socket/queued-bytes.ts'
 import { FloodMeter } from './flood-meter.ts'
@@ -42,7 +42,7 @@ export interface Http2ConnectionHandler {
 }
 
 export interface Http2ConnectionOptions {
-  readonly tick: TickFlush
+  readonly turn: TurnFlush
   readonly handler: Http2ConnectionHandler
 }
 
@@ -133,12 +133,12 @@ export class Http2Connection implements Ticking {
   private readonly controlFrames = new FloodMeter(CONTROL_FRAMES_MAX)
   private idleSinceMs = performance.now()
 
-  constructor(socket: Socket, limits: Http2Limits, { tick, handler }: Http2ConnectionOptions) {
+  constructor(socket: Socket, limits: Http2Limits, { turn, handler }: Http2ConnectionOptions) {
     this.socket = socket
     this.limits = limits
     this.handler = handler
     this.resets = new FloodMeter(limits.maxResets)
-    this.paced = new PacedSocket(socket, tick, {
+    this.paced = new PacedSocket(socket, turn, {
       cancelled: () => this.countReset(),
       controlFrames: (count) => this.countControlFrames(count),
       queued: (streamCount) => {
@@ -184,7 +184,7 @@ export class Http2Connection implements Ticking {
   /** `inFlight` handles the request of the stream from now on. */
   begin(stream: ServerHttp2Stream, inFlight: InFlight): void {
     const progress = this.requests.get(stream)
-    if (progress === undefined) return inFlight.clientGone()
+    if (progress === undefined) return inFlight.clientDone()
     progress.inFlight = inFlight
   }
 
@@ -275,7 +275,7 @@ export class Http2Connection implements Ticking {
     this.requests.delete(stream)
     this.shutdown.requestEnded()
     this.idleSinceMs = performance.now()
-    progress?.inFlight?.clientGone()
+    progress?.inFlight?.clientDone()
     const isReset = stream.aborted && progress?.isAborted === false
     if (!isReset) return this.paced.speedUp()
     this.paced.slowDown()

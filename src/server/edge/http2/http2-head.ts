@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
-import { isAllOfClass, TEXT, TOKEN } from '../../../http1/head/characters.ts'
-import { fieldValue, withoutField, type Fields } from '../../../http1/head/fields.ts'
+import { isAllOfClass, TEXT, TOKEN } from '../../../http/characters.ts'
+import { fieldValue, withoutField, type Fields } from '../../../http/fields.ts'
 import type { ReceivedHead } from '../edge-request.ts'
 
 /** Fields of HTTP/1.1 connections, which make an HTTP/2 request malformed (RFC 9113 §8.2.2). */
@@ -19,7 +19,7 @@ type PseudoField = (typeof PSEUDO_FIELDS)[number]
 interface HeadParts {
   readonly pseudo: Partial<Record<PseudoField, string>>
   readonly fields: Fields
-  flaw: string | undefined
+  error: string | undefined
 }
 
 /**
@@ -31,13 +31,13 @@ export function readHttp2Head(received: Readonly<Fields>, hasBody: boolean): Rec
   const parts = partsOf(received)
   const { pseudo, fields } = parts
   const { ':method': method = '', ':path': target = '', ':authority': authority } = pseudo
-  const flaw = parts.flaw ?? flawOfHead(pseudo, fields)
+  const error = parts.error ?? errorOfHead(pseudo, fields)
   if (authority !== undefined && fieldValue(fields, 'host') === undefined) {
     fields.unshift('host', authority)
   }
   const { ':protocol': upgrade } = pseudo
-  const head = { protocol: 'HTTP/2.0', method, target, fields, hasBody, flaw } as const
-  return upgrade === undefined || flaw !== undefined ? head : webSocketHead(head, upgrade)
+  const head = { protocol: 'HTTP/2.0', method, target, fields, hasBody, error } as const
+  return upgrade === undefined || error !== undefined ? head : webSocketHead(head, upgrade)
 }
 
 /**
@@ -47,30 +47,30 @@ export function readHttp2Head(received: Readonly<Fields>, hasBody: boolean): Rec
 function webSocketHead(head: ReceivedHead, upgrade: string): ReceivedHead {
   const key = randomBytes(16).toString('base64')
   const fields = [...withoutField(head.fields, 'sec-websocket-key'), 'sec-websocket-key', key]
-  const flaw = flawOfWebSocket(head, upgrade)
-  return { ...head, method: 'GET', fields, hasBody: false, flaw, upgrade }
+  const error = errorOfWebSocket(head, upgrade)
+  return { ...head, method: 'GET', fields, hasBody: false, error, upgrade }
 }
 
 /** The stream carries the other protocol, so the request has no body of its own. */
-function flawOfWebSocket({ method, fields }: ReceivedHead, upgrade: string): string | undefined {
+function errorOfWebSocket({ method, fields }: ReceivedHead, upgrade: string): string | undefined {
   if (method !== 'CONNECT') return ':protocol needs CONNECT'
   if (upgrade !== 'websocket') return 'unsupported protocol'
   return fieldValue(fields, 'content-length') === undefined ? undefined : 'invalid content-length'
 }
 
 function partsOf(received: Readonly<Fields>): HeadParts {
-  const parts: HeadParts = { pseudo: {}, fields: [], flaw: undefined }
+  const parts: HeadParts = { pseudo: {}, fields: [], error: undefined }
   const cookies: string[] = []
   for (let i = 0; i < received.length; i += 2) {
     const name = received[i] as string
     const value = received[i + 1] as string
     if (name.startsWith(':')) {
-      if (!isPseudoField(name)) parts.flaw ??= 'unknown pseudo-field'
+      if (!isPseudoField(name)) parts.error ??= 'unknown pseudo-field'
       else if (parts.pseudo[name] === undefined) parts.pseudo[name] = value
-      else parts.flaw ??= `more than one ${name}`
+      else parts.error ??= `more than one ${name}`
       continue
     }
-    parts.flaw ??= flawOfField(name, value)
+    parts.error ??= errorOfField(name, value)
     // One Cookie may come as several fields, and is one again in HTTP/1.1 (RFC 9113 §8.2.3).
     if (name === 'cookie') cookies.push(value)
     else parts.fields.push(name, value)
@@ -79,14 +79,14 @@ function partsOf(received: Readonly<Fields>): HeadParts {
   return parts
 }
 
-function flawOfField(name: string, value: string): string | undefined {
+function errorOfField(name: string, value: string): string | undefined {
   if (name === '' || !isAllOfClass(name, TOKEN) || !isAllOfClass(value, TEXT)) {
     return 'invalid header field'
   }
   return CONNECTION_FIELDS.has(name) ? `${name} is not allowed in HTTP/2` : undefined
 }
 
-function flawOfHead(pseudo: HeadParts['pseudo'], fields: Fields): string | undefined {
+function errorOfHead(pseudo: HeadParts['pseudo'], fields: Fields): string | undefined {
   const { ':method': method = '', ':path': target = '', ':scheme': scheme } = pseudo
   if (method === '' || !isAllOfClass(method, TOKEN)) return 'invalid method'
   if (scheme !== 'http' && scheme !== 'https') return 'unsupported scheme'

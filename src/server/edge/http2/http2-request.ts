@@ -1,10 +1,10 @@
 import type { ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
-import { fieldValue } from '../../../http1/head/fields.ts'
+import { fieldValue } from '../../../http/fields.ts'
 import type { ErrorResponse } from '../../../net/http/error-response.ts'
 import type { Expectation } from '../../../net/http/http-server.ts'
 import type { InFlight } from '../../../net/http/server-connection.ts'
-import type { TickFlush } from '../../../net/loop/tick-flush.ts'
+import type { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import type { ClientRequest } from '../client-request.ts'
 import type { ReceivedHead } from '../edge-request.ts'
 import { isGrpc } from './grpc-error.ts'
@@ -23,7 +23,7 @@ export class Http2Request implements ClientRequest {
 
   constructor(
     connection: Http2Connection,
-    { received, head, tick }: { received: ReceivedStream; head: ReceivedHead; tick: TickFlush },
+    { received, head, turn }: { received: ReceivedStream; head: ReceivedHead; turn: TurnFlush },
   ) {
     const { stream } = received
     this.connection = connection
@@ -33,7 +33,7 @@ export class Http2Request implements ClientRequest {
     const hasBytes = head.hasBody !== false || head.upgrade !== undefined
     this.body = new Http2RequestBody(connection, received, hasBytes)
     this.response = new Http2ResponseWriter(stream, {
-      tick,
+      turn,
       isGrpc: isGrpc(head.fields),
       abort: () => connection.abort(stream),
     })

@@ -4,17 +4,17 @@ import {
   type ServerStreamResponseOptions,
 } from 'node:http2'
 import type { BodyFraming } from '../../../http1/body/body-framing.ts'
-import type { Fields } from '../../../http1/head/fields.ts'
+import type { Fields } from '../../../http/fields.ts'
 import type { ResponseHead } from '../../../http1/head/head-parser.ts'
 import { renderErrorResponse, type ErrorResponse } from '../../../net/http/error-response.ts'
-import type { Flushable, TickFlush } from '../../../net/loop/tick-flush.ts'
+import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
 import type { ResponseWriter, ResponseWriterHandler, SentResponse } from '../client-request.ts'
 import { grpcErrorFields } from './grpc-error.ts'
 
 /** node:http2 throws for a higher status, which counts as a server error (RFC 9110 §15). */
 const STATUS_MAX = 599
 
-/** A head that waits for the end of the tick: a response without a body is one frame. */
+/** A head that waits for the end of the turn: a response without a body is one frame. */
 interface WaitingHead {
   readonly headers: OutgoingHttpHeaders
   /** Trailers may follow the body. */
@@ -22,7 +22,7 @@ interface WaitingHead {
 }
 
 export interface Http2ResponseWriterOptions {
-  readonly tick: TickFlush
+  readonly turn: TurnFlush
   /** The request is a gRPC call. */
   readonly isGrpc: boolean
   /** Resets the stream. */
@@ -88,15 +88,15 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     stream.respond(waitingHead.headers, { ...options, waitForTrailers })
   }
 
-  /** All pieces of a tick go to node:http2 in one call. */
+  /** All pieces of a turn go to node:http2 in one call. */
   private flushSoon(): void {
     if (this.isDue) return
     this.isDue = true
     this.stream.cork()
-    this.options.tick.add(this)
+    this.options.turn.add(this)
   }
 
-  flushTick(): void {
+  flushTurn(): void {
     this.isDue = false
     // The body may take minutes.
     if (this.isOpen) this.sendHead({ waitForTrailers: true })

@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import type { Flushable, TickFlush } from '../../../net/loop/tick-flush.ts'
+import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { FrameQueue, type FrameQueueHandler } from './frame-queue.ts'
 
 /** Other clients wait for at most so many requests of one connection. */
-const GROUPS_PER_TICK_MAX = 32
+const GROUPS_PER_TURN_MAX = 32
 
 export interface PacedSocketHandler extends FrameQueueHandler {
   /** Bytes have arrived, and so many new streams wait now. */
@@ -14,25 +14,25 @@ export interface PacedSocketHandler extends FrameQueueHandler {
 type Done = (error?: Error | null) => void
 
 /**
- * A client's socket as node:http2 sees it: a few groups of frames arrive per tick. On the socket
+ * A client's socket as node:http2 sees it: a few groups of frames arrive per turn. On the socket
  * itself node:http2 would read thousands of requests at once, while all other clients wait.
  *
- * A connection begins with one request per tick, which is what one of HTTP/1.1 gets.
+ * A connection begins with one request per turn, which is what one of HTTP/1.1 gets.
  */
 export class PacedSocket extends Duplex implements Flushable {
   private readonly socket: Socket
-  private readonly tick: TickFlush
+  private readonly turn: TurnFlush
   private readonly handler: PacedSocketHandler
   private readonly queue: FrameQueue
-  private groupsPerTick = 1
+  private groupsPerTurn = 1
   private isDue = false
   private isStopped = false
   private writeDone: Done | undefined
 
-  constructor(socket: Socket, tick: TickFlush, handler: PacedSocketHandler) {
+  constructor(socket: Socket, turn: TurnFlush, handler: PacedSocketHandler) {
     super()
     this.socket = socket
-    this.tick = tick
+    this.turn = turn
     this.handler = handler
     this.queue = new FrameQueue(handler)
     socket.on('data', (chunk: Buffer) => this.received(chunk)).resume()
@@ -46,14 +46,14 @@ export class PacedSocket extends Duplex implements Flushable {
     return this.queue.isCancelled(streamId)
   }
 
-  /** One more request may pass per tick. */
+  /** One more request may pass per turn. */
   speedUp(): void {
-    this.groupsPerTick = Math.min(this.groupsPerTick + 1, GROUPS_PER_TICK_MAX)
+    this.groupsPerTurn = Math.min(this.groupsPerTurn + 1, GROUPS_PER_TURN_MAX)
   }
 
-  /** One request less may pass per tick. */
+  /** One request less may pass per turn. */
   slowDown(): void {
-    this.groupsPerTick = Math.max(this.groupsPerTick - 1, 1)
+    this.groupsPerTurn = Math.max(this.groupsPerTurn - 1, 1)
   }
 
   /** node:http2 gets no more bytes, not even those that wait in this stream. It may still write. */
@@ -74,13 +74,13 @@ export class PacedSocket extends Duplex implements Flushable {
   private passSoon(): void {
     if (this.isDue || this.queue.isEmpty) return
     this.isDue = true
-    this.tick.add(this)
+    this.turn.add(this)
   }
 
-  flushTick(): void {
+  flushTurn(): void {
     this.isDue = false
     if (this.isStopped || this.isPaused()) return
-    for (const piece of this.queue.take(this.groupsPerTick)) this.push(piece)
+    for (const piece of this.queue.take(this.groupsPerTurn)) this.push(piece)
     if (!this.queue.isFull) this.socket.resume()
     this.passSoon()
   }

@@ -1,5 +1,5 @@
 import type { ServerHttp2Stream } from 'node:http2'
-import type { Fields } from '../../../http1/head/fields.ts'
+import type { Fields } from '../../../http/fields.ts'
 
 /** A request on its stream. */
 export interface ReceivedStream {

@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest'
+import { bringsBoundAuth, offersBoundAuth } from './connection-bound.ts'
+
+test.each(['NTLM TlRM', 'ntlm TlRM', 'Negotiate YII', 'NEGOTIATE\tYII', 'Nego2 x', 'CredSSP x'])(
+  'bringsBoundAuth: the login belongs to the connection: %s',
+  (credentials) => {
+    expect(bringsBoundAuth(['Host', 'a', 'AUTHORIZATION', credentials])).toBe(true)
+    expect(bringsBoundAuth(['Authorization', 'Basic x', 'Authorization', credentials])).toBe(true)
+    expect(bringsBoundAuth(['X-Other', credentials])).toBe(false)
+  },
+)
+
+test.each(['Basic TlRM', 'Bearer NTLM', 'Digest ntlm', 'NTLMx y', '', ' '])(
+  'bringsBoundAuth: the login belongs to the request: %s',
+  (credentials) => {
+    expect(bringsBoundAuth(['Authorization', credentials])).toBe(false)
+  },
+)
+
+test('offersBoundAuth: an offer is found among others, in one field or in several', () => {
+  const offers = (...values: string[]) =>
+    offersBoundAuth(values.flatMap((value) => ['Www-Authenticate', value]))
+  expect(offers('NTLM')).toBe(true)
+  expect(offers('Negotiate oYG2')).toBe(true)
+  expect(offers('Basic realm="a", negotiate,NTLM')).toBe(true)
+  expect(offers('Basic realm="a"', 'ntlm')).toBe(true)
+  expect(offers('Basic realm="ntlmish"', 'Bearer')).toBe(false)
+  expect(offers()).toBe(false)
+  expect(offersBoundAuth(['Persistent-Auth', 'true'])).toBe(true)
+})

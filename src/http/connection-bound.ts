@@ -1,0 +1,54 @@
+import { type Fields, fieldValue, fieldValues, isField } from './fields.ts'
+
+/**
+ * Schemes whose login is valid for the TCP connection on which it was made, so that later requests
+ * on it need no credentials: NTLM and Negotiate (RFC 4559 §6, MS-NTHT), Nego2 (MS-N2HT), and
+ * WinRM's Kerberos and CredSSP (MS-WSMV). They violate RFC 9110 §11.2: a proxy that shares
+ * connections between clients would share the login, too.
+ */
+const SCHEMES: readonly string[] = ['ntlm', 'negotiate', 'nego2', 'kerberos', 'credssp']
+
+/** The same in a list of challenges, which may share one field (RFC 9110 §11.6.1). */
+const OFFER = new RegExp(`(?:^|[,\\s])(?:${SCHEMES.join('|')})(?:$|[,\\s])`, 'i')
+
+/**
+ * Identifies the client connection of a request, between peers that announced the feature
+ * `connection-id`. Sent for connections on which such a login was attempted.
+ */
+export const CONNECTION_ID_FIELD = 'x-piko-connection-id'
+
+/**
+ * Sent with the connection id in a head that is not a request: the client connection has closed.
+ */
+export const CONNECTION_OVER_FIELD = 'x-piko-connection-over'
+
+/** 128 random bits in hexadecimal. */
+export function isConnectionId(text: string): boolean {
+  return /^[0-9a-f]{32}$/.test(text)
+}
+
+/** Whether a request has credentials of such a scheme. */
+export function bringsBoundAuth(fields: Readonly<Fields>): boolean {
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = fields[i] as string
+    if (name.length === AUTHORIZATION.length && isField(name, AUTHORIZATION)) {
+      if (isBoundScheme(fields[i + 1] as string)) return true
+    }
+  }
+  return false
+}
+
+/** Whether a response offers or continues such a login, so that the connection may have a user. */
+export function offersBoundAuth(fields: Readonly<Fields>): boolean {
+  if (fieldValue(fields, 'persistent-auth') !== undefined) return true
+  if (fieldValue(fields, 'www-authenticate') === undefined) return false
+  return fieldValues(fields, 'www-authenticate').some((challenges) => OFFER.test(challenges))
+}
+
+const AUTHORIZATION = 'authorization'
+
+function isBoundScheme(credentials: string): boolean {
+  const space = credentials.search(/[ \t]/)
+  const scheme = space === -1 ? credentials : credentials.slice(0, space)
+  return SCHEMES.includes(scheme.toLowerCase())
+}

@@ -1,0 +1,77 @@
+import type { IncomingMessage } from 'node:http'
+import { CodedError } from '../../std/errors.ts'
+
+/**
+ * `network`: no response, or one that is not a WebSocket handshake. `status`: the server responded
+ * with a status other than 101. `proxy`: the HTTP proxy did. `aborted`: the caller cancelled the
+ * dial.
+ */
+export type DialErrorCode = 'network' | 'status' | 'proxy' | 'aborted'
+
+/** The content of a response other than 101. */
+export interface DialAnswer {
+  readonly status?: number | undefined
+  /** Whether it names a node of Piko. Responses of a proxy before the node do not. */
+  readonly isFromNode?: boolean
+  /** The member `error` of its JSON body, if it has one. */
+  readonly error?: string | undefined
+}
+
+/** The failure of a dial, with `status` and `error` of the response if there was one. */
+export class DialError extends CodedError<DialErrorCode> {
+  override readonly name = 'DialError'
+  readonly status: number | undefined
+  readonly isFromNode: boolean
+  readonly error: string | undefined
+
+  constructor(
+    code: DialErrorCode,
+    message: string,
+    { status, isFromNode = false, error, ...options }: DialAnswer & { cause?: unknown } = {},
+  ) {
+    super(code, message, options)
+    this.status = status
+    this.isFromNode = isFromNode
+    this.error = error
+  }
+}
+
+/** Field in every response of a node to a listener: the id of the node, percent-encoded. */
+export const NODE_FIELD = 'x-piko-node'
+
+/** The body of an error response is a short JSON object. More bytes are not read. */
+const ERROR_BODY_BYTES_MAX = 4_096
+
+/**
+ * The error for a server's refusal, with its own text: `401: invalid token`. The connection is
+ * closed: node:http lets go of one that could take further requests, and leaves it open.
+ */
+export async function refusal(response: IncomingMessage): Promise<DialError> {
+  const status = response.statusCode as number
+  const isFromNode = response.headers[NODE_FIELD] !== undefined
+  const { socket } = response
+  let body = ''
+  try {
+    for await (const chunk of response.setEncoding('utf8')) {
+      body += chunk as string
+      if (body.length > ERROR_BODY_BYTES_MAX) break
+    }
+  } catch (cause) {
+    return new DialError('status', `${status}`, { status, isFromNode, cause })
+  } finally {
+    socket.destroy()
+  }
+  const error = errorText(body)
+  const answer = { status, isFromNode, error }
+  return new DialError('status', `${status}: ${error ?? response.statusMessage}`, answer)
+}
+
+function errorText(body: string): string | undefined {
+  try {
+    const parsed: unknown = JSON.parse(body)
+    if (typeof parsed !== 'object' || parsed === null || !('error' in parsed)) return undefined
+    return typeof parsed.error === 'string' ? parsed.error : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,56 @@
+import { BlockList, isIP } from 'node:net'
+
+/**
+ * Whether `url` is reached without a proxy, according to a list in the format of NO_PROXY: `*`, or
+ * names, addresses and networks separated by commas. A name includes its subdomains; with a leading
+ * dot, only those. An entry with a port matches only that port. The rules are those of
+ * golang.org/x/net/http/httpproxy, which the Go Piko uses.
+ */
+export function bypassesProxy(url: URL, list: string | undefined): boolean {
+  if (list === undefined) return false
+  const host = url.hostname.replace(/^\[|\]$/g, '').toLowerCase()
+  const port = url.port === '' ? DEFAULT_PORTS[url.protocol] : url.port
+  return list
+    .split(',')
+    .map((entry) => entry.trim().toLowerCase())
+    .some((entry) => entry !== '' && covers(entry, host, port))
+}
+
+const DEFAULT_PORTS: Readonly<Record<string, string>> = {
+  'http:': '80',
+  'ws:': '80',
+  'https:': '443',
+  'wss:': '443',
+}
+
+function covers(entry: string, host: string, port: string | undefined): boolean {
+  if (entry === '*') return true
+  if (entry.includes('/')) return isInNetwork(host, entry)
+  const [name, entryPort] = splitPort(entry)
+  if (entryPort !== undefined && entryPort !== port) return false
+  if (isIP(host) !== 0) return name === host
+  const domain = name.replace(/^\*(?=\.)/, '')
+  if (domain.startsWith('.')) return host.endsWith(domain)
+  return host === domain || host.endsWith(`.${domain}`)
+}
+
+/** `name:port`, `[::1]:port`, or either without the port. */
+function splitPort(entry: string): [name: string, port: string | undefined] {
+  const bracketed = /^\[(.*)\](?::(\d+))?$/.exec(entry)
+  if (bracketed !== null) return [bracketed[1] as string, bracketed[2]]
+  if (isIP(entry) === 6) return [entry, undefined]
+  const match = /^(.*):(\d+)$/.exec(entry)
+  return match === null ? [entry, undefined] : [match[1] as string, match[2]]
+}
+
+/** Whether the address is in a network like `10.0.0.0/8`. */
+export function isInNetwork(host: string, network: string): boolean {
+  const [address = '', bits = ''] = network.split('/')
+  const family = isIP(address)
+  if (family === 0 || family !== isIP(host) || !/^\d{1,3}$/.test(bits)) return false
+  if (Number(bits) > (family === 4 ? 32 : 128)) return false
+  const name = family === 4 ? 'ipv4' : 'ipv6'
+  const networks = new BlockList()
+  networks.addSubnet(address, Number(bits), name)
+  return networks.check(host, name)
+}

@@ -1,0 +1,122 @@
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2'
+import { Duplex } from 'node:stream'
+import { withoutHopByHop } from '../../http/hop-by-hop.ts'
+import { type Fields, withoutField } from '../../http/fields.ts'
+import { HttpViolation } from '../../http1/head/violation.ts'
+import { framedResponse, responseHead, sendFields, sendRequestHead } from './http2-fields.ts'
+import { Http2ResponseBody } from './http2-response-body.ts'
+
+const { NGHTTP2_FLAG_END_STREAM } = constants
+
+/**
+ * An HTTP/1.1 server that passes its requests to an HTTP/2 server of the same program, over one
+ * connection in memory:
+ *
+ *     HTTP/1.1 connections ──▶ node:http ──▶ HTTP/2 session ──accept──▶ server
+ */
+export function createHttp2Bridge(accept: (connection: Duplex) => void): Server {
+  let session: ClientHttp2Session | undefined
+  const openSession = (): ClientHttp2Session => {
+    const connection = new MemoryConnection()
+    accept(connection.peer)
+    const opened = connect('http://localhost', { createConnection: () => connection })
+    // Node 20.19 keeps a session without a connection as long as it has streams.
+    connection.once('close', () => opened.destroy())
+    return opened.on('error', () => {})
+  }
+  return createServer({ requestTimeout: 0 }, (request, response) => {
+    if (session === undefined || session.closed || session.destroyed) session = openSession()
+    try {
+      forward(session, request, response)
+    } catch {
+      // The session ended just now, or it refuses the request.
+      response.writeHead(502).end()
+    }
+  })
+}
+
+/**
+ * One end of a connection in memory. It accepts every write at once: HTTP/2 limits the bytes in
+ * flight, and its sessions do not read while a write is unfinished, so `duplexPair` would block
+ * both.
+ */
+class MemoryConnection extends Duplex {
+  readonly peer: MemoryConnection
+
+  constructor(peer?: MemoryConnection) {
+    super()
+    this.peer = peer ?? new MemoryConnection(this)
+  }
+
+  override _read(): void {}
+
+  override _write(chunk: Buffer, _encoding: BufferEncoding, done: () => void): void {
+    process.nextTick(() => this.peer.push(chunk))
+    done()
+  }
+
+  override _final(done: () => void): void {
+    process.nextTick(() => this.peer.push(null))
+    done()
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    if (!this.peer.destroyed) this.peer.destroy()
+    done(error)
+  }
+}
+
+function forward(
+  session: ClientHttp2Session,
+  request: IncomingMessage,
+  response: ServerResponse,
+): void {
+  const { method = 'GET', url: target = '/', rawHeaders } = request
+  const fields = withoutHopByHop(rawHeaders)
+  const stream = sendRequestHead({ method, target, fields }, (headers) =>
+    session.request(headers, { endStream: false, waitForTrailers: true }),
+  )
+  stream.on('wantTrailers', () => {
+    sendFields(withoutHopByHop(request.rawTrailers), (trailers) => stream.sendTrailers(trailers))
+  })
+  request.pipe(stream)
+  passResponse(stream, method, response)
+}
+
+function passResponse(stream: ClientHttp2Stream, method: string, response: ServerResponse): void {
+  const body = new Http2ResponseBody(stream)
+  stream.on('response', (_headers: unknown, flags: number, lines: Fields) => {
+    if (response.destroyed) return
+    const isEmpty = (flags & NGHTTP2_FLAG_END_STREAM) !== 0
+    const framed = framedResponse(responseHead(lines), method, isEmpty)
+    if (framed instanceof HttpViolation) {
+      response.destroy()
+      return
+    }
+    const { status, fields } = framed.head
+    // node:http throws if a response that is not chunked announces trailers.
+    const isChunked = framed.framing.kind === 'chunked'
+    response.writeHead(status, isChunked ? fields : withoutField(fields, 'trailer'))
+    if (!isEmpty) response.flushHeaders()
+    body.read(framed.framing, { data: (bytes) => response.write(bytes), end: () => response.end() })
+  })
+  stream.on('trailers', (_trailers: unknown, _flags: unknown, lines: Fields) => {
+    response.addTrailers(pairsOf(lines))
+  })
+  stream.on('error', () => {})
+  // A missing or truncated response must not end cleanly.
+  stream.on('close', () => {
+    if (!response.writableEnded) response.destroy()
+  })
+  response.on('drain', () => body.resume())
+  response.on('close', () => body.cancel())
+}
+
+function pairsOf(lines: Fields): [string, string][] {
+  const pairs: [string, string][] = []
+  for (let i = 0; i < lines.length; i += 2) {
+    pairs.push([lines[i] as string, lines[i + 1] as string])
+  }
+  return pairs
+}

@@ -1,0 +1,281 @@
+import { Socket } from 'node:net'
+import type { OnReadOpts } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import type { HostPort } from '../../std/host-port.ts'
+import type { ClientTls } from '../tls/client-tls.ts'
+import { PooledSocket } from './pooled-socket.ts'
+import type { PooledSocketHandler } from './pooled-socket.ts'
+import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
+import { type Dialled, SocketDialer, type SocketOptions } from '../socket/socket-dialer.ts'
+import type { TurnFlush } from '../loop/turn-flush.ts'
+
+export interface SocketPoolOptions {
+  readonly address: HostPort
+  /** For a TLS service. Called for every dial. */
+  readonly tls: (() => ClientTls) | undefined
+  /** Idle sockets kept at once. */
+  readonly idleMax: number
+  /** How long a socket is kept idle. */
+  readonly idleTimeoutMs: number
+  /** The maximum age of a socket. 0 is no limit. */
+  readonly ageMaxMs: number
+  /** Which requests may use a socket that served others before. */
+  readonly reuse: 'all' | 'idempotent' | 'none'
+  /** Interval of TCP keep-alive probes; 0 is none. */
+  readonly keepAliveMs: number
+  readonly turn: TurnFlush
+}
+
+/**
+ * Keep-alive connections to one service. The last used one is taken first, because the service is
+ * least likely to have closed it. The oldest ones expire.
+ *
+ *     idle    [ a  b  c ]◀──release──   any request takes c
+ *     bound   { 1f… → d }◀──release──   only requests of the client connection 1f… take d
+ */
+export class SocketPool {
+  private readonly options: SocketPoolOptions
+  private readonly dialer = new SocketDialer()
+  private readonly idle: PooledSocket[] = []
+  /** Idle sockets that serve one client connection only, by its id, the oldest first. */
+  private readonly bound = new Map<string, PooledSocket>()
+  /**
+   * All sockets read into this buffer. Received bytes are processed or copied before the next read.
+   */
+  private readonly readBuffer = Buffer.allocUnsafeSlow(READ_BYTES)
+  /**
+   * The shortest idle time after which the service closed a socket, and the time until which it is
+   * remembered.
+   */
+  private earlyCloseMs = Number.POSITIVE_INFINITY
+  private earlyCloseUntilMs = 0
+  private sweeper: NodeJS.Timeout | undefined
+  private closed = false
+
+  constructor(options: SocketPoolOptions) {
+    this.options = options
+  }
+
+  /** An idle socket that was used less than `idleMaxMs` ago; undefined if there is none. */
+  take(user: PooledSocketHandler, idleMaxMs: number): PooledSocket | undefined {
+    const oldestMs = performance.now() - idleMaxMs
+    for (let pooled = this.idle.pop(); pooled !== undefined; pooled = this.idle.pop()) {
+      if (!pooled.isUsable) continue
+      if (pooled.retireAtMs <= performance.now()) {
+        pooled.destroy()
+        continue
+      }
+      if (pooled.idleSinceMs < oldestMs) {
+        this.idle.push(pooled)
+        return undefined
+      }
+      pooled.user = user
+      pooled.receivedBytes = 0
+      return pooled
+    }
+    return undefined
+  }
+
+  /** Whether an idle socket serves this client connection only. */
+  hasBound(connectionId: string): boolean {
+    return this.bound.has(connectionId)
+  }
+
+  /** The idle socket that serves this client connection only, however long it was idle. */
+  takeBound(user: PooledSocketHandler, connectionId: string): PooledSocket | undefined {
+    const pooled = this.bound.get(connectionId)
+    if (pooled === undefined) return undefined
+    this.bound.delete(connectionId)
+    if (!pooled.isUsable) return undefined
+    pooled.user = user
+    pooled.receivedBytes = 0
+    return pooled
+  }
+
+  /** The client connection has closed: closes its socket. */
+  unbind(connectionId: string): void {
+    this.bound.get(connectionId)?.destroy()
+    this.bound.delete(connectionId)
+  }
+
+  /**
+   * An idle socket or a new one. For a request that must not be sent twice, a new socket is
+   * preferred if the service may close an idle one before the request arrives.
+   */
+  obtain(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
+    const { reuse } = this.options
+    if (reuse === 'none' || (reuse === 'idempotent' && !isReplayable)) return this.dial(user)
+    if (isReplayable) return this.take(user, Number.POSITIVE_INFINITY) ?? this.dial(user)
+    const pooled = this.take(user, this.freshMs())
+    if (pooled === undefined) return this.dial(user)
+    pooled.lookBeforeWriting(() => {
+      this.closedIdle(pooled)
+      this.connect(pooled, this.onreadOf(pooled))
+    })
+    return pooled
+  }
+
+  /** Opens a new connection. Bytes that are written before it exists are queued. */
+  dial(user: PooledSocketHandler): PooledSocket {
+    const pooled: PooledSocket = new PooledSocket(user, this.options.turn)
+    pooled.closedIdle = () => this.closedIdle(pooled)
+    this.connect(pooled, this.onreadOf(pooled))
+    return pooled
+  }
+
+  private onreadOf(pooled: PooledSocket): OnReadOpts {
+    return {
+      buffer: this.readBuffer,
+      callback: (byteCount, buffer) => pooled.read(buffer.subarray(0, byteCount)),
+    }
+  }
+
+  /** The maximum idle time of a socket for a request that must not be sent twice. */
+  private freshMs(): number {
+    const isKnown = performance.now() < this.earlyCloseUntilMs
+    return isKnown ? Math.min(FRESH_MS, this.earlyCloseMs * EARLY_CLOSE_SHARE) : FRESH_MS
+  }
+
+  /** Records the idle time after which the service closed a socket. It may close others sooner. */
+  private closedIdle({ idleSinceMs }: PooledSocket): void {
+    const nowMs = performance.now()
+    const idleMs = nowMs - idleSinceMs
+    const isKnown = nowMs < this.earlyCloseUntilMs
+    this.earlyCloseMs = isKnown ? Math.min(this.earlyCloseMs, idleMs) : idleMs
+    this.earlyCloseUntilMs = nowMs + EARLY_CLOSE_MEMORY_MS
+  }
+
+  /** A new connection that can be detached for another protocol. */
+  dialDetachable(user: PooledSocketHandler): PooledSocket {
+    const pooled = new PooledSocket(user, this.options.turn)
+    this.connect(pooled, undefined)
+    return pooled
+  }
+
+  /** Keeps a connection to the service that was made elsewhere, for the next request. */
+  adopt(socket: Socket): void {
+    const pooled: PooledSocket = new PooledSocket(undefined, this.options.turn)
+    pooled.closedIdle = () => this.closedIdle(pooled)
+    this.limitAge(pooled)
+    pooled.connect(socket)
+    this.release(pooled)
+  }
+
+  /** With jitter, so that sockets that were opened together do not expire together. */
+  private limitAge(pooled: PooledSocket): void {
+    const { ageMaxMs } = this.options
+    const ageMs = ageMaxMs * (1 - AGE_JITTER * Math.random())
+    pooled.retireAtMs = ageMaxMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + ageMs
+  }
+
+  private connect(pooled: PooledSocket, onread: OnReadOpts | undefined): void {
+    const { tls, keepAliveMs } = this.options
+    this.limitAge(pooled)
+    const options = {
+      allowHalfOpen: true,
+      noDelay: true,
+      keepAlive: keepAliveMs > 0,
+      keepAliveInitialDelay: keepAliveMs,
+      // A TLS socket has its own buffers.
+      ...(onread !== undefined && tls === undefined && { onread }),
+    }
+    pooled.dial((done) => this.open(options, done))
+  }
+
+  /** Dials within DIAL_TIMEOUT_MS. Returns a function that cancels the dial. */
+  private open(options: SocketOptions, done: Dialled): () => void {
+    const { address, tls } = this.options
+    const host = address.host === '' ? 'localhost' : address.host
+    let secured: Socket | undefined
+    const timer = setTimeout(() => {
+      cancel()
+      if (secured === undefined) done(DIAL_TIMED_OUT)
+      else secured.destroy(DIAL_TIMED_OUT)
+    }, DIAL_TIMEOUT_MS).unref()
+    const stopTimer = (): void => clearTimeout(timer)
+    let cancel = this.dialer.dial({ ...address, host }, options, (outcome) => {
+      cancel = () => {}
+      if (tls === undefined || !(outcome instanceof Socket)) {
+        stopTimer()
+        return done(outcome)
+      }
+      secured = connectTls({ ...tls().connectOptions(host), socket: outcome })
+      done(secured.once('secureConnect', stopTimer).once('close', stopTimer))
+    })
+    return () => {
+      stopTimer()
+      cancel()
+    }
+  }
+
+  /** Returns a socket after a complete exchange. */
+  release(pooled: PooledSocket): void {
+    // A login is valid for its connection only, so the age is not limited.
+    const isLimited = pooled.boundTo === undefined
+    const isOld = isLimited && pooled.retireAtMs <= performance.now()
+    const isFull = isLimited && this.idle.length >= this.options.idleMax
+    if (this.closed || isFull || isOld || pooled.isSpent || !pooled.isUsable) {
+      pooled.destroy()
+      return
+    }
+    pooled.user = undefined
+    pooled.reused = true
+    pooled.idleSinceMs = performance.now()
+    if (pooled.boundTo === undefined) this.idle.push(pooled)
+    else this.keepBound(pooled.boundTo, pooled)
+    this.sweeper ??= setInterval(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
+  }
+
+  /** Closes idle sockets. The others close when they are released. */
+  close(): void {
+    this.closed = true
+    for (const pooled of [...this.idle.splice(0), ...this.bound.values()]) pooled.destroy()
+    this.bound.clear()
+    this.stopSweeping()
+  }
+
+  /**
+   * Keeps one socket for each client connection, so that all its requests find the login. These
+   * sockets have their own maximum, so that logins do not displace others.
+   */
+  private keepBound(connectionId: string, pooled: PooledSocket): void {
+    this.unbind(connectionId)
+    this.bound.set(connectionId, pooled)
+    if (this.bound.size <= this.options.idleMax) return
+    for (const oldest of this.bound.keys()) return this.unbind(oldest)
+  }
+
+  /** Closes sockets that were idle for too long, which are at the start. */
+  private sweep(): void {
+    const oldestMs = performance.now() - this.options.idleTimeoutMs
+    const keep = this.idle.findIndex(({ idleSinceMs }) => idleSinceMs >= oldestMs)
+    for (const pooled of this.idle.splice(0, keep === -1 ? this.idle.length : keep)) {
+      pooled.destroy()
+    }
+    for (const [connectionId, { idleSinceMs }] of this.bound) {
+      if (idleSinceMs >= oldestMs) break
+      this.unbind(connectionId)
+    }
+    if (this.idle.length + this.bound.size === 0) this.stopSweeping()
+  }
+
+  private stopSweeping(): void {
+    clearInterval(this.sweeper)
+    this.sweeper = undefined
+  }
+}
+
+const SWEEP_INTERVAL_MS = 1_000
+
+/**
+ * A request that must not be sent twice uses only connections that were in use within this time.
+ */
+const FRESH_MS = 1_000
+/** The share of the shortest idle time before a close that counts as safe. */
+const EARLY_CLOSE_SHARE = 0.1
+const EARLY_CLOSE_MEMORY_MS = 60_000
+
+/** The share of the maximum age by which sockets may expire sooner. */
+const AGE_JITTER = 0.2
+
+const READ_BYTES = 64 * 1024

@@ -1,0 +1,129 @@
+import type { Logger } from '../../log/logger.ts'
+import { assert } from '../../std/assert.ts'
+import { describeError } from '../../std/errors.ts'
+import type { HeldBudget } from '../../yamux/config.ts'
+import type { Stream } from '../../yamux/session.ts'
+import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
+import type { CallPreamble } from '../relay/preamble.ts'
+
+/** The node that calls. Its id is a claim: the cluster's secret proves only that it is a member. */
+export interface CallingNode {
+  readonly nodeId: string
+}
+
+/** Responds to a call; what it throws is the caller's error. */
+export type CallHandler = (body: unknown, caller: CallingNode) => unknown
+
+export interface CallHandlerOptions {
+  /** The call changes something or reveals keys: without `cluster.secret` it is refused. */
+  readonly needsSecret?: boolean
+}
+
+/** The result of a call as it travels. */
+export type CallResponse = { readonly result?: unknown } | { readonly error: string }
+
+/** Calls of other nodes at once, whatever their names. */
+const CALLS_MAX = 256
+
+/** The error for calls that change something while members prove nothing. */
+export const SECRET_NEEDED =
+  'nodes do this for each other only if all of them have the same cluster.secret'
+
+export interface CallHandlersOptions {
+  /** Whether members prove that they belong to the cluster, by `cluster.secret`. */
+  readonly isAuthenticated: boolean
+  readonly budget: HeldBudget
+  readonly logger: Logger
+  /** Responds in place of this process, which is a worker of the node. */
+  readonly forwardCall?: ((call: CallPreamble, body: unknown) => Promise<CallResponse>) | undefined
+  /** Adds to the result of a call what other processes of this node have. */
+  readonly merge?: ((name: string, body: unknown, own: unknown) => Promise<unknown>) | undefined
+}
+
+type ReadMessage = Exclude<CallMessage, { readonly kind: 'lost' }>
+
+/** What this node does when other nodes call it, by the name of the call. */
+export class CallHandlers {
+  private readonly options: CallHandlersOptions
+  private readonly handlers = new Map<string, { run: CallHandler } & CallHandlerOptions>()
+  /** Calls of other nodes that have no response yet. */
+  inFlight = 0
+
+  constructor(options: CallHandlersOptions) {
+    this.options = options
+  }
+
+  handle(name: string, run: CallHandler, options: CallHandlerOptions = {}): void {
+    assert(!this.handlers.has(name), `one handler for ${name}`)
+    this.handlers.set(name, { run, ...options })
+  }
+
+  /** Runs the handler. A call of this node to itself proves nothing and needs no secret. */
+  async run(name: string, body: unknown, caller: CallingNode): Promise<unknown> {
+    const handler = this.handlers.get(name)
+    if (handler === undefined) throw new Error(`the node does not know the call ${name}`)
+    const own = await handler.run(body, caller)
+    return this.options.merge === undefined ? own : this.options.merge(name, body, own)
+  }
+
+  /** Runs the handler for the part that this process has. */
+  async runOwn(name: string, body: unknown, caller: CallingNode): Promise<unknown> {
+    return this.handlers.get(name)?.run(body, caller)
+  }
+
+  /** Another node opened a stream for a call; `rest` is what came behind the preamble. */
+  accept(stream: Stream, call: CallPreamble, rest: Uint8Array): void {
+    let isOpen = true
+    const close = (): void => {
+      if (isOpen) this.inFlight -= 1
+      isOpen = false
+    }
+    const respond = async (message: ReadMessage): Promise<void> => {
+      const response = await this.responseTo(call, message)
+      close()
+      stream.write(encode(response))
+      stream.end()
+    }
+    this.inFlight += 1
+    const reader = new CallMessageReader(this.options.budget, (message) => {
+      if (message.kind === 'lost') return close()
+      // The caller ends the stream when it stops waiting: a slow handler holds no place after that.
+      stream.attach({ data() {}, end() {}, drain() {}, reset: close })
+      return void respond(message)
+    })
+    reader.stream = stream
+    stream.attach(reader)
+    if (rest.length > 0) reader.data(rest)
+  }
+
+  private async responseTo(call: CallPreamble, message: ReadMessage): Promise<CallResponse> {
+    if (message.kind !== 'value') return { error: `the body of the call is ${message.reason}` }
+    if (this.inFlight > CALLS_MAX) return { error: 'the node responds to too many calls' }
+    const respond = this.options.forwardCall ?? this.respond
+    return respond(call, message.value)
+  }
+
+  /** Responds to a call of another node. Never rejects. */
+  readonly respond = async (
+    { name, callerId }: CallPreamble,
+    body: unknown,
+  ): Promise<CallResponse> => {
+    if (this.handlers.get(name)?.needsSecret === true && !this.options.isAuthenticated) {
+      return { error: SECRET_NEEDED }
+    }
+    try {
+      return { result: await this.run(name, body, { nodeId: callerId }) }
+    } catch (error) {
+      const reason = describeError(error)
+      this.options.logger.debug('call failed', { call: name, 'node-id': callerId, reason })
+      return { error: reason }
+    }
+  }
+}
+
+function encode(response: CallResponse): Buffer {
+  const json = Buffer.from(JSON.stringify(response))
+  if (json.length <= CALL_BYTES_MAX) return json
+  const error = `the response has ${json.length} bytes, ${CALL_BYTES_MAX} are allowed`
+  return Buffer.from(JSON.stringify({ error }))
+}

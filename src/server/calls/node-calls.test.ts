@@ -1,0 +1,186 @@
+import { once } from 'node:events'
+import { connect, createServer, type Socket } from 'node:net'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { ClusterTable } from '../../cluster/cluster-table.ts'
+import { FEATURES_KEY } from '../../cluster/node.ts'
+import { RecordingLogger } from '../../log/recording-logger.ts'
+import { Metrics } from '../../metrics/metrics.ts'
+import { MuxShared } from '../../mux/mux-connection.ts'
+import { TcpTransport } from '../../mux/tcp-transport.ts'
+import { listen } from '../../net/socket/listen.ts'
+import { parseHostPort, type HostPort } from '../../std/host-port.ts'
+import { EndpointRegistry } from '../upstreams/registry.ts'
+import { SECRET_NEEDED } from './call-handlers.ts'
+import { CALL_BYTES_MAX, CallMessageReader } from './call-message.ts'
+import { NodeCalls } from './node-calls.ts'
+import { encodeCallPreamble } from '../relay/preamble.ts'
+import { RelaySessions } from '../relay/relay-sessions.ts'
+import { eventually } from '../../../test/support/eventually.ts'
+
+const BUDGET = { hold: () => true, grow: () => true }
+
+interface Member {
+  readonly calls: NodeCalls
+  readonly table: ClusterTable
+  readonly sessions: RelaySessions
+  readonly address: string
+  /** The connections from other nodes. */
+  readonly sockets: Socket[]
+}
+
+/** A node with a gossip port that carries relay sessions only. */
+async function startMember(nodeId: string, { isAuthenticated = true } = {}): Promise<Member> {
+  const logger = new RecordingLogger()
+  const sessions = new RelaySessions({
+    windowBytesMax: 262_144,
+    runtime: new MuxShared(),
+    logger,
+    registry: new EndpointRegistry(),
+    metrics: new Metrics(),
+    dial: (address) => new TcpTransport(connect(parseHostPort(address) as HostPort)),
+    budget: BUDGET,
+    limited: () => {},
+    isAuthenticated,
+  })
+  const sockets: Socket[] = []
+  const server = createServer((socket) => {
+    sockets.push(socket)
+    sessions.accept(new TcpTransport(socket))
+  })
+  const { port } = await listen(server, { host: '127.0.0.1', port: 0 }, 'gossip')
+  onTestFinished(() => {
+    sessions.close()
+    server.close()
+  })
+  const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
+  const calls = new NodeCalls({ nodeId, table, sessions, budget: BUDGET })
+  return { calls, table, sessions, address: `127.0.0.1:${port}`, sockets }
+}
+
+function introduce({ table }: Member, id: string, address: string, features = 'node-calls'): void {
+  table.joined(id, address, 0)
+  table.upserted(id, FEATURES_KEY, features, 0)
+}
+
+async function twoMembers(options?: {
+  isAuthenticated: boolean
+}): Promise<{ caller: Member; callee: Member }> {
+  const [caller, callee] = await Promise.all([startMember('a'), startMember('b', options)])
+  introduce(caller, 'b', callee.address)
+  return { caller, callee }
+}
+
+test('NodeCalls: a call brings its body there, and the result back', async () => {
+  const { caller, callee } = await twoMembers()
+  callee.calls.handle('echo', (body, { nodeId }) => ({ body, nodeId }))
+  const body = { text: 'ü', list: [1, null] }
+  expect(await caller.calls.call('b', 'echo', body)).toEqual({ body, nodeId: 'a' })
+  expect(await caller.calls.call('b', 'echo')).toEqual({ body: null, nodeId: 'a' })
+})
+
+test('NodeCalls: a node can call itself', async () => {
+  const { calls } = await startMember('a', { isAuthenticated: false })
+  calls.handle('echo', (body) => body, { needsSecret: true })
+  expect(await calls.call('a', 'echo', 1)).toBe(1)
+})
+
+test('NodeCalls: the error of the handler is that of the call', async () => {
+  const { caller, callee } = await twoMembers()
+  callee.calls.handle('fail', () => {
+    throw new Error('no such endpoint')
+  })
+  const failed = { code: 'failed', message: 'no such endpoint' }
+  await expect(caller.calls.call('b', 'fail')).rejects.toMatchObject(failed)
+  const unknown = { code: 'failed', message: 'the node does not know the call other' }
+  await expect(caller.calls.call('b', 'other')).rejects.toMatchObject(unknown)
+})
+
+test('NodeCalls: a node that did not announce calls gets none', async () => {
+  const { caller, callee } = await twoMembers()
+  introduce(caller, 'old', callee.address, 'ends-in-order')
+  await expect(caller.calls.call('old', 'echo')).rejects.toMatchObject({ code: 'unsupported' })
+  await expect(caller.calls.call('other', 'echo')).rejects.toMatchObject({ code: 'unknown-node' })
+  expect(callee.sockets).toEqual([])
+})
+
+test('NodeCalls: a body of 4 MiB passes, and one more byte is refused', async () => {
+  const { caller, callee } = await twoMembers()
+  callee.calls.handle('length', (body) => (body as string).length)
+  callee.calls.handle('text', (length) => 'x'.repeat(length as number))
+  const length = CALL_BYTES_MAX - '""'.length
+  expect(await caller.calls.call('b', 'length', 'x'.repeat(length), 30_000)).toBe(length)
+  const tooLong = 'x'.repeat(length + 1)
+  await expect(caller.calls.call('b', 'length', tooLong)).rejects.toMatchObject({
+    code: 'too-large',
+  })
+  const fits = CALL_BYTES_MAX - '{"result":""}'.length
+  expect(await caller.calls.call('b', 'text', fits, 30_000)).toHaveLength(fits)
+  await expect(caller.calls.call('b', 'text', fits + 1)).rejects.toThrow('4194304 are allowed')
+})
+
+/** Sends the bytes as the body of a call; resolves with the response. */
+async function sendRaw(caller: Member, peer: Member, body: Uint8Array): Promise<unknown> {
+  const node = caller.table.node('b') ?? expect.fail('a node')
+  peer.calls.handle('echo', (value) => value)
+  return new Promise((resolve) => {
+    const reader = new CallMessageReader(BUDGET, resolve)
+    reader.stream = caller.sessions.openStream(node, reader)
+    reader.stream?.write(encodeCallPreamble({ name: 'echo', callerId: 'a' }))
+    reader.stream?.write(body)
+    reader.stream?.end()
+  })
+}
+
+test.each([
+  ['not JSON', Buffer.from('{"a":')],
+  ['more than 4194304 bytes', Buffer.alloc(CALL_BYTES_MAX + 1, ' ')],
+])('NodeCalls: a body that is %s gets an error', async (reason, body) => {
+  const { caller, callee } = await twoMembers()
+  const value = { error: `the body of the call is ${reason}` }
+  expect(await sendRaw(caller, callee, body)).toEqual({ kind: 'value', value })
+})
+
+test('NodeCalls: a node that dies during a call is an error at once', async () => {
+  const { caller, callee } = await twoMembers()
+  callee.calls.handle('die', async () => {
+    callee.sockets[0]?.destroy()
+    return new Promise(() => {})
+  })
+  await expect(caller.calls.call('b', 'die', null, 60_000)).rejects.toMatchObject({ code: 'lost' })
+})
+
+test('NodeCalls: a call without response ends at its timeout on both nodes', async () => {
+  const { caller, callee } = await twoMembers()
+  callee.calls.handle('wait', async () => new Promise(() => {}))
+  await expect(caller.calls.call('b', 'wait', null, 50)).rejects.toMatchObject({ code: 'timeout' })
+  expect(caller.sessions.inFlight('b')).toBe(0)
+  await eventually(() => expect(callee.sessions.calls.inFlight).toBe(0))
+})
+
+test('NodeCalls: without a cluster secret no other node changes anything', async () => {
+  const { caller, callee } = await twoMembers({ isAuthenticated: false })
+  const change = vi.fn()
+  callee.calls.handle('change', change, { needsSecret: true })
+  callee.calls.handle('read', () => 'content')
+  await expect(caller.calls.call('b', 'change')).rejects.toThrow(SECRET_NEEDED)
+  expect(change).not.toHaveBeenCalled()
+  expect(await caller.calls.call('b', 'read')).toBe('content')
+})
+
+test('NodeCalls: all nodes are asked, and each has its own outcome', async () => {
+  const { caller, callee } = await twoMembers()
+  callee.calls.handle('name', () => 'b')
+  const gone = createServer()
+  const { port } = await listen(gone, { host: '127.0.0.1', port: 0 }, 'gossip')
+  gone.close()
+  await once(gone, 'close')
+  introduce(caller, 'gone', `127.0.0.1:${port}`)
+  introduce(caller, 'old', callee.address, '')
+  introduce(caller, 'unreachable', callee.address)
+  caller.table.unreachable('unreachable', 0)
+  expect(await caller.calls.callAll('name')).toEqual([
+    { nodeId: 'b', result: 'b' },
+    { nodeId: 'gone', error: expect.stringContaining('node gone') as string },
+    { nodeId: 'old', error: 'node old runs a build that takes no calls' },
+  ])
+})

@@ -1,0 +1,155 @@
+import type { ClusterNode } from '../../cluster/node.ts'
+import { CodedError, describeError } from '../../std/errors.ts'
+import type { HeldBudget } from '../../yamux/config.ts'
+import { YamuxError } from '../../yamux/errors.ts'
+import type { Stream, StreamHandler } from '../../yamux/session.ts'
+import type { CallHandler, CallHandlerOptions, CallHandlers } from './call-handlers.ts'
+import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
+import { encodeCallPreamble } from '../relay/preamble.ts'
+import type { RelayPeer } from '../relay/relay-sessions.ts'
+
+/** How long a call may take, the connection to the node included. */
+const TIMEOUT_MS = 2_000
+
+/**
+ * - unknown-node: no node has the id, or it is out of reach;
+ * - unsupported: the node runs a build without calls;
+ * - too-large: the body is over the limit, and was not sent;
+ * - lost: the node was not reached, or was lost before it responded;
+ * - timeout: no response in time;
+ * - failed: the node responded with this error.
+ */
+export type NodeCallErrorCode =
+  | 'unknown-node'
+  | 'unsupported'
+  | 'too-large'
+  | 'lost'
+  | 'timeout'
+  | 'failed'
+
+/** Why a call has no result. */
+export class NodeCallError extends CodedError<NodeCallErrorCode> {
+  override readonly name = 'NodeCallError'
+}
+
+/** The outcome at one node. */
+export interface NodeOutcome {
+  readonly nodeId: string
+  readonly result?: unknown
+  readonly error?: string
+}
+
+interface OutgoingCall {
+  readonly name: string
+  readonly json: Buffer
+  readonly timeoutMs: number
+}
+
+export interface NodeCallsOptions {
+  readonly nodeId: string
+  /** What is known of the nodes, this one included. */
+  readonly table: {
+    node(id: string): ClusterNode | undefined
+    nodes(): Iterable<ClusterNode>
+  }
+  readonly sessions: {
+    readonly calls: CallHandlers
+    openStream(peer: RelayPeer, handler: StreamHandler): Stream | undefined
+  }
+  readonly budget: HeldBudget
+}
+
+/**
+ * Calls between nodes, on the relay sessions. A call is a stream of its own, with a JSON value in
+ * either direction.
+ *
+ *     caller ── preamble (name, own id), JSON, FIN ──▶ handler
+ *     caller ◀────── {"result": …} or {"error": "…"}, FIN ──┘
+ */
+export class NodeCalls {
+  private readonly options: NodeCallsOptions
+
+  constructor(options: NodeCallsOptions) {
+    this.options = options
+  }
+
+  /** Sets what this node does when a node calls `name`. */
+  handle(name: string, handler: CallHandler, options?: CallHandlerOptions): void {
+    this.options.sessions.calls.handle(name, handler, options)
+  }
+
+  /** Calls a node, or this one directly. Rejects with a NodeCallError. */
+  async call(
+    nodeId: string,
+    name: string,
+    body: unknown = null,
+    timeoutMs = TIMEOUT_MS,
+  ): Promise<unknown> {
+    const { table, sessions } = this.options
+    if (nodeId === this.options.nodeId) {
+      return sessions.calls.run(name, body, { nodeId }).catch((error: unknown) => {
+        throw new NodeCallError('failed', describeError(error), { cause: error })
+      })
+    }
+    const node = table.node(nodeId)
+    if (node?.status !== 'reachable') {
+      throw new NodeCallError('unknown-node', `node ${nodeId} is not in reach`)
+    }
+    if (!node.features.has('node-calls')) {
+      throw new NodeCallError('unsupported', `node ${nodeId} runs a build that takes no calls`)
+    }
+    const json = Buffer.from(JSON.stringify(body))
+    if (json.length > CALL_BYTES_MAX) {
+      const text = `the body has ${json.length} bytes, ${CALL_BYTES_MAX} are allowed`
+      throw new NodeCallError('too-large', text)
+    }
+    return this.send(node, { name, json, timeoutMs })
+  }
+
+  /** Calls all other nodes that are in reach. Never rejects: each node has its own outcome. */
+  async callAll(name: string, body?: unknown, timeoutMs?: number): Promise<readonly NodeOutcome[]> {
+    const others = [...this.options.table.nodes()].filter(
+      ({ id, status }) => id !== this.options.nodeId && status === 'reachable',
+    )
+    return Promise.all(
+      others.map(async ({ id: nodeId }): Promise<NodeOutcome> => {
+        try {
+          return { nodeId, result: await this.call(nodeId, name, body, timeoutMs) }
+        } catch (error) {
+          return { nodeId, error: describeError(error) }
+        }
+      }),
+    )
+  }
+
+  private async send(node: ClusterNode, call: OutgoingCall): Promise<unknown> {
+    const { sessions, budget, nodeId: callerId } = this.options
+    let timer: NodeJS.Timeout | undefined
+    const message = await new Promise<CallMessage>((resolve) => {
+      const reader = new CallMessageReader(budget, resolve)
+      timer = setTimeout(() => reader.expire(), call.timeoutMs)
+      reader.stream = sessions.openStream(node, reader)
+      if (reader.stream === undefined) return reader.reset(new YamuxError('refused'))
+      reader.stream.write(encodeCallPreamble({ name: call.name, callerId }))
+      reader.stream.write(call.json)
+      return reader.stream.end()
+    })
+    clearTimeout(timer)
+    return resultOf(message, node.id)
+  }
+}
+
+const CODES = { invalid: 'failed', lost: 'lost', timeout: 'timeout' } as const
+
+/** The result in a response; throws the error in it, or the reason why there is none. */
+function resultOf(message: CallMessage, nodeId: string): unknown {
+  if (message.kind !== 'value') {
+    throw new NodeCallError(CODES[message.kind], `node ${nodeId}: ${message.reason}`)
+  }
+  const response = message.value as { readonly result?: unknown; readonly error?: unknown } | null
+  if (typeof response !== 'object' || response === null) {
+    throw new NodeCallError('failed', `node ${nodeId}: the response is no object`)
+  }
+  if ('error' in response) throw new NodeCallError('failed', String(response.error))
+  return response.result
+}

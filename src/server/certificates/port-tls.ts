@@ -1,0 +1,165 @@
+import type { Logger } from '../../log/logger.ts'
+import type { Counter } from '../../metrics/counter.ts'
+import type { Family } from '../../metrics/family.ts'
+import type { Metrics } from '../../metrics/metrics.ts'
+import type { PortSecurity } from '../../net/http/http-server.ts'
+import type { CertificateFiles } from '../../net/tls/pem-files.ts'
+import { ServerTls, type ServerTlsFiles } from '../../net/tls/server-tls.ts'
+import type { ClientTls } from '../../net/tls/client-tls.ts'
+import { ClientTlsFiles, type ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
+import { inPlace, TlsError } from '../../net/tls/tls-error.ts'
+import { describeError } from '../../std/errors.ts'
+
+/** The ports that can have TLS of their own. */
+const PORTS = ['proxy', 'upstream', 'admin'] as const
+type SecuredPort = (typeof PORTS)[number]
+
+/** Any host can cause failed handshakes, so that the log gets no more than this. */
+const FAILURES_LOGGED_PER_SECOND = 5
+
+/** A certificate of a port. */
+interface PortCertificate {
+  readonly port: SecuredPort
+  readonly tls: ServerTls
+  /** The path of the certificate if it is one of `certs`, for certain host names only. */
+  readonly file?: string
+}
+
+interface PortFiles extends ServerTlsFiles {
+  readonly certs: readonly CertificateFiles[]
+}
+
+/** The settings of a node that name certificates. */
+type PortTlsSettings = Readonly<Record<SecuredPort, { readonly tls: PortFiles }>> & {
+  readonly admin: {
+    readonly tls: { readonly client: ClientTlsSettings }
+  }
+}
+
+export interface PortTlsOptions {
+  readonly logger: Logger
+  readonly metrics: Metrics
+  /** Processes with the same one resume each other's sessions. */
+  readonly ticketSecret: string
+}
+
+/** The TLS of a node's ports: read at the start, renewed together, and measured. */
+export class PortTls {
+  private readonly ports = new Map<SecuredPort, ServerTls>()
+  private certificates: PortCertificate[] = []
+  private readonly client: ClientTlsFiles
+  private readonly logger: Logger
+  private readonly failures: Family<Counter>
+  private readonly ticketSecret: string
+  private logged = { secondOf: 0, count: 0 }
+
+  /** Throws a TlsError that names the port when a file cannot be used. */
+  constructor(config: PortTlsSettings, { logger, metrics, ticketSecret }: PortTlsOptions) {
+    this.logger = logger
+    this.ticketSecret = ticketSecret
+    const { client } = config.admin.tls
+    this.client = new ClientTlsFiles(client, 'admin: tls: client', logger)
+    for (const port of PORTS) {
+      if (config[port].tls.cert !== '') this.load(port, config[port].tls)
+    }
+    for (const certificate of this.certificates) this.warnOfExpiry(certificate)
+    metrics.gauge(
+      'piko_tls_certificate_expiry_timestamp_seconds',
+      'When the certificate of a port expires.',
+      () => this.expiries().map(({ expiresMs, ...labels }) => ({ labels, value: expiresMs / 1e3 })),
+      'first',
+    )
+    this.failures = metrics.counterFamily(
+      'piko_tls_handshake_failures_total',
+      'Connections whose TLS handshake with a port failed.',
+      ['port'],
+    )
+  }
+
+  /** The TLS of a port; undefined when the port is plain. */
+  security(port: SecuredPort): PortSecurity | undefined {
+    const tls = this.ports.get(port)
+    if (tls === undefined) return undefined
+    return {
+      tls,
+      handshakeFailed: ({ clientIp, reason }) => {
+        this.failures.with(port).inc()
+        if (this.mayLog()) {
+          this.logger.info('tls handshake failed', { port, 'client-ip': clientIp, reason })
+        }
+      },
+    }
+  }
+
+  /** When each certificate expires; `file` is the path of one of `certs`. */
+  expiries(): { port: SecuredPort; file?: string; expiresMs: number }[] {
+    return this.certificates.map(({ tls, ...place }) => ({ ...place, expiresMs: tls.expiresMs }))
+  }
+
+  /** TLS towards the admin ports of other nodes, where they speak it. */
+  get forward(): ClientTls {
+    return this.client.current
+  }
+
+  /**
+   * Takes the certificates of changed settings, for ports that other processes serve: this process
+   * shows when they expire. Throws a TlsError when a file cannot be used.
+   */
+  replace(config: PortTlsSettings): void {
+    this.certificates = this.certificates.filter(({ port }) => port === 'admin')
+    for (const port of ['proxy', 'upstream'] as const) {
+      if (config[port].tls.cert !== '') this.load(port, config[port].tls)
+    }
+  }
+
+  /** Reads all files again; a certificate whose new files cannot be used stays in use. */
+  renew(): void {
+    for (const certificate of this.certificates) {
+      try {
+        if (certificate.tls.renew(Date.now())) {
+          this.logger.info('certificate renewed', aboutOf(certificate))
+        }
+      } catch (error) {
+        const about = { ...aboutOf(certificate), reason: describeError(error) }
+        this.logger.error('certificate not renewed; the one before stays in use', about)
+      }
+    }
+  }
+
+  private load(port: SecuredPort, files: PortFiles): void {
+    const { clientCas } = files
+    const further = files.certs.map((pair) => ({
+      port,
+      file: pair.cert,
+      tls: inPlace(`${port}: tls: certs`, () => namedTls({ ...pair, clientCas })),
+    }))
+    const others = further.map(({ tls }) => tls)
+    const tickets = { secret: this.ticketSecret, port }
+    const tls = inPlace(`${port}: tls`, () => new ServerTls(files, others, tickets))
+    this.ports.set(port, tls)
+    this.certificates.push({ port, tls }, ...further)
+  }
+
+  private warnOfExpiry(certificate: PortCertificate): void {
+    if (certificate.tls.expiresMs > Date.now()) return
+    this.logger.warn('certificate has expired', aboutOf(certificate))
+  }
+
+  private mayLog(): boolean {
+    const second = Math.floor(performance.now() / 1e3)
+    if (second !== this.logged.secondOf) this.logged = { secondOf: second, count: 0 }
+    this.logged.count += 1
+    return this.logged.count <= FAILURES_LOGGED_PER_SECOND
+  }
+}
+
+/** The TLS of a certificate that is chosen by its host names. Throws a TlsError if it has none. */
+function namedTls(files: ServerTlsFiles): ServerTls {
+  const tls = new ServerTls(files)
+  if (tls.names.size > 0) return tls
+  throw new TlsError('certificate', `cert ${files.cert} is for no host name`)
+}
+
+function aboutOf({ tls, ...place }: PortCertificate): Record<string, string> {
+  return { ...place, expires: new Date(tls.expiresMs).toISOString() }
+}

@@ -1,0 +1,102 @@
+import type { ClusterTable, ClusterTableWatcher } from '../../../cluster/cluster-table.ts'
+import type { ClusterNode } from '../../../cluster/node.ts'
+import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
+import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
+import { ClusterChanges, type Report, type Subject, type SubjectState } from './cluster-changes.ts'
+import { eventId, type EventBus } from '../../events/event-bus.ts'
+import type { NewEvent, PikoEvent } from '../../events/event.ts'
+import { knownReports, offerReports } from './known-reports.ts'
+import type { NodeOrder } from '../../calls/node-order.ts'
+import type { NodeCaller } from '../../calls/peer-feed.ts'
+
+/** How often changes are looked at that are not events yet. */
+const TICK_MS = 500
+
+export interface ClusterEventsOptions {
+  readonly table: ClusterTable
+  readonly bus: EventBus
+  readonly calls: NodeCaller
+  readonly order: NodeOrder
+  /** How long an endpoint must be without upstreams before it is reported as offline. */
+  readonly settleMs: number
+}
+
+/** Reports the nodes and endpoints that come and go, from the routing table to the event bus. */
+export class ClusterEvents implements ClusterTableWatcher {
+  private readonly options: ClusterEventsOptions
+  private readonly changes: ClusterChanges
+  private readonly timer: NodeJS.Timeout
+
+  constructor(options: ClusterEventsOptions) {
+    this.options = options
+    const { table, bus, calls, order, settleMs } = options
+    this.changes = new ClusterChanges({
+      settleMs,
+      rank: () => order.rank,
+      report: ({ kind, name, type, last }) => {
+        const id = last === '' ? {} : { id: eventId(type, kind, name, last) }
+        return bus.emit({ type, ...subjectOf({ kind, name }), ...id }).id
+      },
+    })
+    this.timer = setInterval(() => this.changes.tick(performance.now()), TICK_MS).unref()
+    table.watch(this)
+    bus.subscribe((event) => {
+      const report = event.nodeId === bus.nodeId ? undefined : reportOf(event)
+      if (report !== undefined) this.changes.heard(report, performance.now())
+    })
+    offerReports(calls, () => (this.changes.hasBegun ? this.changes.reports() : undefined))
+  }
+
+  /** Begins to report when this node knows what the others have reported. */
+  async begin(): Promise<void> {
+    const { table, order, calls } = this.options
+    const reports = await knownReports({
+      calls,
+      peers: () => order.peers().map(({ id }) => id),
+      hasOthers: () => table.stayingCount > 1,
+      isOldest: () => order.rank === 0,
+    })
+    this.changes.begin(reports, performance.now())
+  }
+
+  close(): void {
+    clearInterval(this.timer)
+  }
+
+  nodeChanged(node: ClusterNode): void {
+    const state = stateOf(node)
+    if (state !== undefined) this.changed({ kind: 'node', name: node.id }, state)
+  }
+
+  nodeForgotten(id: string): void {
+    this.changes.forgotten({ kind: 'node', name: id })
+  }
+
+  endpointChanged(routeKey: RouteKey, isServed: boolean): void {
+    this.changed({ kind: 'endpoint', name: routeKey }, isServed ? 'online' : 'offline')
+  }
+
+  private changed(subject: Subject, state: SubjectState): void {
+    this.changes.changed(subject, state, performance.now())
+  }
+}
+
+/** Undefined before the node has opened its ports. */
+function stateOf({ status, isLeaving, proxyAddress }: ClusterNode): SubjectState | undefined {
+  if (status !== 'reachable') return status
+  if (isLeaving) return 'draining'
+  return proxyAddress === '' ? undefined : 'up'
+}
+
+function subjectOf({ kind, name }: Subject): Pick<NewEvent, 'subject' | 'tenantId'> {
+  if (kind === 'node') return { subject: name }
+  const { tenantId, endpointId } = splitRouteKey(asRouteKey(name))
+  return { subject: endpointId, tenantId }
+}
+
+/** The inverse of `subjectOf`; undefined for events that are no reports of the cluster. */
+function reportOf({ type, id, subject, tenantId }: PikoEvent): Report | undefined {
+  if (type.startsWith('node.')) return { kind: 'node', name: subject, type, id }
+  if (!type.startsWith('endpoint.')) return undefined
+  return { kind: 'endpoint', name: routeKeyOf(tenantId, subject), type, id }
+}

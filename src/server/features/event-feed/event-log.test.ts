@@ -1,0 +1,52 @@
+import { expect, test } from 'vitest'
+import { EventLog } from './event-log.ts'
+import type { PikoEvent } from '../../events/event.ts'
+
+function event(id: string, timeMs = 0): PikoEvent {
+  return { id, type: 'node.left', timeMs, subject: id, tenantId: '', nodeId: 'n1', data: {} }
+}
+
+const idsOf = (events: readonly PikoEvent[]) => events.map(({ id }) => id).join('')
+
+test('EventLog: a reader continues after the last event that it got', () => {
+  const log = new EventLog('l1', 3)
+  const events = ['a', 'b', 'c', 'd'].map((id) => event(id))
+  for (const added of events) log.add(added)
+  const [a, b, , d] = events.map((added) => log.positionOf(added)) as [
+    string,
+    string,
+    string,
+    string,
+  ]
+  expect(idsOf(log.after(b))).toBe('cd')
+  expect(idsOf(log.after(d))).toBe('')
+  // The first one is forgotten, so that some events may be missing: the reader gets all.
+  expect(idsOf(log.after(a))).toBe('bcd')
+  expect(['a', 'b'].map((id) => log.has(id))).toEqual([false, true])
+})
+
+test('EventLog: a reader that comes from another node misses nothing', () => {
+  const [first, second] = [new EventLog('l1'), new EventLog('l2')]
+  const [old, a, b] = [event('o', 1_000), event('a', 20_000), event('b', 20_001)]
+  for (const added of [old, a, b]) first.add(added)
+  for (const added of [old, b, a]) second.add(added)
+  expect(idsOf(second.after(first.positionOf(a)))).toBe('b')
+  expect(idsOf(second.after('a'))).toBe('b')
+  expect(idsOf(first.after(first.positionOf(b)))).toBe('')
+})
+
+test('EventLog: after the end of an empty log everything is new', () => {
+  const log = new EventLog('l1')
+  const { end } = log
+  log.add(event('a'))
+  expect(idsOf(log.after(end))).toBe('a')
+  expect(idsOf(log.after(log.end))).toBe('')
+})
+
+test('EventLog: events from before the start come first', () => {
+  const log = new EventLog('l1', 3)
+  log.add(event('c'))
+  log.add(event('d'))
+  log.addEarlier([event('a'), event('b'), event('c')])
+  expect(idsOf(log.all())).toBe('bcd')
+})

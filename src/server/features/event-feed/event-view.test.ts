@@ -1,0 +1,66 @@
+import { once } from 'node:events'
+import { createServer, get, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import { EventStream } from '../../admin/api/event-stream.ts'
+import { EventBus } from '../../events/event-bus.ts'
+import { EventLog } from './event-log.ts'
+import type { EventDocument } from '../../events/event.ts'
+import { EventView } from './event-view.ts'
+
+/** A response and its client, which reads nothing yet. */
+async function connection(): Promise<[ServerResponse, IncomingMessage]> {
+  const server = createServer().listen(0, '127.0.0.1')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  const request = get({ port: (server.address() as AddressInfo).port })
+  const [, response] = (await once(server, 'request')) as [unknown, ServerResponse]
+  response.flushHeaders()
+  const [client] = (await once(request, 'response')) as [IncomingMessage]
+  return [response, client]
+}
+
+test('EventView: a client that reads late gets all events in order, each once', async () => {
+  const bus = new EventBus('n1')
+  const log = new EventLog('l1')
+  bus.subscribe((event) => log.add(event))
+  const emit = (count: number, data = {}): void => {
+    for (let i = 0; i < count; i++) bus.emit({ type: 'node.left', subject: String(i), data })
+  }
+  // More than a stream may hold for a client that is slow.
+  emit(4_000, { text: 'x'.repeat(1_000) })
+  const [response, client] = await connection()
+  const stream = new EventStream<EventDocument>(response, undefined)
+  const following = new EventView(bus, log).follow({}, { after: '', last: 0 }, stream)
+  emit(10)
+
+  let text = ''
+  client.setEncoding('utf8').on('data', (chunk: string) => (text += chunk))
+  await following
+  bus.emit({ type: 'node.left', subject: 'last' })
+  while (!text.includes('"last"')) await once(client, 'data')
+  const ids = Array.from(text.matchAll(/"id":"(\w|-)+"/g), ([id]) => id)
+  expect(ids).toEqual(log.all().map(({ id }) => `"id":"${id}"`))
+  response.destroy()
+})
+
+test('EventView: a client without a single event yet goes on where it connected', async () => {
+  const bus = new EventBus('n1')
+  const log = new EventLog('l1')
+  const view = new EventView(bus, log)
+  bus.subscribe((event) => log.add(event))
+  bus.emit({ type: 'node.left', subject: 'before' })
+
+  const texts: string[] = []
+  while (texts.length < 2) {
+    const [response, client] = await connection()
+    const after = /^id: (.+)$/m.exec(texts[0] ?? '')?.[1]
+    const stream = new EventStream<EventDocument>(response, after)
+    await view.follow({}, { after, last: 0 }, stream)
+    response.end()
+    texts.push(Buffer.concat(await client.toArray()).toString())
+    bus.emit({ type: 'node.left', subject: 'between' })
+  }
+  expect(texts[0]).not.toContain('data:')
+  expect(texts[1]?.match(/"subject":"\w+"/g)).toEqual(['"subject":"between"'])
+})

@@ -1,0 +1,57 @@
+import type { EventSearch, EventStart } from './event-operations.ts'
+import type { EventStream } from '../../admin/api/event-stream.ts'
+import type { EventBus } from '../../events/event-bus.ts'
+import { isWanted } from '../../events/event-filter.ts'
+import type { EventLog } from './event-log.ts'
+import { documentOf, type EventDocument, type PikoEvent } from '../../events/event.ts'
+
+/** Shows the events of the cluster: those that this node remembers, and new ones. */
+export class EventView {
+  private readonly bus: EventBus
+  private readonly log: EventLog
+
+  constructor(bus: EventBus, log: EventLog) {
+    this.bus = bus
+    this.log = log
+  }
+
+  recent(search: EventSearch, limit: number): readonly EventDocument[] {
+    const events = this.log.all().filter((event) => matches(event, search))
+    return events.slice(Math.max(0, events.length - limit)).map(documentOf)
+  }
+
+  /** Sends past events as fast as the client reads them, then new ones, until the stream closes. */
+  async follow(
+    search: EventSearch,
+    start: EventStart,
+    stream: EventStream<EventDocument>,
+  ): Promise<void> {
+    const send = (event: PikoEvent): void => {
+      if (!matches(event, search)) return
+      const id = this.log.positionOf(event)
+      stream.send({ id, type: event.type, data: documentOf(event) })
+    }
+    for (let past = this.pastOf(search, start); past.length > 0;) {
+      const { end } = this.log
+      for (const event of past) {
+        send(event)
+        await stream.drained()
+      }
+      past = this.log.after(end)
+    }
+    stream.mark(this.log.end)
+    stream.onClose(this.bus.subscribe(send))
+  }
+
+  private pastOf(search: EventSearch, { after, last }: EventStart): readonly PikoEvent[] {
+    if (after !== undefined) return this.log.after(after)
+    const events = this.log.all().filter((event) => matches(event, search))
+    return events.slice(Math.max(0, events.length - last))
+  }
+}
+
+function matches(event: PikoEvent, { types, tenant, subject }: EventSearch): boolean {
+  const tenants = tenant === undefined ? [] : [tenant]
+  const isSubject = subject === undefined || subject === event.subject
+  return isSubject && isWanted(event, { events: types, tenants })
+}

@@ -1,0 +1,42 @@
+import { FieldSelection, withoutQuery } from '../../../log/field-selection.ts'
+import type { RequestDocument } from './request-operations.ts'
+import type { Outcome } from '../../routing/client-exchange.ts'
+
+/** Describes requests as the API shows them: without queries and without credentials. */
+export class RequestDocuments {
+  private readonly nodeId: string
+  private readonly fields: FieldSelection
+
+  /** `shownFields` are the names of the header fields that are shown; `*` stands for all. */
+  constructor(nodeId: string, shownFields: readonly string[]) {
+    this.nodeId = nodeId
+    this.fields = new FieldSelection({ allowList: shownFields, blockList: [] })
+  }
+
+  of(outcome: Outcome, durationMs: number): RequestDocument {
+    const { request } = outcome
+    return {
+      time: new Date().toISOString(),
+      node_id: this.nodeId,
+      endpoint_id: request.endpointId,
+      tenant_id: request.tenantId,
+      client: outcome.clientAddress,
+      method: request.method,
+      host: request.host,
+      path: withoutQuery(request.target),
+      protocol: request.protocol,
+      status: outcome.status,
+      duration_ms: Math.round(durationMs * 10) / 10,
+      request_bytes: outcome.requestBytes,
+      response_bytes: outcome.responseBytes,
+      attempts: outcome.attempts,
+      upstream: outcome.upstream,
+      cause: outcome.cause,
+      reason: outcome.reason,
+      request_id: request.requestId?.id,
+      trace_id: outcome.traceId,
+      request_headers: this.fields.read(request.fields),
+      response_headers: this.fields.read(outcome.responseFields),
+    }
+  }
+}

@@ -1,0 +1,77 @@
+import { expect, test } from 'vitest'
+import { asRouteKey } from '../../../cluster/route-key.ts'
+import { EndpointHistory, type EndpointRecord } from './endpoint-history.ts'
+
+const SHOP = asRouteKey('shop')
+const MINUTE = 60_000
+const BOUNDS = { rememberMs: 60 * MINUTE, goneMax: 3 }
+
+function seen(history: EndpointHistory, nowMs: number): string[] {
+  return Array.from(history.records('all', nowMs), textOf)
+}
+
+/** `shop first 1 online 2 gone 3`, in minutes. */
+function textOf({ routeKey, firstSeenMs, onlineSinceMs, goneSinceMs }: EndpointRecord): string {
+  const gone = goneSinceMs === undefined ? '' : ` gone ${goneSinceMs / MINUTE}`
+  return `${routeKey} first ${firstSeenMs / MINUTE} online ${onlineSinceMs / MINUTE}${gone}`
+}
+
+test('EndpointHistory: an endpoint comes, goes and comes back', () => {
+  const history = new EndpointHistory(BOUNDS)
+  history.changed(SHOP, true, 1 * MINUTE)
+  history.changed(SHOP, true, 2 * MINUTE)
+  expect(seen(history, 2 * MINUTE)).toEqual(['shop first 1 online 1'])
+  history.changed(SHOP, false, 3 * MINUTE)
+  history.changed(SHOP, false, 4 * MINUTE)
+  expect(seen(history, 4 * MINUTE)).toEqual(['shop first 1 online 1 gone 3'])
+  history.changed(SHOP, true, 5 * MINUTE)
+  expect(seen(history, 5 * MINUTE)).toEqual(['shop first 1 online 5'])
+})
+
+test('EndpointHistory: an agent that only connects anew was not gone', () => {
+  const history = new EndpointHistory(BOUNDS)
+  history.changed(SHOP, true, 0)
+  history.changed(SHOP, false, MINUTE)
+  history.changed(SHOP, true, MINUTE + 9_999)
+  expect(history.get(SHOP, 2 * MINUTE)?.onlineSinceMs).toBe(0)
+  history.changed(SHOP, false, 2 * MINUTE)
+  history.changed(SHOP, true, 2 * MINUTE + 10_000)
+  expect(history.get(SHOP, 3 * MINUTE)?.onlineSinceMs).toBe(2 * MINUTE + 10_000)
+})
+
+test('EndpointHistory: what is gone is forgotten after a time, and beyond a number', () => {
+  const history = new EndpointHistory(BOUNDS)
+  for (const [minute, name] of ['a', 'b', 'c', 'd'].entries()) {
+    history.changed(asRouteKey(name), true, 0)
+    history.changed(asRouteKey(name), false, minute * MINUTE)
+  }
+  const names = (nowMs: number) =>
+    Array.from(history.records('gone', nowMs), ({ routeKey }) => routeKey)
+  expect(names(3 * MINUTE)).toEqual(['b', 'c', 'd'])
+  expect(names(61 * MINUTE)).toEqual(['b', 'c', 'd'])
+  expect(names(61 * MINUTE + 1)).toEqual(['c', 'd'])
+})
+
+test('EndpointHistory: a node that starts has the history of the others', () => {
+  const old = new EndpointHistory(BOUNDS)
+  for (const name of ['shop', 'wiki', 'blog']) old.changed(asRouteKey(name), true, 1 * MINUTE)
+  old.changed(asRouteKey('wiki'), false, 2 * MINUTE)
+  const started = new EndpointHistory(BOUNDS)
+  started.changed(SHOP, true, 5 * MINUTE)
+  started.merge(old.records('all', 5 * MINUTE), 5 * MINUTE)
+  // This node learns a moment later that blog is online.
+  started.changed(asRouteKey('blog'), true, 5 * MINUTE + 1)
+  expect(seen(started, 5 * MINUTE + 1)).toEqual([
+    'shop first 1 online 1',
+    'blog first 1 online 1',
+    'wiki first 1 online 1 gone 2',
+  ])
+})
+
+test('EndpointHistory: a merge changes nothing that this node saw itself', () => {
+  const history = new EndpointHistory(BOUNDS)
+  history.changed(SHOP, true, 3 * MINUTE)
+  const late = { routeKey: SHOP, firstSeenMs: 4 * MINUTE, onlineSinceMs: 4 * MINUTE }
+  history.merge([{ ...late, goneSinceMs: 5 * MINUTE }], 6 * MINUTE)
+  expect(seen(history, 6 * MINUTE)).toEqual(['shop first 3 online 3'])
+})

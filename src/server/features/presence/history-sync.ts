@@ -1,0 +1,74 @@
+import type { ClusterTable } from '../../../cluster/cluster-table.ts'
+import type { ClusterNode } from '../../../cluster/node.ts'
+import type { Logger } from '../../../log/logger.ts'
+import { describeError } from '../../../std/errors.ts'
+import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
+import type { PresenceCalls } from '../../calls/gather.ts'
+import { pageOf } from '../../calls/page.ts'
+
+const HISTORY_CALL = 'endpoint-history'
+
+/** Records in one response: 5,000 of the longest names stay below the limit of a call. */
+const RECORDS_MAX = 5_000
+
+/** Nodes that are asked: the first of them may have started just now, too. */
+const NODES_ASKED = 3
+
+interface HistoryPage {
+  readonly records: readonly EndpointRecord[]
+  readonly next?: string | undefined
+}
+
+export interface HistorySyncOptions {
+  readonly table: ClusterTable
+  readonly calls: PresenceCalls
+  readonly history: EndpointHistory
+  readonly logger: Logger
+}
+
+/** Gives a node that starts the history of endpoints that other nodes have. */
+export class HistorySync {
+  private readonly options: HistorySyncOptions
+  private readonly asked = new Set<string>()
+
+  constructor(options: HistorySyncOptions) {
+    this.options = options
+    options.calls.handle(HISTORY_CALL, (cursor) => this.page(cursor as string | null))
+    options.table.watch({ nodeChanged: (node) => this.met(node) })
+  }
+
+  private met(node: ClusterNode): void {
+    const { table } = this.options
+    const isReady = node.status === 'reachable' && node.features.has('node-calls')
+    if (!isReady || node === table.localNode || this.asked.has(node.id)) return
+    if (this.asked.size >= NODES_ASKED) return
+    this.asked.add(node.id)
+    void this.fetch(node.id)
+  }
+
+  private async fetch(nodeId: string): Promise<void> {
+    const { calls, history, logger } = this.options
+    try {
+      let cursor: string | undefined
+      do {
+        const page = (await calls.call(nodeId, HISTORY_CALL, cursor ?? null)) as HistoryPage
+        history.merge(page.records, Date.now())
+        cursor = page.next
+      } while (cursor !== undefined)
+    } catch (error) {
+      // Another node is asked when it joins, or this one when it is back.
+      this.asked.delete(nodeId)
+      logger.debug('no history of endpoints', { 'node-id': nodeId, reason: describeError(error) })
+    }
+  }
+
+  private page(cursor: string | null): HistoryPage {
+    const records = this.options.history.records('all', Date.now())
+    const { items, next } = pageOf(records, {
+      keyOf: ({ routeKey }) => [0, routeKey],
+      limit: RECORDS_MAX,
+      cursor: cursor ?? undefined,
+    })
+    return { records: items, next }
+  }
+}

@@ -1,0 +1,152 @@
+import { ApiError, operation } from '../../admin/api/operation.ts'
+import {
+  flag,
+  integer,
+  list,
+  number,
+  object,
+  optional,
+  table,
+  text,
+  time,
+  type ValueOf,
+} from '../../admin/api/schema.ts'
+
+const agent = object('Agent', 'What an agent or SDK program tells of itself.', {
+  name: text('Its name, by default that of its host; empty if it told none.'),
+  version: text('Its version.'),
+  platform: text('Operating system and processor.'),
+  listener_id: text('The same for all tunnels of one listener, also after it connected anew.'),
+  labels: table('Labels from its configuration.', text('')),
+})
+
+export const tunnel = object('Tunnel', 'A connection of a listener to a node.', {
+  id: text('Names the tunnel in requests to the API, on every node.'),
+  node_id: text('The node that it leads to.'),
+  endpoint_id: text('The endpoint that it serves.'),
+  tenant_id: text('The tenant of the endpoint; empty outside of tenants.'),
+  remote_addr: text('The address that the agent connected from, as the node sees it.'),
+  agent: optional(agent),
+  connected_at: time('Since when it is connected.'),
+  last_request_at: optional(time('When it got its last request; missing before the first one.')),
+  rtt_ms: optional(
+    number('Round trip time between node and agent, smoothed; missing in the first second.'),
+  ),
+  in_flight: integer('Requests and connections on it now.'),
+  requests: integer('Requests and connections that it got so far.'),
+  declined: integer('Those among them that the agent could not hand to its service.'),
+  received_bytes: integer('Bytes from the agent.'),
+  sent_bytes: integer('Bytes to the agent.'),
+  token_expires_at: optional(
+    time('When its token expires. The agent renews it before; missing without an end.'),
+  ),
+  moving: flag('The agent was asked to connect to another node, and finishes its requests here.'),
+})
+
+export const missingNode = object('MissingNode', 'A node whose part is missing in the response.', {
+  id: text('The node.'),
+  error: text('Why it did not respond.'),
+})
+
+const tunnels = object('Tunnels', 'Some of the tunnels of the cluster, sorted by endpoint.', {
+  tunnels: list('The tunnels.', tunnel),
+  total: integer('How many tunnels match, on all nodes that responded.'),
+  next: optional(text('The `cursor` of the following tunnels; missing at the end.')),
+  missing_nodes: list('Nodes that did not respond: their tunnels are missing.', missingNode),
+})
+
+const disconnected = object('Disconnected', 'The tunnel was asked to move.', {
+  id: text('The tunnel.'),
+  in_flight: integer('Requests on it, which finish before it closes.'),
+})
+
+export type AgentDocument = ValueOf<typeof agent>
+export type TunnelDocument = ValueOf<typeof tunnel>
+export type MissingNodeDocument = ValueOf<typeof missingNode>
+export type TunnelsDocument = ValueOf<typeof tunnels>
+export type DisconnectedDocument = ValueOf<typeof disconnected>
+
+/** Which tunnels are asked for. */
+export interface TunnelSearch {
+  readonly endpoint?: string | undefined
+  readonly tenant?: string | undefined
+  readonly node?: string | undefined
+  readonly q?: string | undefined
+  readonly limit: number
+  readonly cursor?: string | undefined
+}
+
+export interface TunnelSource {
+  readonly tunnels: {
+    search(search: TunnelSearch): Promise<TunnelsDocument>
+    /** Undefined when no node has the tunnel; an error when its node does not respond. */
+    get(id: string): Promise<TunnelDocument | ApiError | undefined>
+    /** Asks the listener to open another tunnel, and closes this one when it is idle. */
+    disconnect(id: string): Promise<DisconnectedDocument | ApiError | undefined>
+  }
+}
+
+/** How many items a list has at most. */
+export const pageLimit = integer('How many to return at most.', {
+  minimum: 1,
+  maximum: 1_000,
+  default: 100,
+})
+
+export const pageCursor = optional(text('`next` of the previous response.', { maxLength: 1_024 }))
+
+const listTunnels = operation({
+  id: 'listTunnels',
+  method: 'GET',
+  path: '/tunnels',
+  scope: 'read',
+  summary: 'The tunnels of all nodes, with what is known of their agents.',
+  query: {
+    q: optional(
+      text('Part of the name, the address, a label (`region=eu`) or the endpoint; any case.'),
+    ),
+    endpoint: optional(text('Only tunnels of this endpoint.')),
+    tenant: optional(text('Only tunnels of this tenant.')),
+    node: optional(text('Only tunnels to this node.')),
+    limit: pageLimit,
+    cursor: pageCursor,
+  },
+  response: tunnels,
+  respond: async ({ tunnels: source }: TunnelSource, { query }) => source.search(query),
+})
+
+const params = { id: text('The id of a tunnel.') }
+
+const getTunnel = operation({
+  id: 'getTunnel',
+  method: 'GET',
+  path: '/tunnels/{id}',
+  scope: 'read',
+  summary: 'One tunnel.',
+  params,
+  response: tunnel,
+  respond: async ({ tunnels: source }: TunnelSource, { params: { id } }) =>
+    (await source.get(id)) ?? unknownTunnel(id),
+})
+
+const disconnectTunnel = operation({
+  id: 'disconnectTunnel',
+  method: 'POST',
+  path: '/tunnels/{id}/disconnect',
+  scope: 'write',
+  summary: 'Asks an agent to give up a tunnel.',
+  description:
+    'The agent opens its next tunnel first, to another node where there is one; requests in ' +
+    'flight finish, and none fails. To keep an agent away, revoke its token or block its endpoint.',
+  params,
+  response: disconnected,
+  respond: async ({ tunnels: source }: TunnelSource, { params: { id } }) =>
+    (await source.disconnect(id)) ?? unknownTunnel(id),
+})
+
+function unknownTunnel(id: string): ApiError {
+  const shown = JSON.stringify(id.slice(0, 100))
+  return new ApiError(404, `no tunnel ${shown}: it has closed, or its node does not respond`)
+}
+
+export const TUNNEL_OPERATIONS = [listTunnels, getTunnel, disconnectTunnel] as const

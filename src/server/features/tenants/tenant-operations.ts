@@ -1,0 +1,159 @@
+import { durable } from '../blocks/block-operations.ts'
+import { ApiError, operation } from '../../admin/api/operation.ts'
+import {
+  flag,
+  integer,
+  list,
+  object,
+  optional,
+  text,
+  time,
+  word,
+  type ValueOf,
+} from '../../admin/api/schema.ts'
+
+const amount = (description: string) => optional(integer(description, { minimum: 0 }))
+
+const limits = object('TenantLimits', 'What it may use of each node; 0 and missing are no limit.', {
+  endpoints: amount('Endpoints.'),
+  connections: amount('Tunnels.'),
+  requests_in_flight: amount('Requests and connections of its clients at the same time.'),
+  bytes_per_second: amount('Bytes per second, in both directions together.'),
+})
+
+const auth = object('TenantAuth', 'How its tokens are verified: it needs a key or a key set.', {
+  hmac_secret_key: optional(text('Secret for HS256, HS384 and HS512.')),
+  rsa_public_key: optional(text('Public key in PEM for RS256, RS384 and RS512.')),
+  ecdsa_public_key: optional(text('Public key in PEM for ES256, ES384 and ES512.')),
+  jwks: optional(
+    object('', 'A key set.', {
+      endpoint: text('Its URL: https or http.', { pattern: '^https?://' }),
+      cache_ttl: optional(text('How long it is used before it is loaded again: `1h`.')),
+      timeout: optional(text('How long it may take to load: `10s`.')),
+    }),
+  ),
+  audience: optional(text('What the claim `aud` has to contain.')),
+  issuer: optional(text('What the claim `iss` has to be.')),
+  min_key_bytes: amount('HMAC keys with fewer bytes are refused.'),
+  require_endpoints: optional(flag('Whether a token without `piko.endpoints` permits none.')),
+  disable_disconnect_on_expiry: optional(flag('Whether tunnels stay after their token expired.')),
+})
+
+const settings = {
+  auth,
+  domains: optional(list('Domains whose subdomains name its endpoints.', text(''))),
+  hosts: optional(list('Hosts that its listeners may claim.', text(''))),
+  limits: optional(limits),
+}
+
+const tenant = object('Tenant', 'A group of endpoints with keys and limits of its own.', {
+  id: text('What listeners and clients send as `x-piko-tenant-id`.'),
+  source: word('`file`: it is in the configuration, which wins.', ['file', 'api']),
+  since: optional(time('When it was made or changed by the API.')),
+  keys: list('How its tokens are verified.', word('', ['hmac', 'rsa', 'ecdsa', 'jwks'])),
+  domains: list('Domains whose subdomains name its endpoints.', text('')),
+  hosts: list('Hosts that its listeners may claim.', text('')),
+  limits,
+})
+
+const tenants = object('Tenants', 'The tenants.', { tenants: list('The tenants.', tenant) })
+const written = object('TenantWritten', 'The change is made.', { id: text('The tenant.'), durable })
+
+export type TenantDocument = ValueOf<typeof tenant>
+export type TenantsDocument = ValueOf<typeof tenants>
+export type TenantWrittenDocument = ValueOf<typeof written>
+
+/** The settings of a tenant as in `upstream.tenants`, without the id. */
+export type TenantSettings = Readonly<Record<string, unknown>>
+
+type Outcome = Promise<TenantWrittenDocument | ApiError>
+
+export interface TenantSource {
+  readonly tenants: {
+    list(): TenantsDocument
+    get(id: string): TenantDocument | undefined
+    /** Refuses a tenant that exists. */
+    create(id: string, settings: TenantSettings): Outcome
+    put(id: string, settings: TenantSettings): Outcome
+    delete(id: string): Outcome
+  }
+}
+
+const params = { id: text('The id of a tenant.', { maxLength: 64 }) }
+
+const listTenants = operation({
+  id: 'listTenants',
+  method: 'GET',
+  path: '/tenants',
+  scope: 'read',
+  summary: 'The tenants of the configuration, and those made by the API.',
+  response: tenants,
+  respond: ({ tenants: source }: TenantSource) => source.list(),
+})
+
+const getTenant = operation({
+  id: 'getTenant',
+  method: 'GET',
+  path: '/tenants/{id}',
+  scope: 'read',
+  summary: 'One tenant.',
+  params,
+  response: tenant,
+  respond: ({ tenants: source }: TenantSource, { params: { id } }) =>
+    source.get(id) ?? unknownTenant(id),
+})
+
+const createTenant = operation({
+  id: 'createTenant',
+  method: 'POST',
+  path: '/tenants',
+  scope: 'write',
+  summary: 'Makes a tenant, on all nodes within 2 s.',
+  body: object('NewTenant', 'A tenant, with the settings of `upstream.tenants`.', {
+    id: text('Up to 64 of `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' }),
+    ...settings,
+  }),
+  auditFields: ({ id }) => ({ 'target-id': id }),
+  response: written,
+  respond: async ({ tenants: source }: TenantSource, { body: { id, ...rest } }) =>
+    source.create(id, rest),
+})
+
+const putTenant = operation({
+  id: 'putTenant',
+  method: 'PUT',
+  path: '/tenants/{id}',
+  scope: 'write',
+  summary: 'Makes a tenant, or replaces all of its settings.',
+  description:
+    'Tunnels stay when keys change: revoke their tokens to end them. A tenant of the ' +
+    'configuration cannot be changed.',
+  params: { id: text('Up to 64 of `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' }) },
+  body: object('TenantSettings', 'The settings of a tenant, as in `upstream.tenants`.', settings),
+  response: written,
+  respond: async ({ tenants: source }: TenantSource, { params: { id }, body }) =>
+    source.put(id, body),
+})
+
+const deleteTenant = operation({
+  id: 'deleteTenant',
+  method: 'DELETE',
+  path: '/tenants/{id}',
+  scope: 'write',
+  summary: 'Deletes a tenant that the API made, and ends its tunnels.',
+  params,
+  response: written,
+  respond: async ({ tenants: source }: TenantSource, { params: { id } }) => source.delete(id),
+})
+
+export function unknownTenant(id: string): ApiError {
+  return new ApiError(404, `no tenant ${JSON.stringify(id)}; GET /api/v1/tenants lists all`)
+}
+
+export const TENANT_OPERATIONS = [
+  listTenants,
+  getTenant,
+  createTenant,
+  putTenant,
+  deleteTenant,
+] as const

@@ -1,0 +1,74 @@
+import { operation } from '../../admin/api/operation.ts'
+import {
+  integer,
+  list,
+  number,
+  object,
+  optional,
+  table,
+  text,
+  time,
+  type ValueOf,
+} from '../../admin/api/schema.ts'
+import { missingNode } from '../presence/tunnel-operations.ts'
+
+const point = object('TrafficPoint', 'Ten seconds of traffic.', {
+  time: time('When they began.'),
+  requests: integer('Requests that ended.'),
+  errors: integer('Those that did not get the whole response of a service.'),
+  p50_ms: optional(number('Half of the requests were faster; missing without requests.')),
+  p99_ms: optional(number('All but one of a hundred were faster.')),
+  retries: integer('Requests that were sent to another upstream. Not counted by endpoint.'),
+  limited: integer('What limits refused or ended. Not counted by endpoint.'),
+})
+
+const failing = object('FailingEndpoint', 'An endpoint with failed requests.', {
+  endpoint_id: text('The endpoint.'),
+  tenant_id: text('Its tenant; empty outside of tenants.'),
+  requests: integer('Its requests of the last minute, on the nodes where some failed.'),
+  errors: table('Errors among them by reason.', integer('')),
+})
+
+const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
+  points: list('Ten seconds each, oldest first, without gaps.', point),
+  errors: table('Errors of these 15 minutes by reason, as in the metrics.', integer('')),
+  failing: list(
+    'The 20 endpoints with most errors in the last minute. Empty for a single endpoint.',
+    failing,
+  ),
+  missing_nodes: list('Nodes that did not respond: their traffic is missing.', missingNode),
+})
+
+export type TrafficPointDocument = ValueOf<typeof point>
+export type TrafficDocument = ValueOf<typeof traffic>
+
+export interface TrafficSearch {
+  readonly endpoint?: string | undefined
+  readonly tenant: string
+  readonly node?: string | undefined
+}
+
+export interface TrafficSource {
+  readonly traffic: { read(search: TrafficSearch): Promise<TrafficDocument> }
+}
+
+const getTraffic = operation({
+  id: 'getTraffic',
+  method: 'GET',
+  path: '/traffic',
+  scope: 'read',
+  summary: 'Requests, errors and latency of the last 15 minutes.',
+  description:
+    'A point has what ended within its ten seconds, and appears a second after them. For a ' +
+    'single endpoint there are points while it is among those with metrics of their own ' +
+    '(`proxy.endpoint_metrics`), at most 1,000 of them.',
+  query: {
+    endpoint: optional(text('Only the traffic of this endpoint.')),
+    tenant: text('The tenant of the endpoint.', { default: '' }),
+    node: optional(text('Only requests that clients sent to this node.')),
+  },
+  response: traffic,
+  respond: async ({ traffic: source }: TrafficSource, { query }) => source.read(query),
+})
+
+export const TRAFFIC_OPERATIONS = [getTraffic] as const

@@ -1,0 +1,136 @@
+import type { RouteKey } from '../../../cluster/route-key.ts'
+import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
+import { ERROR_CAUSES } from '../../../net/http/error-response.ts'
+import type { TrafficPointDocument } from './traffic-operations.ts'
+import type { TrafficTotals } from '../../proxy/traffic-totals.ts'
+import { STEP_MS, STEPS, type TrafficStep } from './traffic-history.ts'
+
+/** What a node counted within a step. Errors have names: another version may know other causes. */
+export interface StepReport {
+  readonly step: number
+  /** Requests by bucket of their latency (LATENCY_BUCKETS). */
+  readonly latency: readonly number[]
+  readonly errors: Readonly<Record<string, number>>
+  readonly retries: number
+  readonly limited: number
+}
+
+/** Requests of an endpoint, and their errors by cause. */
+export interface EndpointErrors {
+  readonly routeKey: RouteKey
+  readonly requests: number
+  readonly errors: Readonly<Record<string, number>>
+}
+
+const ERRORS_AT = LATENCY_BUCKETS.length + 1
+const OTHERS_AT = ERRORS_AT + ERROR_CAUSES.length
+
+/** The columns of a history: latency by bucket, errors by cause, then retries and limits. */
+export function columnsOf({ latency, errors }: TrafficTotals, others: readonly number[]): number[] {
+  return [...latency, ...errors, ...others]
+}
+
+export function endpointErrorsOf(routeKey: RouteKey, counts: readonly number[]): EndpointErrors {
+  const { latency, errors } = reportOf({ step: 0, counts })
+  return { routeKey, requests: sum(latency), errors }
+}
+
+export function reportOf({ step, counts }: TrafficStep): StepReport {
+  const errors = ERROR_CAUSES.map((cause, i) => [cause, counts[ERRORS_AT + i] ?? 0] as const)
+  const [retries = 0, limited = 0] = counts.slice(OTHERS_AT)
+  return {
+    step,
+    latency: counts.slice(0, ERRORS_AT),
+    errors: Object.fromEntries(errors.filter(([, count]) => count > 0)),
+    retries,
+    limited,
+  }
+}
+
+/** One point for each step up to `last`, from what all nodes counted in it. */
+export function pointsOf(reports: readonly StepReport[], last: number): TrafficPointDocument[] {
+  const byStep = new Map<number, StepReport[]>()
+  for (const report of reports) {
+    const others = byStep.get(report.step)
+    if (others === undefined) byStep.set(report.step, [report])
+    else others.push(report)
+  }
+  return Array.from({ length: STEPS }, (_, i) => {
+    const step = last - STEPS + 1 + i
+    return pointOf(step, byStep.get(step) ?? [])
+  })
+}
+
+/** All errors of these reports by cause. */
+export function errorsOf(reports: readonly Pick<StepReport, 'errors'>[]): Record<string, number> {
+  const totals: Record<string, number> = {}
+  for (const { errors } of reports) {
+    for (const [cause, count] of Object.entries(errors)) {
+      totals[cause] = (totals[cause] ?? 0) + count
+    }
+  }
+  return totals
+}
+
+/** The endpoints with most errors, each once. */
+export function mostErrors(reports: readonly EndpointErrors[], max: number): EndpointErrors[] {
+  const byEndpoint = new Map<RouteKey, EndpointErrors>()
+  for (const report of reports) {
+    const { routeKey } = report
+    const others = byEndpoint.get(routeKey) ?? { requests: 0, errors: {} }
+    const requests = others.requests + report.requests
+    byEndpoint.set(routeKey, { routeKey, requests, errors: errorsOf([others, report]) })
+  }
+  const countOf = ({ errors }: EndpointErrors): number => sum(Object.values(errors))
+  return [...byEndpoint.values()]
+    .filter((endpoint) => countOf(endpoint) > 0)
+    .toSorted((a, b) => countOf(b) - countOf(a))
+    .slice(0, max)
+}
+
+function pointOf(step: number, reports: readonly StepReport[]): TrafficPointDocument {
+  const latency = Array.from({ length: ERRORS_AT }, (_, bucket) =>
+    sum(reports.map((report) => report.latency[bucket] ?? 0)),
+  )
+  return {
+    time: new Date(step * STEP_MS).toISOString(),
+    requests: sum(latency),
+    errors: sum(Object.values(errorsOf(reports))),
+    p50_ms: inMs(quantile(LATENCY_BUCKETS, latency, 0.5)),
+    p99_ms: inMs(quantile(LATENCY_BUCKETS, latency, 0.99)),
+    retries: sum(reports.map(({ retries }) => retries)),
+    limited: sum(reports.map(({ limited }) => limited)),
+  }
+}
+
+/**
+ * The value below which this share of the observations lies, interpolated within its bucket;
+ * undefined without any. `counts` has one more item than `bounds`: the values above all bounds,
+ * which count as the last bound.
+ */
+export function quantile(
+  bounds: readonly number[],
+  counts: readonly number[],
+  share: number,
+): number | undefined {
+  const total = sum(counts)
+  if (total === 0) return undefined
+  let below = 0
+  for (const [i, bound] of bounds.entries()) {
+    const count = counts[i] as number
+    if (count > 0 && below + count >= total * share) {
+      const lower = i === 0 ? 0 : (bounds[i - 1] as number)
+      return lower + ((total * share - below) / count) * (bound - lower)
+    }
+    below += count
+  }
+  return bounds.at(-1)
+}
+
+function inMs(seconds: number | undefined): number | undefined {
+  return seconds === undefined ? undefined : Math.round(seconds * 10_000) / 10
+}
+
+function sum(counts: readonly number[]): number {
+  return counts.reduce((total, count) => total + count, 0)
+}

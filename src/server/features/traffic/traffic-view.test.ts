@@ -1,0 +1,131 @@
+import { beforeEach, expect, test, vi } from 'vitest'
+import { ClusterTable } from '../../../cluster/cluster-table.ts'
+import { AccessLog } from '../../../log/access-log.ts'
+import { RecordingLogger } from '../../../log/recording-logger.ts'
+import { Metrics } from '../../../metrics/metrics.ts'
+import type { ErrorCause } from '../../../net/http/error-response.ts'
+import type { EdgeRequest } from '../../edge/edge-request.ts'
+import { RequestTelemetry } from '../../proxy/request-telemetry.ts'
+import { routeKeyOf } from '../../tenants/route-key.ts'
+import { UsageMeter } from '../usage/usage-meter.ts'
+import { STEP_MS, STEPS } from './traffic-history.ts'
+import { TrafficView } from './traffic-view.ts'
+
+beforeEach(() => {
+  vi.useFakeTimers({ now: 100 * STEP_MS })
+  return () => vi.useRealTimers()
+})
+
+const NO_FIELDS = { allowList: [], blockList: [] }
+
+/** A node with real telemetry; `n2` gives no response. */
+function startNode() {
+  const telemetry = new RequestTelemetry({
+    metrics: new Metrics(),
+    accessLog: new AccessLog(new RecordingLogger(), {
+      disable: true,
+      level: 'info',
+      maxLineBytes: 1_024,
+      requestHeaders: NO_FIELDS,
+      responseHeaders: NO_FIELDS,
+    }),
+    endpointMetricsMax: 10,
+    watcher: { isActive: false, finished: () => {} },
+    captures: { isActive: false, finished: () => {}, bodyObserver: () => undefined },
+    usage: new UsageMeter(),
+  })
+  const counts = { retries: 0, limited: 0 }
+  const handlers = new Map<string, (body: unknown) => unknown>()
+  const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  table.joined('n2', '10.0.0.2:8003', 0)
+  const view = new TrafficView({
+    table,
+    calls: {
+      handle: (name, handler) => void handlers.set(name, handler),
+      call: async (nodeId, name, body) => {
+        if (nodeId !== 'n1') throw new Error('no response')
+        return structuredClone(handlers.get(name)?.(body))
+      },
+      callAll: async () => [],
+    },
+    telemetry,
+    counts: () => ({ ...counts }),
+  })
+  return { view, telemetry, counts }
+}
+
+function request(telemetry: RequestTelemetry, endpointId: string, cause?: ErrorCause): void {
+  telemetry.finished(telemetry.started(), {
+    request: {
+      endpointId,
+      protocol: 'HTTP/1.1',
+      method: 'GET',
+      target: '/',
+      host: '',
+      fields: [],
+    } as unknown as EdgeRequest,
+    routeKey: routeKeyOf('', endpointId),
+    status: cause === undefined ? 200 : 502,
+    responseFields: [],
+    requestBytes: 0,
+    responseBytes: 0,
+    attempts: 1,
+    reason: cause,
+    cause,
+  })
+}
+
+test('TrafficView: a point appears after its ten seconds, and stays 15 minutes', async () => {
+  const { view, telemetry, counts } = startNode()
+  request(telemetry, 'shop')
+  request(telemetry, 'wiki', 'timeout')
+  counts.retries = 3
+  const requests = async (search = {}) => {
+    const { points, errors } = await view.read({ tenant: '', ...search })
+    const counted = points.flatMap((point, i) => (point.requests > 0 ? [{ i, ...point }] : []))
+    return { errors, counted }
+  }
+  vi.advanceTimersByTime(STEP_MS + 900)
+  expect(await requests()).toEqual({ errors: {}, counted: [] })
+  vi.advanceTimersByTime(100)
+  const point = { i: STEPS - 1, time: new Date(100 * STEP_MS).toISOString() }
+  const errors = { timeout: 1 }
+  expect(await requests()).toMatchObject({
+    errors,
+    counted: [{ ...point, requests: 2, errors: 1, retries: 3, limited: 0 }],
+  })
+  expect(await requests({ endpoint: 'shop' })).toMatchObject({
+    errors: {},
+    counted: [{ ...point, requests: 1, errors: 0 }],
+  })
+  expect(await requests({ endpoint: 'shop', tenant: 'acme' })).toMatchObject({ counted: [] })
+
+  vi.advanceTimersByTime((STEPS - 1) * STEP_MS)
+  expect(await requests()).toMatchObject({ errors, counted: [{ i: 0, requests: 2 }] })
+  vi.advanceTimersByTime(STEP_MS)
+  expect(await requests()).toEqual({ errors: {}, counted: [] })
+})
+
+test('TrafficView: endpoints that fail are named for a minute', async () => {
+  const { view, telemetry } = startNode()
+  request(telemetry, 'wiki', 'timeout')
+  for (let i = 0; i < 2; i++) request(telemetry, 'shop', 'service_unreachable')
+  for (const endpoint of ['shop', 'fine']) request(telemetry, endpoint)
+  vi.advanceTimersByTime(STEP_MS + 1_000)
+  const failing = [
+    { endpoint_id: 'shop', tenant_id: '', requests: 3, errors: { service_unreachable: 2 } },
+    { endpoint_id: 'wiki', tenant_id: '', requests: 1, errors: { timeout: 1 } },
+  ]
+  expect(await view.read({ tenant: '' })).toMatchObject({ failing })
+  expect(await view.read({ tenant: '', endpoint: 'shop' })).toMatchObject({ failing: [] })
+  vi.advanceTimersByTime(60_000)
+  expect(await view.read({ tenant: '' })).toMatchObject({ failing: [] })
+})
+
+test('TrafficView: a node that gives no response is named', async () => {
+  const { view } = startNode()
+  const missing = [{ id: 'n2', error: 'no response' }]
+  expect(await view.read({ tenant: '' })).toMatchObject({ missing_nodes: missing })
+  expect(await view.read({ tenant: '', node: 'n2' })).toMatchObject({ missing_nodes: missing })
+  expect(await view.read({ tenant: '', node: 'n1' })).toMatchObject({ missing_nodes: [] })
+})

@@ -1,0 +1,77 @@
+import { beforeEach, expect, test, vi } from 'vitest'
+import { UsageMeter } from './usage-meter.ts'
+import { ENDPOINTS_KEPT, rowsOf, type BucketJson } from './usage-bucket.ts'
+import { addUsage, noUsage, type Usage } from './usage.ts'
+
+const START = Date.parse('2026-07-01T12:59:00Z')
+const SHOP = { tenantId: 'acme', endpointId: 'shop' }
+
+beforeEach(() => {
+  vi.useFakeTimers({ now: START })
+  return () => vi.useRealTimers()
+})
+
+/** `acme/shop` and `acme/` for the rest of a tenant. */
+function usageIn(bucket: BucketJson): Record<string, Partial<Usage>> {
+  return Object.fromEntries(
+    Array.from(rowsOf(bucket), ({ tenantId, endpointId = '', usage }) => [
+      `${tenantId}/${endpointId}`,
+      Object.fromEntries(Object.entries(usage).filter(([, count]) => count > 0)),
+    ]),
+  )
+}
+
+test('UsageMeter: a request counts for its endpoint, a refused one for its tenant', () => {
+  const meter = new UsageMeter()
+  const use = { requestBytes: 10, responseBytes: 20, durationMs: 1.6 }
+  meter.finished(SHOP, true, use)
+  meter.finished({ ...SHOP }, false, use)
+  meter.finished({ tenantId: 'acme', endpointId: 'made-up' }, false, use)
+  meter.finished({ endpointId: undefined }, false, use)
+  const one = { requests: 1, receivedBytes: 10, sentBytes: 20, connectionMs: 2 }
+  expect(usageIn(meter.read())).toEqual({
+    'acme/': one,
+    'acme/shop': { requests: 2, receivedBytes: 20, sentBytes: 40, connectionMs: 4 },
+    '/': one,
+  })
+})
+
+test('UsageMeter: a connection and a tunnel count in each hour that they last', () => {
+  const meter = new UsageMeter()
+  const hours: BucketJson[] = []
+  meter.onHourEnd((bucket) => hours.push(bucket))
+  const end = meter.tunnelOpened('acme', 'shop')
+  let bytes = 0
+  const read = () => ({ requestBytes: bytes, responseBytes: 0, durationMs: Date.now() - START })
+  meter.connected(SHOP, read)
+
+  bytes = 70
+  vi.advanceTimersByTime(60_000)
+  meter.read()
+  bytes = 100
+  vi.advanceTimersByTime(1_000)
+  end()
+  end()
+  meter.finished(SHOP, true, read())
+  expect(hours.map(usageIn)).toEqual([
+    { 'acme/': {}, 'acme/shop': { receivedBytes: 70, connectionMs: 60_000, tunnelMs: 60_000 } },
+  ])
+  expect(usageIn(meter.read())).toEqual({
+    'acme/': {},
+    'acme/shop': { requests: 1, receivedBytes: 30, connectionMs: 1_000, tunnelMs: 1_000 },
+  })
+})
+
+test('UsageMeter: of many endpoints the busiest keep a row, and nothing is lost', () => {
+  const meter = new UsageMeter()
+  const use = { requestBytes: 1, responseBytes: 0, durationMs: 0 }
+  const ask = (i: number) => meter.finished({ endpointId: `e${i}` }, true, use)
+  for (let i = 0; i < 10; i++) ask(i)
+  for (let i = 0; i < 2 * ENDPOINTS_KEPT + 1; i++) ask(i)
+  const rows = [...rowsOf(meter.read())]
+  const total = noUsage()
+  for (const { usage } of rows) addUsage(total, usage)
+  expect(total).toMatchObject({ requests: 2_011, receivedBytes: 2_011 })
+  expect(rows).toHaveLength(1 + ENDPOINTS_KEPT + 1)
+  expect(rows.filter(({ usage }) => usage.requests === 2)).toHaveLength(10)
+})

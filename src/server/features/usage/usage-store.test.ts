@@ -1,0 +1,81 @@
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { RecordingLogger } from '../../../log/recording-logger.ts'
+import { HOUR_MS, type BucketJson } from './usage-bucket.ts'
+import { KEPT_MS, UsageStore } from './usage-store.ts'
+
+const NOON = Date.parse('2026-07-01T12:00:00Z')
+const PROCESS = '0123456789abcdef'
+
+function bucketOf(sinceMs: number, requests: number): [id: string, bucket: BucketJson] {
+  const bucket: BucketJson = { sinceMs, tenants: [['', [requests, 0, 0, 0, 0], []]] }
+  return [UsageStore.idOf(bucket, PROCESS), bucket]
+}
+
+async function storeInFolder() {
+  const folder = await mkdtemp(join(tmpdir(), 'piko-usage-'))
+  onTestFinished(async () => rm(folder, { recursive: true }))
+  const logger = new RecordingLogger()
+  return { folder, logger, store: new UsageStore({ folder, logger }) }
+}
+
+test('UsageStore: of two copies the newer one stays', () => {
+  const store = new UsageStore({ folder: '', logger: new RecordingLogger() })
+  const [id, newer] = bucketOf(NOON, 5)
+  for (const requests of [4, 5, 3]) store.hold(id, bucketOf(NOON, requests)[1])
+  expect(store.get(id)).toEqual(newer)
+  expect(() => store.hold('../../etc/passwd', newer)).toThrow('has the id')
+})
+
+test('UsageStore: a period has the hours that begin in it', () => {
+  const store = new UsageStore({ folder: '', logger: new RecordingLogger() })
+  for (let hour = 0; hour < 4; hour++) store.hold(...bucketOf(NOON + hour * HOUR_MS + 1, 1))
+  const hours = (fromMs: number, toMs: number) =>
+    store.entries(fromMs, toMs).map(({ id }) => id.slice(11, 13))
+  expect(hours(NOON + HOUR_MS, NOON + 3 * HOUR_MS)).toEqual(['13', '14'])
+  expect(hours(0, NOON + HOUR_MS + 1)).toEqual(['12', '13'])
+})
+
+test('UsageStore: a new process has what was saved; a broken file costs only itself', async () => {
+  const { folder, logger, store } = await storeInFolder()
+  const [id, bucket] = bucketOf(NOON, 5)
+  store.hold(id, bucket)
+  await store.save(id)
+  const broken = `2026-07-01T11.${PROCESS}.json`
+  await writeFile(join(folder, broken), '{"sinceMs":')
+  const next = new UsageStore({ folder, logger })
+  await next.load()
+  expect(next.get(id)).toEqual(bucket)
+  expect(logger.entries).toMatchObject([
+    { message: 'usage not read', fields: { path: join(folder, broken) } },
+  ])
+  expect(await readdir(folder)).toContain(broken)
+})
+
+test('UsageStore: a file has its format, and a newer one is refused', async () => {
+  const { folder, store } = await storeInFolder()
+  const [id, bucket] = bucketOf(NOON, 5)
+  const path = join(folder, `${id}.json`)
+  store.hold(id, bucket)
+  await store.save(id)
+  expect(JSON.parse(await readFile(path, 'utf8'))).toEqual({ ...bucket, format: 1 })
+  await writeFile(path, JSON.stringify({ ...bucket, format: 2 }))
+  await expect(store.load()).rejects.toThrow(`${path} has format 2`)
+})
+
+test('UsageStore: two weeks are kept, and less of too much', async () => {
+  const { folder, logger, store } = await storeInFolder()
+  const times = [NOON - KEPT_MS - HOUR_MS, NOON - KEPT_MS, NOON]
+  const ids = times.map((timeMs) => bucketOf(timeMs, 1)[0])
+  for (const timeMs of times) store.hold(...bucketOf(timeMs, 1))
+  for (const id of ids) await store.save(id)
+  await store.forget(NOON)
+  expect(await readdir(folder)).toEqual(ids.slice(1).map((id) => `${id}.json`))
+
+  const small = new UsageStore({ folder, logger, bytesMax: 100 })
+  await small.load()
+  await small.forget(NOON)
+  expect(await readdir(folder)).toEqual([`${ids[2]}.json`])
+})

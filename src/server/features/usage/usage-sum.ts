@@ -1,0 +1,70 @@
+import type { RouteKey } from '../../../cluster/route-key.ts'
+import { routeKeyOf } from '../../tenants/route-key.ts'
+import { rowsOf, type BucketJson } from './usage-bucket.ts'
+import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage.ts'
+
+/** What is added up; everything without a member. */
+export interface UsageFilter {
+  readonly tenant?: string | undefined
+  readonly endpoint?: string | undefined
+}
+
+/** A sum as JSON, for other nodes. */
+export interface UsageSumJson {
+  readonly tenants: readonly (readonly [tenantId: string, row: UsageRow])[]
+  readonly endpoints: readonly (readonly [RouteKey, UsageRow])[]
+}
+
+/** The usage of several hours and nodes. */
+export class UsageSum {
+  readonly total = noUsage()
+  private readonly tenants = new Map<string, Usage>()
+  private readonly endpoints = new Map<RouteKey, Usage>()
+
+  addBucket(bucket: BucketJson, { tenant, endpoint }: UsageFilter): void {
+    for (const { tenantId, endpointId, usage } of rowsOf(bucket)) {
+      if (tenant !== undefined && tenantId !== tenant) continue
+      if (endpoint !== undefined && endpointId !== endpoint) continue
+      this.addTenant(tenantId, usage)
+      if (endpointId !== undefined) add(this.endpoints, routeKeyOf(tenantId, endpointId), usage)
+    }
+  }
+
+  addSum({ tenants, endpoints }: UsageSumJson): void {
+    for (const [tenantId, row] of tenants) this.addTenant(tenantId, usageOf(row))
+    for (const [routeKey, row] of endpoints) add(this.endpoints, routeKey, usageOf(row))
+  }
+
+  /** The tenant with the most requests is the first. */
+  busiestTenants(): [tenantId: string, usage: Usage][] {
+    return busiest(this.tenants)
+  }
+
+  busiestEndpoints(count: number): [RouteKey, Usage][] {
+    return busiest(this.endpoints).slice(0, count)
+  }
+
+  /** With so many endpoints, those with the most requests. */
+  toJson(endpointCount: number): UsageSumJson {
+    const endpoints = this.busiestEndpoints(endpointCount)
+    return {
+      tenants: Array.from(this.tenants, ([tenantId, usage]) => [tenantId, rowOf(usage)]),
+      endpoints: endpoints.map(([routeKey, usage]) => [routeKey, rowOf(usage)]),
+    }
+  }
+
+  private addTenant(tenantId: string, usage: Usage): void {
+    add(this.tenants, tenantId, usage)
+    addUsage(this.total, usage)
+  }
+}
+
+function add<Key>(sums: Map<Key, Usage>, key: Key, usage: Usage): void {
+  const sum = sums.get(key)
+  if (sum === undefined) sums.set(key, { ...usage })
+  else addUsage(sum, usage)
+}
+
+function busiest<Key>(sums: ReadonlyMap<Key, Usage>): [Key, Usage][] {
+  return [...sums].toSorted(([, a], [, b]) => b.requests - a.requests)
+}

@@ -1,0 +1,110 @@
+import { expect, test } from 'vitest'
+import { ClusterTable } from '../../../cluster/cluster-table.ts'
+import { RecordingLogger } from '../../../log/recording-logger.ts'
+import type { CallHandler } from '../../calls/call-handlers.ts'
+import { UsageLedger } from './usage-ledger.ts'
+import { UsageMeter } from './usage-meter.ts'
+import { UsageStore } from './usage-store.ts'
+import { UsageView } from './usage-view.ts'
+
+/** Nodes whose calls arrive at once, and travel as JSON. */
+class FakeCluster {
+  private readonly nodes = new Map<string, Map<string, CallHandler>>()
+
+  start(nodeId: string, store = new UsageStore({ folder: '', logger: new RecordingLogger() })) {
+    const handlers = new Map<string, CallHandler>()
+    this.nodes.set(nodeId, handlers)
+    const calls = {
+      handle: (name: string, handler: CallHandler) => void handlers.set(name, handler),
+      call: async (id: string, name: string, body?: unknown) => {
+        const result = await this.nodes.get(id)?.get(name)?.(JSON.parse(JSON.stringify(body)), {
+          nodeId,
+        })
+        return result === undefined ? null : (JSON.parse(JSON.stringify(result)) as unknown)
+      },
+      callAll: async () => [],
+    }
+    const meter = new UsageMeter()
+    const logger = new RecordingLogger()
+    const peers = () => this.tableOf(nodeId, (id) => id !== nodeId).peers
+    const ledger = new UsageLedger({ nodeId, meter, store, calls, peers, logger })
+    return {
+      store,
+      logger,
+      request: (endpointId: string) =>
+        meter.finished({ endpointId }, true, { requestBytes: 3, responseBytes: 4, durationMs: 0 }),
+      read: async (search = {}) =>
+        new UsageView(this.tableOf(nodeId, () => true).table, calls).read({
+          fromMs: undefined,
+          toMs: undefined,
+          tenant: undefined,
+          endpoint: undefined,
+          limit: 10,
+          ...search,
+        }),
+      leave: async () => {
+        await ledger.close()
+        this.nodes.delete(nodeId)
+      },
+      beginToLeave: async () => ledger.close(),
+    }
+  }
+
+  private tableOf(nodeId: string, isPeer: (id: string) => boolean) {
+    const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
+    for (const id of this.nodes.keys()) if (id !== nodeId) table.joined(id, '', 0)
+    return { table, peers: [...table.nodes()].filter(({ id }) => isPeer(id)) }
+  }
+}
+
+const used = (requests: number) => ({
+  requests,
+  received_bytes: 3 * requests,
+  sent_bytes: 4 * requests,
+  connection_seconds: 0,
+  tunnel_seconds: 0,
+})
+
+test('UsageView: adds up what all nodes counted', async () => {
+  const cluster = new FakeCluster()
+  const [n1, n2] = [cluster.start('n1'), cluster.start('n2')]
+  n1.request('shop')
+  n2.request('shop')
+  n2.request('wiki')
+  const shop = { tenant_id: '', endpoint_id: 'shop', ...used(2) }
+  expect(await n1.read()).toMatchObject({
+    total: used(3),
+    tenants: [{ tenant_id: '', ...used(3) }],
+    endpoints: [shop, { tenant_id: '', endpoint_id: 'wiki', ...used(1) }],
+    missing_nodes: [],
+  })
+  expect(await n2.read({ limit: 1 })).toMatchObject({ total: used(3), endpoints: [shop] })
+  expect(await n2.read({ endpoint: 'shop' })).toMatchObject({ total: used(2), endpoints: [shop] })
+  expect(await n2.read({ tenant: 'acme' })).toMatchObject({ total: used(0), tenants: [] })
+  expect(await n2.read({ toMs: Date.now() - 3_600_000 })).toMatchObject({ total: used(0) })
+})
+
+test('UsageView: a node that leaves hands over; what comes back counts once', async () => {
+  const cluster = new FakeCluster()
+  const [n1, n2, n3] = [cluster.start('n1'), cluster.start('n2'), cluster.start('n3')]
+  for (const node of [n1, n2, n3]) node.request('shop')
+  await n1.leave()
+  expect(await n3.read()).toMatchObject({ total: used(3) })
+  await n2.leave()
+  expect(await n3.read()).toMatchObject({ total: used(3) })
+  const again = cluster.start('n1', n1.store)
+  again.request('shop')
+  expect(await n3.read()).toMatchObject({ total: used(4) })
+  expect(await again.read()).toMatchObject({ total: used(4) })
+})
+
+test('UsageLedger: a node that leaves as well takes nothing; the next one does', async () => {
+  const cluster = new FakeCluster()
+  const [n1, n2, n3] = [cluster.start('n1'), cluster.start('n2'), cluster.start('n3')]
+  n1.request('shop')
+  await n2.beginToLeave()
+  await n1.leave()
+  await n2.leave()
+  expect(await n3.read()).toMatchObject({ total: used(1) })
+  expect(n1.logger.entries).toEqual([])
+})

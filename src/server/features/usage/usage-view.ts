@@ -1,0 +1,92 @@
+import type { ClusterTable } from '../../../cluster/cluster-table.ts'
+import type { MissingNodeDocument } from '../presence/tunnel-operations.ts'
+import type { UsageCountsDocument, UsageDocument, UsageSearch } from './usage-operations.ts'
+import { splitRouteKey } from '../../tenants/route-key.ts'
+import { INDEX_CALL, SUM_CALL, type UsageIndex } from './usage-ledger.ts'
+import { HOUR_MS } from './usage-bucket.ts'
+import { KEPT_MS } from './usage-store.ts'
+import { UsageSum, type UsageSumJson } from './usage-sum.ts'
+import type { Usage } from './usage.ts'
+import { gather, reachableIds, type PresenceCalls } from '../../calls/gather.ts'
+
+/**
+ * What was used on all nodes. Each bucket is counted once, although several nodes may have a copy
+ * of it: the nodes tell first what they have, and then each adds up the buckets that it is asked
+ * for.
+ */
+export class UsageView {
+  private readonly table: ClusterTable
+  private readonly calls: PresenceCalls
+
+  constructor(table: ClusterTable, calls: PresenceCalls) {
+    this.table = table
+    this.calls = calls
+  }
+
+  async read(search: UsageSearch): Promise<UsageDocument> {
+    const { tenant, endpoint, limit } = search
+    const nowMs = Date.now()
+    const fromMs = Math.floor((search.fromMs ?? nowMs - KEPT_MS) / HOUR_MS) * HOUR_MS
+    const toMs = Math.ceil((search.toMs ?? nowMs) / HOUR_MS) * HOUR_MS
+    const found = await gather<UsageIndex>(this.calls, reachableIds(this.table), {
+      name: INDEX_CALL,
+      body: { fromMs, toMs },
+    })
+    const sums = await Promise.all(
+      Array.from(assigned(found.results), async ([nodeId, ids]) =>
+        gather<UsageSumJson>(this.calls, [nodeId], {
+          name: SUM_CALL,
+          body: { ids, tenant, endpoint },
+        }),
+      ),
+    )
+    const sum = new UsageSum()
+    for (const part of sums.flatMap(({ results }) => results)) sum.addSum(part)
+    const sinceMs = Math.min(nowMs, ...found.results.map((index) => index.sinceMs))
+    return {
+      from: new Date(fromMs).toISOString(),
+      to: new Date(toMs).toISOString(),
+      counted_since: new Date(sinceMs).toISOString(),
+      total: documentOf(sum.total),
+      tenants: Array.from(sum.busiestTenants(), ([id, usage]) => ({
+        tenant_id: id,
+        ...documentOf(usage),
+      })),
+      endpoints: Array.from(sum.busiestEndpoints(limit), ([routeKey, usage]) => {
+        const { tenantId, endpointId } = splitRouteKey(routeKey)
+        return { tenant_id: tenantId, endpoint_id: endpointId, ...documentOf(usage) }
+      }),
+      missing_nodes: [...this.outOfReach(), ...[found, ...sums].flatMap(({ missing }) => missing)],
+    }
+  }
+
+  /** Nodes that may come back, with what they have counted. */
+  private outOfReach(): MissingNodeDocument[] {
+    return Array.from(this.table.nodes())
+      .filter(({ status }) => status === 'unreachable')
+      .map(({ id }) => ({ id, error: `node ${id} is not in reach` }))
+  }
+}
+
+/** The buckets that each node is to add up: of several copies, the newest. */
+function assigned(indexes: readonly UsageIndex[]): Map<string, string[]> {
+  const newest = new Map<string, { readonly nodeId: string; readonly weight: number }>()
+  for (const { nodeId, sheets: buckets } of indexes) {
+    for (const { id, weight } of buckets) {
+      if (weight > (newest.get(id)?.weight ?? -1)) newest.set(id, { nodeId, weight })
+    }
+  }
+  const ids = new Map<string, string[]>()
+  for (const [id, { nodeId }] of newest) ids.set(nodeId, [...(ids.get(nodeId) ?? []), id])
+  return ids
+}
+
+function documentOf(usage: Usage): UsageCountsDocument {
+  return {
+    requests: usage.requests,
+    received_bytes: usage.receivedBytes,
+    sent_bytes: usage.sentBytes,
+    connection_seconds: Math.round(usage.connectionMs / 1_000),
+    tunnel_seconds: Math.round(usage.tunnelMs / 1_000),
+  }
+}

@@ -1,0 +1,196 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import type { EventType, PikoEvent } from '../../events/event.ts'
+import { WebhookQueue } from './webhook-queue.ts'
+
+const MINUTE_MS = 60_000
+
+function event(id: string, subject = 'shop', type: EventType = 'endpoint.online'): PikoEvent {
+  return { id, type, timeMs: 0, subject, tenantId: '', nodeId: 'n1', data: {} }
+}
+
+/** A receiver, and nodes that hold events for it, in virtual time. */
+class World {
+  nowMs = 0
+  isReceiverUp = true
+  /** An event that the receiver never accepts. */
+  refused = ''
+  latencyMs = 10
+  /** What the receiver accepted, in order. */
+  readonly accepted: string[] = []
+  readonly dropped: string[] = []
+  /** Requests in flight, and the most at once. */
+  requests: { event: PikoEvent; node: WebhookQueue; endsMs: number }[] = []
+  requestsMost = 0
+  attempts = 0
+  readonly nodes: WebhookQueue[] = []
+
+  constructor(nodeCount = 1) {
+    for (let i = 0; i < nodeCount; i++) this.addNode()
+    this.nodes[0]?.lead(true, 0)
+    this.pass(2_000)
+  }
+
+  addNode(): void {
+    const node: WebhookQueue = new WebhookQueue(
+      {
+        send: (sent) => {
+          this.attempts += 1
+          this.requests.push({ event: sent, node, endsMs: this.nowMs + this.latencyMs })
+          this.requestsMost = Math.max(this.requestsMost, this.requests.length)
+        },
+        settled: ({ id }) => {
+          for (const other of this.nodes) if (other !== node) other.settled(id)
+        },
+        dropped: ({ id }, reason) => this.dropped.push(`${id} ${reason}`),
+      },
+      () => 0.5,
+    )
+    this.nodes.push(node)
+  }
+
+  add(...events: readonly PikoEvent[]): void {
+    for (const added of events) for (const node of this.nodes) node.add(added, this.nowMs)
+  }
+
+  /** The process of the first node ends, with its requests. */
+  kill(): void {
+    const dead = this.nodes.shift()
+    this.requests = this.requests.filter(({ node }) => node !== dead)
+    this.nodes[0]?.lead(true, this.nowMs)
+  }
+
+  pass(ms: number, stepMs = 10): void {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
+      this.nowMs += stepMs
+      const ended = this.requests.filter(({ endsMs }) => endsMs <= this.nowMs)
+      this.requests = this.requests.filter((request) => !ended.includes(request))
+      for (const { event: sent, node } of ended) {
+        const isAccepted = this.isReceiverUp && sent.id !== this.refused
+        if (isAccepted) this.accepted.push(sent.id)
+        node.completed(sent, isAccepted, this.nowMs)
+      }
+      if (this.nowMs % 500 < stepMs) for (const node of this.nodes) node.tick(this.nowMs)
+    }
+  }
+}
+
+/** Of ids like `shop 7`, the numbers of each subject only grow. */
+function expectOrder(ids: readonly string[]): void {
+  const last = new Map<string, number>()
+  for (const [subject = '', number = ''] of ids.map((id) => id.split(' '))) {
+    expect(Number(number)).toBeGreaterThan(last.get(subject) ?? -1)
+    last.set(subject, Number(number))
+  }
+}
+
+test('WebhookQueue: events of one subject are sent in order, others do not wait for them', () => {
+  const world = new World()
+  world.latencyMs = 1_000
+  world.add(event('s1'), event('s2'), event('w1', 'wiki'))
+  world.pass(1_000)
+  expect(world.accepted).toEqual(['s1', 'w1'])
+  world.pass(1_000)
+  expect(world.accepted).toEqual(['s1', 'w1', 's2'])
+  expect(world.nodes[0]?.size).toBe(0)
+})
+
+test('WebhookQueue: a receiver that is down for five minutes gets everything in order', () => {
+  const world = new World()
+  world.isReceiverUp = false
+  for (let second = 0; second < 300; second++) {
+    world.add(event(`${second % 40} ${second}`, `e${second % 40}`))
+    world.pass(1_000, 100)
+  }
+  // It is not flooded meanwhile.
+  expect(world.attempts).toBeLessThan(60)
+  world.isReceiverUp = true
+  world.pass(2 * MINUTE_MS, 100)
+  expect(new Set(world.accepted).size).toBe(300)
+  expect(world.accepted.length).toBe(300)
+  expectOrder(world.accepted)
+})
+
+test('WebhookQueue: when the sending node is killed, the next one sends the rest', () => {
+  const world = new World(3)
+  world.latencyMs = 500
+  for (let i = 0; i < 100; i++) world.add(event(`e${i}`, `s${i % 25}`))
+  world.pass(1_700)
+  world.kill()
+  world.pass(MINUTE_MS)
+  world.kill()
+  world.pass(MINUTE_MS)
+  expect(new Set(world.accepted).size).toBe(100)
+  // What was in flight may arrive twice.
+  expect(world.accepted.length).toBeLessThanOrEqual(108)
+  expect(world.nodes.map(({ size }) => size)).toEqual([0])
+})
+
+test('WebhookQueue: an event that the receiver refuses holds up its own subject only', () => {
+  const world = new World()
+  world.refused = 'bad'
+  world.add(event('bad'), event('after'), event('w1', 'wiki'))
+  for (let i = 2; i < 20; i++) {
+    world.pass(10_000)
+    world.add(event(`w${i}`, 'wiki'))
+  }
+  world.pass(10_000)
+  expect(world.accepted).toEqual(Array.from({ length: 19 }, (_, i) => `w${i + 1}`))
+  world.refused = ''
+  world.pass(80_000)
+  expect(world.accepted.slice(19)).toEqual(['bad', 'after'])
+})
+
+test('WebhookQueue: after an hour an event is given up', () => {
+  const world = new World(2)
+  world.isReceiverUp = false
+  world.add(event('e1'))
+  world.pass(59 * MINUTE_MS, 500)
+  expect([world.dropped, world.nodes[0]?.size]).toEqual([[], 1])
+  world.pass(2 * MINUTE_MS, 500)
+  expect(world.dropped).toEqual(['e1 expired'])
+  expect(world.nodes.map(({ size }) => size)).toEqual([0, 0])
+})
+
+test('WebhookQueue: of more than 10,000 events the oldest are dropped', () => {
+  const world = new World()
+  world.isReceiverUp = false
+  for (let i = 0; i < 10_002; i++) world.add(event(`e${i}`, `s${i}`))
+  expect(world.dropped).toEqual(['e0 full', 'e1 full'])
+  expect(world.requestsMost).toBe(8)
+})
+
+test('WebhookQueue: an event that comes after its delivery is not sent again', () => {
+  const world = new World()
+  world.nodes[0]?.settled('e1')
+  world.add(event('e1'), event('e2'))
+  world.pass(100)
+  expect(world.accepted).toEqual(['e2'])
+})
+
+test('WebhookQueue: whatever fails and dies, each subject gets its events in order', () => {
+  const step = fc.oneof(
+    fc.record({ add: fc.integer({ min: 0, max: 3 }) }),
+    fc.record({ passMs: fc.integer({ min: 1, max: 400 }) }),
+    fc.constant({ flip: true }),
+    fc.constant({ kill: true }),
+  )
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+      const world = new World(4)
+      let count = 0
+      for (const act of steps) {
+        if ('add' in act) world.add(event(`${act.add} ${count++}`, `s${act.add}`))
+        if ('passMs' in act) world.pass(act.passMs * 10)
+        if ('flip' in act) world.isReceiverUp = !world.isReceiverUp
+        if ('kill' in act && world.nodes.length > 1) world.kill()
+      }
+      world.isReceiverUp = true
+      world.pass(3 * MINUTE_MS, 100)
+      const first = [...new Set(world.accepted)]
+      expect(first.length).toBe(count)
+      expectOrder(first)
+    }),
+    { numRuns: 50 },
+  )
+})

@@ -1,0 +1,180 @@
+import { assert } from '../../../std/assert.ts'
+import { Backoff } from '../../../std/backoff.ts'
+import type { Random } from '../../../std/prng.ts'
+import type { PikoEvent } from '../../events/event.ts'
+
+/** Events that wait for one receiver; the oldest ones are dropped beyond it. */
+const WAITING_MAX = 10_000
+
+/** How long an event is offered to a receiver that does not accept it. */
+const OFFERED_MS = 3_600_000
+
+/** Requests to a receiver at once. */
+const REQUESTS_MAX = 8
+
+/** How long a node waits before it goes on in place of another one, whose last requests may end. */
+const TAKE_OVER_MS = 2_000
+
+/** The delays between the attempts to send one event. */
+const EVENT_BACKOFF = { minMs: 1_000, maxMs: 60_000, jitter: 0.2 }
+
+/** After a failed request, the receiver gets no other one for so long. */
+const RECEIVER_BACKOFF = { minMs: 500, maxMs: 10_000, jitter: 0.2 }
+
+/** What the queue asks for. */
+export interface WebhookQueueHost {
+  /** Sends the event; `completed` has to follow. */
+  send(event: PikoEvent): void
+  /** The receiver has the event: other nodes can forget it. */
+  settled(event: PikoEvent): void
+  /** The receiver never gets the event. */
+  dropped(event: PikoEvent, reason: 'expired' | 'full'): void
+}
+
+interface Waiting {
+  readonly event: PikoEvent
+  readonly lane: Lane
+  readonly heardMs: number
+}
+
+/** The events of one subject, in order. Only the first one is sent. */
+interface Lane {
+  readonly key: string
+  readonly events: Map<string, Waiting>
+  readonly backoff: Backoff
+  retryAtMs: number
+  isSending: boolean
+}
+
+/**
+ * Decides which event a receiver gets when. All nodes hold the events; the one that leads sends:
+ *
+ *     lanes   shop  [ online ][ offline ][ online ]     one request at a time: the order stays
+ *             wiki  [ offline ]                         other subjects do not wait for it
+ *
+ * After a failure the receiver gets one request at a time, until it accepts events again.
+ */
+export class WebhookQueue {
+  private readonly host: WebhookQueueHost
+  private readonly random: Random
+  /** Oldest first. */
+  private readonly waiting = new Map<string, Waiting>()
+  /** Those that failed last are at the end. */
+  private readonly lanes = new Map<string, Lane>()
+  /** Ids that another node settled; the events themselves may come later. */
+  private readonly settledIds = new Set<string>()
+  private readonly pause: Backoff
+  private leadsFromMs = Number.POSITIVE_INFINITY
+  private pausedUntilMs = 0
+  /** Events that are being sent, by id. */
+  private readonly requests = new Map<string, Lane>()
+  private requestsMax = REQUESTS_MAX
+
+  constructor(host: WebhookQueueHost, random: Random) {
+    this.host = host
+    this.random = random
+    this.pause = new Backoff(RECEIVER_BACKOFF, random)
+  }
+
+  get size(): number {
+    return this.waiting.size
+  }
+
+  /** The events that the receiver has not got, oldest first. */
+  *events(): Generator<PikoEvent> {
+    for (const { event } of this.waiting.values()) yield event
+  }
+
+  add(event: PikoEvent, nowMs: number): void {
+    if (this.waiting.has(event.id) || this.settledIds.has(event.id)) return
+    const lane = this.laneOf(event)
+    const waiting = { event, lane, heardMs: nowMs }
+    lane.events.set(event.id, waiting)
+    this.waiting.set(event.id, waiting)
+    const [oldest] = this.waiting.values()
+    if (this.waiting.size > WAITING_MAX && oldest !== undefined) this.drop(oldest, 'full')
+    this.send(nowMs)
+  }
+
+  /** Another node has sent the event, or has given it up. */
+  settled(id: string): void {
+    this.settledIds.add(id)
+    const [oldest] = this.settledIds
+    if (this.settledIds.size > WAITING_MAX) this.settledIds.delete(oldest as string)
+    this.remove(this.waiting.get(id))
+  }
+
+  /** Whether this node sends; called whenever that may have changed. */
+  lead(isLead: boolean, nowMs: number): void {
+    if (isLead === (this.leadsFromMs !== Number.POSITIVE_INFINITY)) return
+    this.leadsFromMs = isLead ? nowMs + TAKE_OVER_MS : Number.POSITIVE_INFINITY
+  }
+
+  /** A request has ended. */
+  completed(event: PikoEvent, isAccepted: boolean, nowMs: number): void {
+    const lane = this.requests.get(event.id)
+    assert(lane !== undefined, 'a request ends once')
+    this.requests.delete(event.id)
+    lane.isSending = false
+    if (isAccepted) {
+      this.pause.reset()
+      this.requestsMax = Math.min(REQUESTS_MAX, this.requestsMax + 1)
+      lane.backoff.reset()
+      this.host.settled(event)
+      this.remove(this.waiting.get(event.id))
+    } else {
+      this.requestsMax = 1
+      this.pausedUntilMs = nowMs + this.pause.nextMs()
+      lane.retryAtMs = nowMs + lane.backoff.nextMs()
+    }
+    // To the end: others have their turn first.
+    this.lanes.delete(lane.key)
+    if (lane.events.size > 0) this.lanes.set(lane.key, lane)
+    this.send(nowMs)
+  }
+
+  tick(nowMs: number): void {
+    for (const waiting of this.waiting.values()) {
+      if (nowMs - waiting.heardMs < OFFERED_MS) break
+      this.drop(waiting, 'expired')
+    }
+    this.send(nowMs)
+  }
+
+  private send(nowMs: number): void {
+    if (nowMs < this.leadsFromMs || nowMs < this.pausedUntilMs) return
+    for (const lane of this.lanes.values()) {
+      if (this.requests.size >= this.requestsMax) return
+      const [first] = lane.events.values()
+      if (first === undefined || lane.isSending || nowMs < lane.retryAtMs) continue
+      lane.isSending = true
+      this.requests.set(first.event.id, lane)
+      this.host.send(first.event)
+    }
+  }
+
+  private laneOf({ tenantId, subject }: PikoEvent): Lane {
+    const key = `${tenantId}/${subject}`
+    const known = this.lanes.get(key)
+    if (known !== undefined) return known
+    const backoff = new Backoff(EVENT_BACKOFF, this.random)
+    const lane = { key, events: new Map(), backoff, retryAtMs: 0, isSending: false }
+    this.lanes.set(key, lane)
+    return lane
+  }
+
+  private drop(waiting: Waiting, reason: 'expired' | 'full'): void {
+    this.remove(waiting)
+    // The other nodes drop it by themselves; the one that sends counts it.
+    if (this.leadsFromMs !== Number.POSITIVE_INFINITY) this.host.dropped(waiting.event, reason)
+  }
+
+  private remove(waiting: Waiting | undefined): void {
+    if (waiting === undefined) return
+    const { event, lane } = waiting
+    this.waiting.delete(event.id)
+    lane.events.delete(event.id)
+    // A lane with a request stays: the next event of the subject has to wait for it.
+    if (lane.events.size === 0 && !lane.isSending) this.lanes.delete(lane.key)
+  }
+}

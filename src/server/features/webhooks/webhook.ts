@@ -1,0 +1,91 @@
+import { createHash } from 'node:crypto'
+import type { Logger } from '../../../log/logger.ts'
+import type { Counter } from '../../../metrics/counter.ts'
+import { describeError } from '../../../std/errors.ts'
+import { documentOf, type PikoEvent } from '../../events/event.ts'
+import type { WebhookConfig } from './settings.ts'
+import { WebhookQueue, type WebhookQueueHost } from './webhook-queue.ts'
+import { WebhookReceiver } from './webhook-receiver.ts'
+import { signatureFields } from './webhook-signature.ts'
+
+export interface WebhookOptions {
+  readonly config: WebhookConfig
+  readonly logger: Logger
+  /** Tells the other nodes that the receiver has the event. */
+  readonly settled: (event: PikoEvent) => void
+  readonly counters: Readonly<Record<'sent' | 'failed' | 'dropped', Counter>>
+}
+
+/** One configured webhook: its queue, and the requests to its receiver. */
+export class Webhook implements WebhookQueueHost {
+  readonly queue: WebhookQueue
+  readonly host: string
+  config: WebhookConfig
+  private readonly options: WebhookOptions
+  private readonly receiver: WebhookReceiver
+  private isFailing = false
+
+  constructor(options: WebhookOptions) {
+    const url = new URL(options.config.url)
+    this.options = options
+    this.config = options.config
+    this.host = url.host
+    this.receiver = new WebhookReceiver(url)
+    this.queue = new WebhookQueue(this, Math.random)
+  }
+
+  send(event: PikoEvent): void {
+    const body = JSON.stringify(documentOf(event))
+    const timestampSeconds = Math.floor(Date.now() / 1_000)
+    const message = { id: event.id, timestampSeconds, body }
+    this.receiver.post(body, signatureFields(message, this.config.secret.reveal())).then(
+      () => this.accepted(event),
+      (error: unknown) => this.failed(event, error),
+    )
+  }
+
+  settled(event: PikoEvent): void {
+    this.options.settled(event)
+  }
+
+  dropped({ id, type, subject }: PikoEvent, reason: 'expired' | 'full'): void {
+    const { logger, counters } = this.options
+    counters.dropped.inc()
+    const about = { webhook: this.host, event: type, subject, id }
+    logger.error(DROPPED[reason], about)
+  }
+
+  close(): void {
+    this.receiver.close()
+  }
+
+  private accepted(event: PikoEvent): void {
+    const { logger, counters } = this.options
+    counters.sent.inc()
+    if (this.isFailing) logger.info('webhook accepts events again', { webhook: this.host })
+    this.isFailing = false
+    this.queue.completed(event, true, performance.now())
+  }
+
+  private failed(event: PikoEvent, error: unknown): void {
+    const { logger, counters } = this.options
+    counters.failed.inc()
+    const about = { webhook: this.host, id: event.id, reason: describeError(error) }
+    // One warning until it accepts events again: an hour of attempts would fill the log.
+    logger[this.isFailing ? 'debug' : 'warn']('webhook did not accept an event; retrying', about)
+    this.isFailing = true
+    this.queue.completed(event, false, performance.now())
+  }
+}
+
+const DROPPED = {
+  expired: 'event given up: the webhook did not accept it within an hour',
+  full: 'event given up: too many wait for the webhook',
+} as const
+
+/** Identifies the webhook on all nodes, without its URL, which may contain a password. */
+export function webhookKey({ url, events, tenants }: WebhookConfig): string {
+  return createHash('sha256')
+    .update(JSON.stringify([url, events, tenants]))
+    .digest('base64url')
+}

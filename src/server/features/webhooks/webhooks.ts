@@ -1,0 +1,162 @@
+import type { Logger } from '../../../log/logger.ts'
+import type { Metrics } from '../../../metrics/metrics.ts'
+import type { EventBus } from '../../events/event-bus.ts'
+import { isWanted } from '../../events/event-filter.ts'
+import type { PikoEvent } from '../../events/event.ts'
+import type { NodeOrder } from '../../calls/node-order.ts'
+import { PeerFeed, type PeerFeedOptions } from '../../calls/peer-feed.ts'
+import { offerPages, readPages } from '../../calls/peer-pages.ts'
+import { parseEvent } from '../event-feed/event-sharing.ts'
+import type { WebhookConfig } from './settings.ts'
+import { Webhook, webhookKey } from './webhook.ts'
+
+const TICK_MS = 500
+
+const PENDING_CALL = 'webhook-events'
+
+/** A webhook has received an event. */
+interface Settled {
+  readonly webhook: string
+  readonly id: string
+}
+
+export interface WebhooksOptions extends Pick<PeerFeedOptions, 'calls' | 'peers' | 'mayReturn'> {
+  readonly bus: EventBus
+  readonly order: NodeOrder
+  readonly metrics: Metrics
+  readonly logger: Logger
+}
+
+/**
+ * The webhooks of a node. Every node holds the events that receivers have not got; the oldest node
+ * sends them and tells the others, so that the next one goes on when it dies:
+ *
+ *     event ─▶ bus of each node ─▶ queue ──the oldest node──▶ receiver
+ *                                    ▲                           │ 2xx
+ *                                    └── "webhook-settled" ◀─────┘
+ */
+export class Webhooks {
+  private readonly options: WebhooksOptions
+  private readonly feed: PeerFeed<Settled>
+  private readonly webhooks = new Map<string, Webhook>()
+  private readonly counters
+  private readonly timer: NodeJS.Timeout
+
+  constructor(options: WebhooksOptions) {
+    this.options = options
+    const { bus, calls, metrics } = options
+    this.feed = new PeerFeed({
+      ...options,
+      name: 'webhook-settled',
+      received: (message) => this.settledElsewhere(message as Partial<Settled> | null),
+    })
+    offerPages(calls, PENDING_CALL, (key) => this.webhooks.get(key)?.queue.events())
+    bus.subscribe((event) => this.add(event))
+    this.counters = countersOf(metrics)
+    metrics.gauge(
+      'piko_webhooks_waiting_events',
+      'Events that a webhook has not accepted yet; `webhook` is the host of its URL.',
+      () =>
+        Array.from(this.webhooks.values(), ({ host, queue }) => ({
+          labels: { webhook: host },
+          value: queue.size,
+        })),
+    )
+    this.timer = setInterval(() => this.tick(), TICK_MS).unref()
+  }
+
+  /** Whether no event waits for a webhook. */
+  get isIdle(): boolean {
+    return [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
+  }
+
+  /** Takes over the configured webhooks; those that stay keep their events. */
+  configure(configs: readonly WebhookConfig[]): void {
+    const wanted = new Map(configs.map((config) => [webhookKey(config), config]))
+    for (const [key, webhook] of this.webhooks) {
+      if (wanted.has(key)) continue
+      webhook.close()
+      this.webhooks.delete(key)
+    }
+    for (const [key, config] of wanted) {
+      const webhook = this.webhooks.get(key)
+      if (webhook === undefined) this.webhooks.set(key, this.create(key, config))
+      else webhook.config = config
+    }
+  }
+
+  /** Reads the events that were sent to no receiver before this node started. */
+  async catchUp(nodeId: string): Promise<void> {
+    const { calls } = this.options
+    for (const [key, { queue }] of this.webhooks) {
+      const list = { call: PENDING_CALL, of: key }
+      const events = await readPages(calls, nodeId, list).catch(() => undefined)
+      for (const event of (events ?? []).map(parseEvent)) {
+        if (event !== undefined) queue.add(event, performance.now())
+      }
+    }
+  }
+
+  close(): void {
+    clearInterval(this.timer)
+    for (const webhook of this.webhooks.values()) webhook.close()
+  }
+
+  private create(key: string, config: WebhookConfig): Webhook {
+    const { host } = new URL(config.url)
+    return new Webhook({
+      config,
+      logger: this.options.logger,
+      settled: ({ id }) => this.feed.send({ webhook: key, id }),
+      counters: {
+        sent: this.counters.sent.with(host),
+        failed: this.counters.failed.with(host),
+        dropped: this.counters.dropped.with(host),
+      },
+    })
+  }
+
+  private add(event: PikoEvent): void {
+    for (const { config, queue } of this.webhooks.values()) {
+      if (isWanted(event, config)) queue.add(event, performance.now())
+    }
+  }
+
+  private settledElsewhere(message: Partial<Settled> | null): void {
+    const { webhook, id } = message ?? {}
+    if (typeof webhook === 'string' && typeof id === 'string') {
+      this.webhooks.get(webhook)?.queue.settled(id)
+    }
+  }
+
+  private tick(): void {
+    if (this.webhooks.size === 0) return
+    const nowMs = performance.now()
+    const isOldest = this.options.order.rank === 0
+    for (const { queue } of this.webhooks.values()) {
+      queue.lead(isOldest, nowMs)
+      queue.tick(nowMs)
+    }
+  }
+}
+
+/** By the host of the URL. */
+function countersOf(metrics: Metrics) {
+  return {
+    sent: metrics.counterFamily(
+      'piko_webhooks_sent_total',
+      'Events that a webhook accepted from this node.',
+      ['webhook'],
+    ),
+    failed: metrics.counterFamily(
+      'piko_webhooks_failed_total',
+      'Requests to a webhook that failed. They are repeated for an hour.',
+      ['webhook'],
+    ),
+    dropped: metrics.counterFamily(
+      'piko_webhooks_dropped_total',
+      'Events that a webhook never got: it failed for an hour, or too many waited.',
+      ['webhook'],
+    ),
+  }
+}

@@ -1,0 +1,62 @@
+import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
+import { bypassesKeys, portKeys, type PortSettings } from './port-exposure.ts'
+
+/** The ports of a node, with the programs that connect to them. */
+const PORTS = [
+  ['proxy', 'clients'],
+  ['upstream', 'agents'],
+  ['admin', 'operators'],
+  ['gossip', 'nodes'],
+] as const
+
+type PortName = (typeof PORTS)[number][0]
+
+export interface NodeIdentity {
+  readonly nodeId: string
+  readonly version: string
+  readonly addresses: Readonly<Record<PortName, HostPort>>
+}
+
+/**
+ * The summary of a started node for a terminal: its ports, and which hosts may use them.
+ *
+ *     Piko 0.3.0, node n1
+ *
+ *       proxy     :8000            clients     every host
+ *       upstream  :8001            agents      every host with a token
+ *       admin     127.0.0.1:8002   operators   this machine
+ */
+export function nodeSummary(
+  { nodeId, version, addresses }: NodeIdentity,
+  settings: PortSettings,
+): string {
+  const rows = PORTS.map(([port, users]) => {
+    // Without a host, all addresses of the machine are bound.
+    const { host, port: number } = addresses[port]
+    const address = formatHostPort({
+      host: /^(::|0\.0\.0\.0)$/.test(host) ? '' : host,
+      port: number,
+    })
+    return { port, address, users, access: accessTo(port, addresses[port].host, settings) }
+  })
+  const width = Math.max(...rows.map(({ address }) => address.length))
+  const lines = rows.map(({ port, address, users, access }) =>
+    ['', port.padEnd(8), address.padEnd(width), users.padEnd(9), access].join('  '),
+  )
+  return ['', `Piko ${version}, node ${nodeId}`, '', ...lines, '', ''].join('\n')
+}
+
+/** Which hosts may use a port, and what they need. */
+function accessTo(port: PortName, host: string, settings: PortSettings): string {
+  const hosts = isLoopback(host) ? 'this machine' : 'every host'
+  if (port === 'gossip') {
+    if (settings.cluster.secret.isSet) return `${hosts} with cluster.secret`
+    return bypassesKeys(settings) ? 'closed: cluster.secret is not set' : hosts
+  }
+  const keys = portKeys(settings, port)
+  const needs = [
+    ...(keys.some((key) => !key.endsWith('client_cas')) ? ['a token'] : []),
+    ...(keys.some((key) => key.endsWith('client_cas')) ? ['a client certificate'] : []),
+  ]
+  return needs.length === 0 ? hosts : `${hosts} with ${needs.join(' and ')}`
+}

@@ -1,0 +1,189 @@
+import type { RouteKey } from '../../cluster/route-key.ts'
+import { changedSettings } from '../../config/reload/changed-settings.ts'
+import type { Foundation } from './node-foundation.ts'
+import type { Departure, NodeTraffic, NodeTunnels, Traffic, TrafficLoad } from './node-traffic.ts'
+import type { Membership } from '../peers/membership.ts'
+import type { RecordStore } from '../records/record-store.ts'
+import type { CallHandlers } from '../calls/call-handlers.ts'
+import { serverConfig, type ServerConfig } from '../settings.ts'
+import type { WorkerUpstreams } from '../tunnels/rebalancer.ts'
+import type { DialledListeners } from '../tunnels/upstream-demand.ts'
+import type { ProcessBucket, UsageLedger } from '../features/usage/usage-ledger.ts'
+import { sendableSettings } from '../../workers/sent-settings.ts'
+import { workerSettings } from './worker-settings.ts'
+import type { WorkerPool } from '../workers/worker-pool.ts'
+
+/** The parts of the node that are built later. */
+interface LaterParts {
+  readonly membership: Membership
+  readonly records: RecordStore
+  readonly usage: UsageLedger
+  readonly calls: CallHandlers
+}
+
+/** The traffic of a node whose workers serve. `own`: this process accepts the connections. */
+export class PoolTraffic implements Traffic {
+  private readonly own: NodeTraffic
+  private readonly pool: WorkerPool
+  private readonly foundation: Foundation
+  private config: ServerConfig
+  private isLeaving = false
+
+  constructor(own: NodeTraffic, pool: WorkerPool, foundation: Foundation) {
+    this.own = own
+    this.pool = pool
+    this.foundation = foundation
+    this.config = foundation.config
+  }
+
+  /** Starts the workers. Resolves when they can take connections. */
+  async start({ membership, records, usage, calls }: LaterParts): Promise<void> {
+    const { nodeId, events, limits, ticketSecret } = this.foundation
+    records.onChange((kind, key) => this.pool.recordsChanged(records.latest(kind, key)))
+    await this.pool.start({
+      nodeId,
+      ticketSecret,
+      events,
+      limits,
+      calls,
+      announcer: membership,
+      settings: () => this.settingsOf(this.config),
+      isLeaving: () => this.isLeaving,
+      graceMs: () => this.config.gracePeriodMs,
+      records: () => records.all(),
+      hourEnded: (processId, bucket) => void usage.keep(bucket, processId),
+      syncAsked: (socket) => membership.syncAsked(socket),
+    })
+  }
+
+  get load(): TrafficLoad {
+    const { requests, streams } = this.pool.workers.load
+    return { requests, streams }
+  }
+
+  /** Rejects when workers cannot begin with the changed settings; then nothing has changed. */
+  async reload(config: ServerConfig): Promise<void> {
+    const changed = changedSettings(serverConfig, this.config, config)
+    const needsNewWorkers = changed.some(({ reload }) => reload === 'workers')
+    if (needsNewWorkers) {
+      await this.pool.tryOut(this.settingsOf(config))
+      this.foundation.tls.replace(config)
+    }
+    this.own.reload(config)
+    this.config = config
+    await this.pool.workers.ask('reload', this.settingsOf(config))
+    void this.pool.replaceOld()
+  }
+
+  /** What the workers have counted in this hour. */
+  async usage(): Promise<ProcessBucket[]> {
+    const buckets = await this.pool.workers.askEach('usage', null)
+    return Array.from(buckets, ([processId, bucket]) => ({ processId, bucket }))
+  }
+
+  leave(): void {
+    this.isLeaving = true
+    this.own.leave()
+    this.pool.workers.tell('leave', null)
+  }
+
+  stay(): void {
+    this.isLeaving = false
+    this.own.stay()
+    this.pool.workers.tell('stay', null)
+  }
+
+  moveListeners(departure: Departure): void {
+    this.pool.workers.tell('moveListeners', departure)
+  }
+
+  async finishRequests(): Promise<void> {
+    this.pool.leave()
+    await Promise.all([this.own.finishRequests(), this.pool.workers.ask('finishRequests', null)])
+  }
+
+  async sendListenersAway(departure: Departure): Promise<void> {
+    await this.pool.workers.ask('sendListenersAway', departure)
+  }
+
+  cut(): void {
+    this.own.cut()
+    this.pool.cut()
+  }
+
+  async close(): Promise<void> {
+    await this.pool.workers.ask('close', null)
+    await this.own.close()
+  }
+
+  async end(): Promise<void> {
+    await this.own.end()
+    await this.pool.end()
+  }
+
+  private settingsOf(config: ServerConfig): object {
+    const { logger } = this.foundation
+    return sendableSettings(workerSettings(config, this.pool.count, logger.isText))
+  }
+}
+
+/** The tunnels of all workers. Their numbers are at most a second old. */
+export class PoolTunnels implements NodeTunnels {
+  private readonly pool: WorkerPool
+
+  constructor(pool: WorkerPool) {
+    this.pool = pool
+  }
+
+  get count(): number {
+    return this.pool.workers.load.tunnels
+  }
+
+  get stayingCount(): number {
+    return this.pool.workers.load.stayingTunnels
+  }
+
+  get workers(): WorkerUpstreams[] {
+    const serving = [...this.pool.workers.all()].filter(({ isRetiring }) => !isRetiring)
+    return serving.map(({ load, process }) => ({
+      stayingCount: load.stayingTunnels,
+      handOver: (count) => process.channel.tell('handOver', count),
+    }))
+  }
+
+  shed(count: number): void {
+    for (const [{ process }, portion] of this.pool.workers.portions(count)) {
+      process.channel.tell('shed', portion)
+    }
+  }
+
+  lend(count: number, isThere: (routeKey: RouteKey) => boolean): void {
+    const there = [...this.pool.endpoints()].filter(isThere)
+    for (const [{ process }, portion] of this.pool.workers.portions(count)) {
+      process.channel.tell('lend', { count: portion, there })
+    }
+  }
+
+  vacate(): () => void {
+    this.pool.workers.tell('vacate', null)
+    // The workers stop asking when they are told to stay.
+    return () => {}
+  }
+}
+
+/** The listeners that dialled any of the workers. */
+export class PoolListeners implements DialledListeners {
+  private readonly pool: WorkerPool
+
+  constructor(pool: WorkerPool) {
+    this.pool = pool
+  }
+
+  get hasStuckListener(): boolean {
+    return this.pool.workers.load.hasStuckListener
+  }
+
+  get movedHereMs(): number {
+    return performance.now() - this.pool.workers.load.movedHereAgoMs
+  }
+}

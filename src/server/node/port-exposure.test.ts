@@ -1,0 +1,130 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { loadConfig } from '../../config/read/load-config.ts'
+import { serverConfig } from '../settings.ts'
+import { exposureWarnings } from './port-exposure.ts'
+
+const KEY = 'k'.repeat(32)
+
+function warningsOf(...argv: string[]): Record<string, string> {
+  const warnings = exposureWarnings(loadConfig(serverConfig, { argv }))
+  return Object.fromEntries(Array.from(warnings, ({ port, text }) => [port, text]))
+}
+
+test('exposureWarnings: each open port with its address, its risk and its settings', () => {
+  expect(warningsOf('--proxy.bind-addr=10.0.0.1:80')).toEqual({
+    proxy:
+      'the proxy port is open: every host that reaches 10.0.0.1:80 can send requests to every ' +
+      'endpoint; set proxy.auth or proxy.tls.client_cas, or a loopback address as proxy.bind_addr',
+    upstream:
+      'the upstream port is open: every host that reaches :8001 can register as an upstream of ' +
+      'every endpoint; set upstream.auth or upstream.tls.client_cas, or a loopback address as ' +
+      'upstream.bind_addr',
+    admin:
+      'the admin port is open: every host that reaches :8002 can read status and metrics; set ' +
+      'admin.auth or admin.tls.client_cas, or a loopback address as admin.bind_addr',
+    gossip:
+      'the gossip port is open: every host that reaches :8003 (UDP and TCP) can join the ' +
+      'cluster, register upstreams and send requests to every endpoint; set cluster.secret, or ' +
+      'a loopback address as cluster.gossip.bind_addr',
+  })
+})
+
+test.each([
+  ['127.0.0.1', []],
+  ['127.3.2.1', []],
+  ['[::1]', []],
+  ['localhost', []],
+  ['', ['proxy', 'upstream', 'admin', 'gossip']],
+  ['0.0.0.0', ['proxy', 'upstream', 'admin', 'gossip']],
+  ['[::]', ['proxy', 'upstream', 'admin', 'gossip']],
+  ['127.example.com', ['proxy', 'upstream', 'admin', 'gossip']],
+])('exposureWarnings: of ports bound to %s about %j', (host, open) => {
+  const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
+  const warnings = warningsOf(...ports.map((port) => `--${port}.bind-addr=${host}:1`))
+  expect(Object.keys(warnings)).toEqual(open)
+})
+
+test.each(['proxy', 'upstream', 'admin'])(
+  'exposureWarnings: none for a %s port with keys',
+  (port) => {
+    const secret = `--cluster.secret=${KEY}`
+    const open = ['proxy', 'upstream', 'admin'].filter((other) => other !== port)
+    const key = `--${port}.auth.hmac-secret-key=${KEY}`
+    expect(Object.keys(warningsOf(key, secret))).toEqual(open)
+    const tls = ['cert', 'key', 'client-cas'].map((file) => `--${port}.tls.${file}=file.pem`)
+    expect(Object.keys(warningsOf(...tls, secret))).toEqual(open)
+  },
+)
+
+test('exposureWarnings: a gossip port that gets around keys is closed, or insecure', () => {
+  const key = `--proxy.auth.hmac-secret-key=${KEY}`
+  expect(warningsOf(key)['gossip']).toBe(
+    'the gossip port, :8003, is closed to other nodes: without cluster.secret every host that ' +
+      'reaches it would get around proxy.auth; set cluster.secret, or a loopback address as ' +
+      'cluster.gossip.bind_addr; cluster.insecure opens it',
+  )
+  expect(warningsOf(key, '--cluster.insecure')['gossip']).toContain('the gossip port is open')
+})
+
+describe('tenants that files of the Go Piko mean otherwise', () => {
+  const namespaces = (...argv: string[]): (string | undefined)[] => {
+    const file = join(mkdtempSync(join(tmpdir(), 'piko-')), 'server.yaml')
+    writeFileSync(file, `upstream: {tenants: [{id: acme, auth: {hmac_secret_key: ${KEY}}}]}`)
+    onTestFinished(() => rmSync(dirname(file), { recursive: true }))
+    const settings = loadConfig(serverConfig, { argv, file })
+    const texts = Array.from(exposureWarnings(settings), ({ text }) => text)
+    return texts.filter((text) => text.includes('tenant_namespaces'))
+  }
+
+  test('a warning names the setting that decides', () => {
+    expect(namespaces()).toEqual([
+      'upstream.tenants: each tenant has endpoints of its own here, so requests that name no ' +
+        'tenant get 502 where the Go Piko routes them; set upstream.tenant_namespaces to ' +
+        'false to share all endpoints as there, or to true to keep them apart without this warning',
+    ])
+  })
+
+  test.each(['true', 'false'])('no warning when it is %s by intention', (given) => {
+    expect(namespaces(`--upstream.tenant-namespaces=${given}`)).toEqual([])
+  })
+})
+
+test('exposureWarnings: none about tenants where there are none', () => {
+  const texts = Object.values(warningsOf())
+  expect(texts.filter((text) => text.includes('tenant_namespaces'))).toEqual([])
+})
+
+const LOOPBACK = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
+  (port) => `--${port}.bind-addr=127.0.0.1:1`,
+)
+
+test('exposureWarnings: a list of origins with *, on loopback too', () => {
+  const advice = 'list the origins of your own pages in its place'
+  expect(
+    warningsOf(
+      ...LOOPBACK,
+      '--proxy.allowed-origins=https://app.example.com,*',
+      '--upstream.allowed-origins=*',
+      `--upstream.auth.hmac-secret-key=${KEY}`,
+      '--cluster.insecure',
+    ),
+  ).toEqual({
+    proxy:
+      '* in proxy.allowed_origins: every page of the web can open connections to every TCP ' +
+      `endpoint through the browser of its visitor; ${advice}`,
+    upstream:
+      '* in upstream.allowed_origins: every page of the web can register as an upstream ' +
+      `through the browser of its visitor with a token or certificate; ${advice}`,
+  })
+})
+
+test.each(['https://app.example.com', 'http://app:8080'])(
+  'exposureWarnings: none about the origin %s',
+  (origin) => {
+    const flags = ['proxy', 'upstream'].map((port) => `--${port}.allowed-origins=${origin}`)
+    expect(warningsOf(...LOOPBACK, ...flags)).toEqual({})
+  },
+)

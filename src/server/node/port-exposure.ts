@@ -1,0 +1,151 @@
+import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
+import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
+
+/** The settings that decide which hosts may use the ports of a node. */
+export interface PortSettings {
+  readonly cluster: {
+    readonly join: readonly string[]
+    readonly secret: { readonly isSet: boolean }
+    readonly insecure: boolean
+    readonly gossip: { readonly bindAddr: HostPort }
+  }
+  readonly proxy: PortKeys
+  readonly upstream: PortKeys & {
+    readonly tenants: readonly unknown[]
+    readonly tenantNamespaces: boolean | undefined
+  }
+  readonly admin: PortKeys
+}
+
+interface PortKeys {
+  readonly bindAddr: HostPort
+  readonly allowedOrigins?: readonly string[]
+  readonly auth: AuthConfig
+  readonly tls: { readonly clientCas: string }
+}
+
+const PORTS = ['proxy', 'upstream', 'admin'] as const
+
+/** What a host can do at a port that asks for no key. */
+const OPEN_TO = {
+  proxy: 'send requests to every endpoint',
+  upstream: 'register as an upstream of every endpoint',
+  admin: 'read status and metrics',
+} as const
+
+/** A warning for the log at the start. */
+export interface ExposureWarning {
+  readonly text: string
+  readonly port: string
+  readonly address: string
+}
+
+/**
+ * Whether the gossip port would get around the keys of the other ports: without `cluster.secret`
+ * every host that reaches it can join the cluster, and relay requests to every endpoint.
+ */
+export function bypassesKeys(settings: PortSettings): boolean {
+  const { secret, insecure, gossip } = settings.cluster
+  if (secret.isSet || insecure || isLoopback(gossip.bindAddr.host)) return false
+  return keysOf(settings).length > 0
+}
+
+/** The mistake of a configuration by which such a node would join a cluster. */
+export function* clusterMistakes(
+  settings: PortSettings,
+): Generator<{ readonly at: string; readonly text: string }> {
+  if (settings.cluster.join.length === 0 || !bypassesKeys(settings)) return
+  const address = formatHostPort(settings.cluster.gossip.bindAddr)
+  yield {
+    at: 'cluster',
+    text:
+      `cluster.join needs cluster.secret beside ${keysOf(settings).join(', ')}: without it every ` +
+      `host that reaches the gossip port, ${address}, gets around the keys. Set the same ` +
+      'cluster.secret on all nodes, or cluster.insecure if nothing else reaches the port',
+  }
+}
+
+/** Warnings about ports that ask other hosts for no key, about tenants and about web pages. */
+export function* exposureWarnings(settings: PortSettings): Generator<ExposureWarning> {
+  yield* openPortWarnings(settings)
+  yield* tenantWarning(settings)
+  yield* originWarnings(settings)
+}
+
+/** Warnings about ports that ask other hosts for no key, and about a missing cluster secret. */
+export function* openPortWarnings(settings: PortSettings): Generator<ExposureWarning> {
+  for (const port of PORTS) {
+    const { bindAddr } = settings[port]
+    if (isLoopback(bindAddr.host) || portKeys(settings, port).length > 0) continue
+    const address = formatHostPort(bindAddr)
+    const text =
+      `the ${port} port is open: every host that reaches ${address} can ${OPEN_TO[port]}; ` +
+      `set ${port}.auth or ${port}.tls.client_cas, or a loopback address as ${port}.bind_addr`
+    yield { text, port, address }
+  }
+  yield* gossipWarning(settings)
+}
+
+/** What web pages can do at a port that takes every origin. */
+const OPEN_TO_PAGES = {
+  proxy: 'open connections to every TCP endpoint through the browser of its visitor',
+  upstream: 'register as an upstream through the browser of its visitor',
+} as const
+
+/** `*` in a list of origins: web pages reach a port through browsers inside the network. */
+function* originWarnings(settings: PortSettings): Generator<ExposureWarning> {
+  for (const port of ['proxy', 'upstream'] as const) {
+    const { bindAddr, allowedOrigins = [] } = settings[port]
+    if (!allowedOrigins.includes('*')) continue
+    const limit = portKeys(settings, port).length > 0 ? ' with a token or certificate' : ''
+    const text =
+      `* in ${port}.allowed_origins: every page of the web can ${OPEN_TO_PAGES[port]}${limit}; ` +
+      'list the origins of your own pages in its place'
+    yield { text, port, address: formatHostPort(bindAddr) }
+  }
+}
+
+/** A configuration of the Go Piko, where tenants share all endpoints, means another thing. */
+function* tenantWarning({ upstream }: PortSettings): Generator<ExposureWarning> {
+  if (upstream.tenants.length === 0 || upstream.tenantNamespaces !== undefined) return
+  const text =
+    'upstream.tenants: each tenant has endpoints of its own here, so requests that name no ' +
+    'tenant get 502 where the Go Piko routes them; set upstream.tenant_namespaces to ' +
+    'false to share all endpoints as there, or to true to keep them apart without this warning'
+  yield { text, port: 'upstream', address: formatHostPort(upstream.bindAddr) }
+}
+
+function* gossipWarning(settings: PortSettings): Generator<ExposureWarning> {
+  const { secret, gossip } = settings.cluster
+  if (secret.isSet || isLoopback(gossip.bindAddr.host)) return
+  const address = formatHostPort(gossip.bindAddr)
+  const about = { port: 'gossip', address }
+  const advice = 'set cluster.secret, or a loopback address as cluster.gossip.bind_addr'
+  if (bypassesKeys(settings)) {
+    const keys = keysOf(settings).join(', ')
+    const text =
+      `the gossip port, ${address}, is closed to other nodes: without cluster.secret every host ` +
+      `that reaches it would get around ${keys}; ${advice}; cluster.insecure opens it`
+    yield { ...about, text }
+  } else {
+    const text =
+      `the gossip port is open: every host that reaches ${address} (UDP and TCP) can join the ` +
+      `cluster, register upstreams and send requests to every endpoint; ${advice}`
+    yield { ...about, text }
+  }
+}
+
+/** The settings by which some port asks for keys. */
+function keysOf(settings: PortSettings): string[] {
+  return PORTS.flatMap((port) => portKeys(settings, port))
+}
+
+export function portKeys(settings: PortSettings, port: (typeof PORTS)[number]): string[] {
+  const { auth, tls } = settings[port]
+  const hasTenants = port === 'upstream' && settings.upstream.tenants.length > 0
+  return [
+    ...(isAuthEnabled(auth) ? [`${port}.auth`] : []),
+    ...(hasTenants ? ['upstream.tenants'] : []),
+    ...(tls.clientCas === '' ? [] : [`${port}.tls.client_cas`]),
+  ]
+}

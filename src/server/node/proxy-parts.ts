@@ -1,0 +1,73 @@
+import type { ClusterTable } from '../../cluster/cluster-table.ts'
+import { AccessLog } from '../../log/access-log.ts'
+import { ConnectionMetrics } from '../../metrics/connection-metrics.ts'
+import type { ListenerChoices } from '../balancing/listener-choices.ts'
+import type { Foundation } from './node-foundation.ts'
+import { AccessControl } from '../proxy/access-control.ts'
+import { ProxyPort } from '../proxy/proxy-port.ts'
+import {
+  RequestTelemetry,
+  type RequestCaptures,
+  type RequestWatcher,
+} from '../proxy/request-telemetry.ts'
+import type { HostDirectory } from '../policy/host-directory.ts'
+import { RetryAllowance } from '../routing/retry-budget.ts'
+import type { Router } from '../routing/router.ts'
+
+/** The parts by which the proxy port finds upstreams. */
+export interface ProxyRouting {
+  readonly table: ClusterTable
+  readonly router: Router
+  readonly hosts: HostDirectory
+  readonly choices: ListenerChoices
+}
+
+/** What operators see of requests. */
+export interface RequestViews {
+  readonly requestTap: RequestWatcher
+  readonly recorder: RequestCaptures
+}
+
+/** Builds the proxy port, and the parts that count its requests. */
+export function buildProxy(
+  foundation: Foundation,
+  { table, router, hosts, choices }: ProxyRouting,
+  { requestTap, recorder }: RequestViews,
+) {
+  const { config, logger, metrics, runtime, quotas, tenantNamespaces } = foundation
+  const retryAllowance = new RetryAllowance(metrics)
+  const telemetry = new RequestTelemetry({
+    metrics,
+    accessLog: new AccessLog(logger.child('proxy.access'), config.proxy.accessLog),
+    endpointMetricsMax: config.proxy.endpointMetrics,
+    watcher: requestTap,
+    captures: recorder,
+    usage: foundation.usageMeter,
+  })
+  const proxy = new ProxyPort({
+    config: config.proxy,
+    security: foundation.tls.security('proxy'),
+    upstreams: router,
+    choices,
+    tracer: foundation.tracing?.requests,
+    retryAllowance,
+    origins: foundation.webPages.proxy,
+    access: new AccessControl({
+      gate: foundation.authentication.proxy,
+      blocked: foundation.blocked,
+      quotas,
+      tenantNamespaces,
+      endpointOfLabel: (prefix, label) => table.endpointOfLabel(prefix, label, performance.now()),
+      hosts,
+      tlsEndpoints: table.tlsEndpoints,
+    }),
+    turn: runtime.turn,
+    timer: runtime.timer,
+    ...foundation.limits.forPort('proxy'),
+    metrics,
+    logger: logger.child('proxy'),
+    telemetry,
+    tcpCounters: new ConnectionMetrics(metrics, 'piko_proxy').scope(),
+  })
+  return { proxy, telemetry, retryAllowance }
+}

@@ -1,0 +1,47 @@
+import type { RefusalCounts } from '../../auth/port-gate.ts'
+import { HostNames } from '../../net/http/host-names.ts'
+import { OriginCheck } from '../../net/http/origin-check.ts'
+import type { ServerConfig } from '../settings.ts'
+
+/** Keeps web pages of other sites away from a node's ports, which browsers can reach. */
+export class WebPageGuard {
+  readonly proxy: OriginCheck
+  readonly upstream: OriginCheck
+  private readonly refusals: RefusalCounts
+  private adminHosts: HostNames
+
+  constructor(config: ServerConfig, refusals: RefusalCounts) {
+    this.refusals = refusals
+    const check = (port: 'proxy' | 'upstream') =>
+      new OriginCheck({
+        allowed: config[port].allowedOrigins,
+        setting: `${port}.allowed_origins`,
+        hosts: new HostNames([], ownHosts(config)),
+        refused: () => refusals.with(port, 'foreign-origin').inc(),
+      })
+    this.proxy = check('proxy')
+    this.upstream = check('upstream')
+    this.adminHosts = new HostNames(config.admin.hosts, ownHosts(config))
+  }
+
+  /** Takes the lists of a changed configuration. */
+  reload(config: ServerConfig): void {
+    this.proxy.configure(config.proxy.allowedOrigins)
+    this.upstream.configure(config.upstream.allowedOrigins)
+    this.adminHosts = new HostNames(config.admin.hosts, ownHosts(config))
+  }
+
+  /** Whether `host` is a name of the admin port; a request with another name is counted. */
+  readonly isAdminHost = (host: string): boolean => {
+    const isOwn = this.adminHosts.includes(host)
+    if (!isOwn) this.refusals.with('admin', 'foreign-host').inc()
+    return isOwn
+  }
+}
+
+/** The hosts of the port addresses; other nodes forward status requests to these names. */
+function ownHosts({ proxy, upstream, admin }: ServerConfig): string[] {
+  return [proxy, upstream, admin].flatMap(({ bindAddr, advertiseAddr }) =>
+    [bindAddr, advertiseAddr].flatMap((address) => (address === undefined ? [] : [address.host])),
+  )
+}

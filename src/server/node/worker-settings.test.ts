@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest'
+import { deserialize, serialize } from 'node:v8'
+import { loadConfig } from '../../config/read/load-config.ts'
+import { serverConfig } from '../settings.ts'
+import { receivedSettings, sendableSettings } from '../../workers/sent-settings.ts'
+import { workerSettings } from './worker-settings.ts'
+
+const ARGV = [
+  '--cluster.secret=a secret of the cluster, long enough',
+  '--limits.max-buffered-bytes=10MiB',
+  '--upstream.limits.max-tunnels=5',
+]
+
+test('worker settings: they arrive in another process as they were, secrets included', () => {
+  const config = loadConfig(serverConfig, { argv: ARGV })
+  const sent: unknown = deserialize(serialize(sendableSettings(config)))
+  const received = receivedSettings(sent as typeof config)
+  expect(received).toEqual(config)
+  expect(received.cluster.secret.reveal()).toBe('a secret of the cluster, long enough')
+})
+
+test('worker settings: limits are divided where the node does not apply them', () => {
+  const config = loadConfig(serverConfig, { argv: ARGV })
+  const { limits, upstream } = workerSettings(config, 2, false)
+  expect(limits.maxBufferedBytes).toBe(5 * 1_048_576)
+  expect(upstream.limits).toMatchObject({ maxTunnels: 3, maxConnections: 0 })
+})

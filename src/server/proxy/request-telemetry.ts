@@ -1,0 +1,167 @@
+import { requestHeadBytes } from '../../http/fields.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import type { AccessLog, AccessLogOptions } from '../../log/access-log.ts'
+import type { Counter } from '../../metrics/counter.ts'
+import { LATENCY_BUCKETS } from '../../metrics/histogram.ts'
+import type { Metrics } from '../../metrics/metrics.ts'
+import { type RequestCounters, RequestMetrics } from '../../metrics/request-metrics.ts'
+import { ERROR_CAUSES, type ErrorCause } from '../../net/http/error-response.ts'
+import type { ClientProtocol } from '../edge/edge-request.ts'
+import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-exchange.ts'
+import type { RequestUse } from '../features/usage/usage-meter.ts'
+import { EndpointMetrics } from './endpoint-metrics.ts'
+import { errorCounts, sumOfBuckets, type TrafficTotals } from './traffic-totals.ts'
+
+/** Sees requests that are over, while an operator watches. */
+export interface RequestWatcher {
+  readonly isActive: boolean
+  finished(outcome: Outcome, durationMs: number, nowMs: number): void
+}
+
+/** Records the requests of endpoints that an operator captures. */
+export interface RequestCaptures extends RequestWatcher {
+  bodyObserver(request: Outcome['request']): BodyObserver | undefined
+}
+
+/** Counts what tenants and endpoints use, as the access log has it. */
+export interface UsageCounter {
+  /** `isServed`: an upstream had the request. */
+  finished(request: Outcome['request'], isServed: boolean, use: RequestUse): void
+  /** The client has a connection, which ends with `finished`; `read` tells its use so far. */
+  connected(request: Outcome['request'], read: () => RequestUse): void
+}
+
+export interface RequestTelemetryOptions {
+  readonly metrics: Metrics
+  readonly accessLog: AccessLog
+  /** How many endpoints have metrics of their own. */
+  readonly endpointMetricsMax: number
+  readonly watcher: RequestWatcher
+  readonly captures: RequestCaptures
+  readonly usage: UsageCounter
+}
+
+/** Counts requests in the metrics, and writes the access log where it is enabled. */
+export class RequestTelemetry implements RequestObserver {
+  private readonly counters: RequestCounters
+  private readonly errors: ReadonlyMap<ErrorCause, Counter>
+  private readonly protocols: Readonly<Record<ClientProtocol, Counter>>
+  private readonly endpoints: EndpointMetrics
+  private readonly accessLog: AccessLog
+  private readonly watcher: RequestWatcher
+  private readonly captures: RequestCaptures
+  private readonly usage: UsageCounter
+
+  constructor(options: RequestTelemetryOptions) {
+    const { metrics, accessLog, endpointMetricsMax, watcher, captures, usage } = options
+    this.counters = new RequestMetrics(metrics, 'piko_proxy').scope()
+    const errors = metrics.counterFamily(
+      'piko_proxy_errors_total',
+      'Requests that did not get the whole response of a service, by reason.',
+      ['reason'],
+    )
+    // All from the start: the first error is an increase, not a new time series.
+    this.errors = new Map(ERROR_CAUSES.map((cause) => [cause, errors.with(cause)]))
+    const protocols = metrics.counterFamily(
+      'piko_proxy_protocol_requests_total',
+      'Total requests, by the protocol of the client.',
+      ['proto'],
+    )
+    this.protocols = {
+      'HTTP/1.0': protocols.with('HTTP/1.0'),
+      'HTTP/1.1': protocols.with('HTTP/1.1'),
+      'HTTP/2.0': protocols.with('HTTP/2.0'),
+      TLS: protocols.with('TLS'),
+    }
+    this.endpoints = new EndpointMetrics(metrics, endpointMetricsMax)
+    this.accessLog = accessLog
+    this.watcher = watcher
+    this.captures = captures
+    this.usage = usage
+  }
+
+  /** Applies to requests that end from now on. */
+  configure(accessLog: AccessLogOptions): void {
+    this.accessLog.configure(accessLog)
+  }
+
+  /** The counters of all requests. */
+  totals(): TrafficTotals {
+    return {
+      latency: sumOfBuckets(this.counters.latencies(), LATENCY_BUCKETS.length + 1),
+      errors: errorCounts((cause) => this.errors.get(cause)?.value ?? 0),
+    }
+  }
+
+  /** The counters of each endpoint that has metrics of its own. */
+  endpointTotals(): Iterable<readonly [RouteKey, TrafficTotals]> {
+    return this.endpoints.totals()
+  }
+
+  /** A request has arrived. Returns the time, for `finished`. */
+  started(): number {
+    this.counters.started()
+    return performance.now()
+  }
+
+  connected(startedMs: number, outcome: () => Outcome): void {
+    this.usage.connected(outcome().request, () => useOf(outcome(), performance.now() - startedMs))
+    if (!this.captures.isActive) return
+    const nowMs = performance.now()
+    this.captures.finished(outcome(), nowMs - startedMs, nowMs)
+  }
+
+  bodyObserver(request: Outcome['request']): BodyObserver | undefined {
+    return this.captures.isActive ? this.captures.bodyObserver(request) : undefined
+  }
+
+  /** The request is over. Called once for each request. */
+  finished(startedMs: number, outcome: Outcome): void {
+    const nowMs = performance.now()
+    const durationMs = nowMs - startedMs
+    const { request, routeKey, status, responseBytes, attempts, cause } = outcome
+    const { method, target, host, fields } = request
+    const use = useOf(outcome, durationMs)
+    const { requestBytes } = use
+    const { traceId } = outcome
+    this.counters.finished({ method, status, durationMs, requestBytes, responseBytes, traceId })
+    this.protocols[request.protocol].inc()
+    const hadUpstream = attempts > 0
+    this.usage.finished(request, hadUpstream, use)
+    this.endpoints.finished({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
+    if (cause !== undefined) this.errors.get(cause)?.inc()
+    if (this.watcher.isActive) this.watcher.finished(outcome, durationMs, nowMs)
+    // A connection was captured when it began (`connected`).
+    if (this.captures.isActive && status !== 101) {
+      this.captures.finished(outcome, durationMs, nowMs)
+    }
+    if (!this.accessLog.isEnabled(status)) return
+    this.accessLog.write({
+      endpointId: request.endpointId,
+      tenantId: request.tenantId,
+      clientAddress: outcome.clientAddress,
+      method,
+      host,
+      target,
+      proto: request.protocol,
+      status,
+      durationMs,
+      requestBytes,
+      responseBytes,
+      upstream: outcome.upstream,
+      attempts,
+      reason: outcome.reason,
+      requestId: request.requestId?.id,
+      isClientsId: request.requestId?.isClients,
+      traceId: outcome.traceId,
+      requestFields: fields,
+      responseFields: outcome.responseFields,
+    })
+  }
+}
+
+function useOf({ request, requestBytes, responseBytes }: Outcome, durationMs: number): RequestUse {
+  const { method, target, fields } = request
+  const headBytes = requestHeadBytes(method, target, fields)
+  return { requestBytes: headBytes + requestBytes, responseBytes, durationMs }
+}

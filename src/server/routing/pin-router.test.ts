@@ -1,0 +1,151 @@
+import { expect, test } from 'vitest'
+import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
+import { ClusterTable } from '../../cluster/cluster-table.ts'
+import { endpointKey, FEATURES_KEY } from '../../cluster/node.ts'
+import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
+import { EndpointRegistry } from '../upstreams/registry.ts'
+import type { LocalUpstream, Upstream } from '../upstreams/upstream.ts'
+import { PinRouter } from './pin-router.ts'
+import type { RelayedPin } from '../relay/preamble.ts'
+import { asRouteKey } from '../../cluster/route-key.ts'
+
+const ID = '0123456789abcdef0123456789abcdef'
+
+function upstream(...features: ('connection-id' | 'connection-per-stream')[]) {
+  const watchers = new Set<() => void>()
+  const made = {
+    canOpen: true,
+    streamCount: 0,
+    open: () => undefined,
+    remoteAddress: '192.0.2.1:50000',
+    agent: { ...UNANNOUNCED, features: new Set(features) },
+    listenerId: '',
+    watchGone: (gone: () => void) => {
+      watchers.add(gone)
+      return () => watchers.delete(gone)
+    },
+  }
+  return Object.assign(made, { end: () => watchers.forEach((gone) => gone()) })
+}
+
+/** A router whose relayed requests are noted. */
+function world() {
+  const registry = new EndpointRegistry()
+  const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
+  const relayed: [string, RelayedPin | undefined][] = []
+  const ends: boolean[] = []
+  const router = new PinRouter({
+    registry,
+    table,
+    relay: (node, { triedNodes }, pinning) => {
+      triedNodes.add(node.id)
+      relayed.push([node.id, pinning])
+      return { canOpen: true, open: () => undefined }
+    },
+    tell: ({ id }, _endpointId, pinning) => void relayed.push([id, pinning]),
+  })
+  const client = new PinnedConnection(ID, (atOnce) => ends.push(atOnce))
+  const triedNodes = new Set<string>()
+  const ask = (pinning: PinnedRequest): Upstream | undefined => {
+    const request = {
+      routeKey: asRouteKey('e'),
+      clientAddress: '',
+      kind: 'request',
+      triedNodes,
+    } as const
+    return router.pick({ ...request, pinning }, pinning)
+  }
+  const node = (id: string, features: string): void => {
+    table.joined(id, `${id}:1`, 0)
+    table.upserted(id, FEATURES_KEY, features, 0)
+    table.upserted(id, endpointKey(asRouteKey('e')), '1', 0)
+    table.reachable(id)
+  }
+  const serve = (tunnel: LocalUpstream): (() => void) => registry.add(asRouteKey('e'), tunnel)
+  return { ask, node, serve, client, relayed, ends, router }
+}
+
+test('PinRouter: of the tunnels here one gets the login whose agent keeps logins apart', () => {
+  const { ask, serve, client } = world()
+  const fit = upstream('connection-id')
+  for (const tunnel of [upstream(), fit, upstream()]) serve(tunnel)
+  for (let i = 0; i < 6; i++) {
+    const pinning = new PinnedRequest(asRouteKey('e'), client)
+    expect(ask(pinning)).toBe(fit)
+    expect(pinning.headOf('GET / HTTP/1.1\r\nHost: a\r\n\r\n')).toBe(
+      `GET / HTTP/1.1\r\nx-piko-connection-id: ${ID}\r\nHost: a\r\n\r\n`,
+    )
+  }
+})
+
+test('PinRouter: an agent with a connection for each stream is told no id', () => {
+  const { ask, serve, client } = world()
+  serve(upstream('connection-per-stream'))
+  const pinning = new PinnedRequest(asRouteKey('e'), client)
+  expect(ask(pinning)).toBeDefined()
+  expect(pinning.headOf('GET')).toBe('GET')
+  pinning.started()
+  expect(client.pinOf(asRouteKey('e'))).toBeUndefined()
+})
+
+test('PinRouter: requests stay with the tunnel of the login, and the client ends with it', () => {
+  const { ask, serve, client, ends } = world()
+  const tunnel = upstream('connection-id')
+  const remove = serve(tunnel)
+  const first = new PinnedRequest(asRouteKey('e'), client)
+  ask(first)
+  first.started()
+  serve(upstream('connection-id'))
+  // On its way out, and no upstream of new requests any more.
+  remove()
+  for (let i = 0; i < 4; i++) expect(ask(new PinnedRequest(asRouteKey('e'), client))).toBe(tunnel)
+  tunnel.end()
+  expect(ends).toEqual([false])
+  tunnel.canOpen = false
+  const late = new PinnedRequest(asRouteKey('e'), client)
+  expect(ask(late)).toBeUndefined()
+  expect([late.abandon(), ends]).toEqual([true, [false, true]])
+})
+
+test('PinRouter: nodes that keep logins apart come first, and learn the connection', () => {
+  const { ask, node, client, relayed } = world()
+  node('old', 'avoid-node')
+  node('new', 'connection-id')
+  const pinning = new PinnedRequest(asRouteKey('e'), client)
+  ask(pinning)
+  pinning.started()
+  expect(relayed).toEqual([['new', { step: 'first', connectionId: ID }]])
+  expect(client.pinOf(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'new' })
+})
+
+test('PinRouter: a node of an earlier build gets a login that is bound to nothing', () => {
+  const { ask, node, client, relayed } = world()
+  node('old', 'avoid-node')
+  const pinning = new PinnedRequest(asRouteKey('e'), client)
+  ask(pinning)
+  pinning.started()
+  expect(relayed).toEqual([['old', undefined]])
+  expect(client.pinOf(asRouteKey('e'))).toBeUndefined()
+})
+
+test('PinRouter: a login that was begun at a node goes there, or nowhere', () => {
+  const { ask, node, client, relayed, ends } = world()
+  node('n2', 'connection-id')
+  node('n3', 'connection-id')
+  client.pin(asRouteKey('e'), { kind: 'node', nodeId: 'n3' })
+  const pinning = new PinnedRequest(asRouteKey('e'), client)
+  ask(pinning)
+  expect(relayed).toEqual([['n3', { step: 'pinned', connectionId: ID }]])
+  // It came back: the tunnel is gone.
+  expect(ask(pinning)).toBeUndefined()
+  expect([pinning.abandon(), ends]).toEqual([true, [true]])
+})
+
+test('PinRouter: a node hears that a client connection is over', () => {
+  const { node, client, relayed, router } = world()
+  node('n2', 'connection-id')
+  client.pin(asRouteKey('e'), { kind: 'node', nodeId: 'n2' })
+  client.pin(asRouteKey('f'), { kind: 'node', nodeId: 'gone' })
+  for (const [endpointId, pin] of client.closed()) router.ended(endpointId, pin, ID)
+  expect(relayed).toEqual([['n2', { step: 'over', connectionId: ID }]])
+})

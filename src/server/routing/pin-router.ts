@@ -1,0 +1,99 @@
+import type { ClusterTable } from '../../cluster/cluster-table.ts'
+import type { ClusterNode } from '../../cluster/node.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import {
+  endPin,
+  keepsClientsApart,
+  type ConnectionPin,
+  type PinnedRequest,
+} from '../upstreams/connection-pin.ts'
+import type { EndpointRegistry } from '../upstreams/registry.ts'
+import type { UpstreamSearch, Upstream } from '../upstreams/upstream.ts'
+import type { RelayedPin } from '../relay/preamble.ts'
+
+export interface PinRouterOptions {
+  readonly registry: EndpointRegistry
+  readonly table: ClusterTable
+  /** The node as an upstream for the request. */
+  readonly relay: (
+    node: ClusterNode,
+    search: UpstreamSearch,
+    pinning: RelayedPin | undefined,
+  ) => Upstream
+  /** Sends a node a step of a login, without a request. */
+  readonly tell: (node: ClusterNode, routeKey: RouteKey, pinning: RelayedPin) => void
+}
+
+/**
+ * Finds an upstream for a request of a login that belongs to the client's connection: where the
+ * connection has logged in, and at first an agent that keeps logins apart. Agents of the Go
+ * Piko do not: they lend a connection on which one client has logged in to the next one.
+ */
+export class PinRouter {
+  private readonly options: PinRouterOptions
+
+  constructor(options: PinRouterOptions) {
+    this.options = options
+  }
+
+  pick(search: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
+    pinning.picked = undefined
+    pinning.namesConnection = false
+    if (pinning.pin !== undefined) return this.pinned(search, pinning, pinning.pin)
+    return this.pickTunnel(search, pinning) ?? this.pickNode(search, pinning)
+  }
+
+  /** The client's connection is over: its agent closes what it has bound to it. */
+  ended(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void {
+    const { table, tell } = this.options
+    if (pin.kind === 'tunnel') return endPin(pin.tunnel, connectionId)
+    const node = table.candidates(routeKey).find(({ id }) => id === pin.nodeId)
+    if (node !== undefined) tell(node, routeKey, { step: 'over', connectionId })
+  }
+
+  private pinned(
+    search: UpstreamSearch,
+    pinning: PinnedRequest,
+    pin: ConnectionPin,
+  ): Upstream | undefined {
+    if (pin.kind === 'tunnel') {
+      pinning.namesConnection = true
+      return pin.tunnel.canOpen ? pin.tunnel : undefined
+    }
+    const nodes = this.options.table.candidates(search.routeKey)
+    const node = nodes.find(({ id }) => id === pin.nodeId)
+    if (node === undefined || search.triedNodes.has(node.id)) return undefined
+    return this.options.relay(node, search, stepOf(pinning, 'pinned'))
+  }
+
+  private pickTunnel({ routeKey }: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
+    const { registry } = this.options
+    const tunnel = registry.pickFit(routeKey, ({ agent }) => keepsClientsApart(agent))
+    if (tunnel !== undefined && tunnel.agent.features.has('connection-id')) {
+      pinning.namesConnection = true
+      pinning.picked = { kind: 'tunnel', tunnel }
+    }
+    return tunnel
+  }
+
+  /** Nodes of builds without this feature come last: there each login has its own connection. */
+  private pickNode(search: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
+    const { table, relay } = this.options
+    const { routeKey, triedNodes } = search
+    const isUnfit = ({ features }: ClusterNode): boolean => !features.has('connection-id')
+    const unfit = table.candidates(routeKey).filter(isUnfit)
+    const avoided = new Set([...triedNodes, ...unfit.map(({ id }) => id)])
+    const nowMs = performance.now()
+    const node = table.choose(routeKey, nowMs, { ...search, triedNodes: avoided })
+    if (node !== undefined) {
+      pinning.picked = { kind: 'node', nodeId: node.id }
+      return relay(node, search, stepOf(pinning, 'first'))
+    }
+    const earlier = table.choose(routeKey, nowMs, search)
+    return earlier === undefined ? undefined : relay(earlier, search, undefined)
+  }
+}
+
+function stepOf({ client }: PinnedRequest, step: 'first' | 'pinned'): RelayedPin {
+  return client === undefined ? { step: 'single' } : { step, connectionId: client.connectionId }
+}
