@@ -6,7 +6,16 @@ const SHELL = 'net|mux|websocket|config|log|metrics|auth|tracing|workers'
 /** Folders within one another's sight, from the lowest up: none imports one that follows it. */
 const STACKS = [
   ['http1/head', 'http1/body'],
-  ['net/loop', 'net/socket', 'net/tls', 'net/limits', 'net/http', 'net/pool', 'net/outbound'],
+  [
+    'net/loop',
+    'net/socket',
+    'net/tls',
+    'net/limits',
+    'net/http',
+    'net/edge',
+    'net/pool',
+    'net/outbound',
+  ],
   ['net', 'mux', 'websocket'],
   ['client/connect', 'client/tunnels', 'client/admin'],
   ['config/schema', 'config/describe', 'config/diagnostics', 'config/read', 'config/reload'],

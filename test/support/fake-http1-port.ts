@@ -1,8 +1,7 @@
 import { InFlightSet } from '../../src/net/loop/in-flight-set.ts'
 import { TurnFlush } from '../../src/net/loop/turn-flush.ts'
-import { Http1Connection } from '../../src/server/edge/http1/http1-connection.ts'
-import type { Http1Handler } from '../../src/server/edge/http1/http1-connection.ts'
-import { violationResponse } from '../../src/server/edge/http1/violation-response.ts'
+import { Http1Connection, type Http1Handler } from '../../src/net/edge/http1-connection.ts'
+import { violationResponse } from '../../src/net/edge/violation-response.ts'
 import type { FakeSocket } from './fake-socket.ts'
 
 export const HEAD_MS = 10_000

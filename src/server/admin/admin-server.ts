@@ -6,15 +6,16 @@ import { DENIALS, type RefusalReason } from '../../auth/denial.ts'
 import { requestViolation } from '../../http/request-rules.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
+import type { PortSecurity } from '../../net/edge/socket-server.ts'
 import {
   ERROR_RESPONSES,
   sendErrorResponse,
   type ErrorResponse,
 } from '../../net/http/error-response.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
-import { ServerConnections, type ServerConnection } from '../../net/http/server-connection.ts'
-import { createPortServer, type PortSecurity } from '../../net/http/http-server.ts'
-import { parserErrorResponse } from '../../net/http/parser-error.ts'
+import { ServerConnections, type ServerConnection } from '../../net/edge/server-connection.ts'
+import { createPortServer } from '../../net/edge/http-server.ts'
+import { parserErrorResponse } from '../../net/edge/parser-error.ts'
 import { closeServer, listen } from '../../net/socket/listen.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'

@@ -1,11 +1,12 @@
-import { fieldValue, isField } from '../../http/fields.ts'
-import type { Fields } from '../../http/fields.ts'
-import type { RequestHead } from '../../http1/head/head-parser.ts'
-import { DecidingFields, isHost, TOO_MANY_FIELDS } from '../../http/request-rules.ts'
-import type { RequestViolation } from '../../http/request-rules.ts'
-import { ERROR_RESPONSES } from '../../net/http/error-response.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
-import type { Expectation } from '../../net/http/http-server.ts'
+import { fieldValue, isField, type Fields } from '../../http/fields.ts'
+import {
+  DecidingFields,
+  isHost,
+  TOO_MANY_FIELDS,
+  type RequestViolation,
+} from '../../http/request-rules.ts'
+import type { ClientProtocol, ReceivedHead, Expectation } from '../../net/edge/client-request.ts'
+import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 import {
   isRequestId,
   isRequestIdField,
@@ -15,24 +16,6 @@ import {
 } from './request-ids.ts'
 import { loopRefusal } from './request-loop.ts'
 import { isIpAddress } from '../../std/host-port.ts'
-
-/** The protocol of a request, as metrics and logs name it. */
-export type ClientProtocol = 'HTTP/1.0' | 'HTTP/1.1' | 'HTTP/2.0' | 'TLS'
-
-/** A request head as it was received. */
-export interface ReceivedHead {
-  readonly protocol: ClientProtocol
-  readonly method: string
-  readonly target: string
-  /** With Host, also in HTTP/2. */
-  readonly fields: Readonly<Fields>
-  /** HTTP/2 only, where frames tell whether a body follows. */
-  readonly hasBody?: boolean
-  /** HTTP/2 only: the reason why the head is malformed. */
-  readonly error?: string | undefined
-  /** HTTP/2 only: the protocol that the stream is to carry (RFC 8441). */
-  readonly upgrade?: string | undefined
-}
 
 /**
  * A client's request. The values that decide over it are read once, so that routing, access
@@ -69,11 +52,6 @@ const TCP_NEEDS_UPGRADE: ErrorResponse = {
   status: 426,
   error: 'connections are opened with a WebSocket',
   kind: 'request',
-}
-
-/** The head of an HTTP/1.1 request. */
-export function receivedHead({ minorVersion, method, target, fields }: RequestHead): ReceivedHead {
-  return { protocol: minorVersion === 0 ? 'HTTP/1.0' : 'HTTP/1.1', method, target, fields }
 }
 
 /**

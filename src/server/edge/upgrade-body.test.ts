@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { acceptFake } from '../../../test/support/fake-http1-port.ts'
 import { FakeSocket, settled } from '../../../test/support/fake-socket.ts'
-import type { Http1Request } from './http1/http1-request.ts'
+import type { Http1Request } from '../../net/edge/http1-request.ts'
 import { UpgradeBody } from './upgrade-body.ts'
 
 const HEAD = 'POST / HTTP/1.1\r\nHost: e\r\nConnection: upgrade\r\nUpgrade: x\r\n'

@@ -1,11 +1,11 @@
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { Fields } from '../../http/fields.ts'
+import type { InFlight } from '../../net/edge/client-request.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
-import type { InFlight } from '../../net/http/server-connection.ts'
 import type { EdgeRequest } from './edge-request.ts'
 import { forwardedTrailers } from './forwarded-head.ts'
-import type { Http1Request } from './http1/http1-request.ts'
+import type { Http1Request } from '../../net/edge/http1-request.ts'
 
 /** A request for another protocol with a larger body is treated as an ordinary request. */
 const BODY_BYTES_MAX = 64 * 1024

@@ -5,7 +5,7 @@ import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import type { ResponseHandler } from '../../http1/response-reader.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { ListenerChoice } from '../balancing/listener-choice.ts'
-import type { ResponseWriter, ResponseWriterHandler } from '../edge/client-request.ts'
+import type { ResponseWriter, ResponseWriterHandler } from '../../net/edge/client-request.ts'
 import type { BodyObserver } from '../routing/client-exchange.ts'
 import { reportedFailure } from '../routing/failure.ts'
 

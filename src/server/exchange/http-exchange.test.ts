@@ -8,7 +8,7 @@ import {
   routeTo,
 } from '../../../test/support/fake-upstream.ts'
 import { type EdgeRequest, readEdgeRequest } from '../edge/edge-request.ts'
-import type { Http1Request } from '../edge/http1/http1-request.ts'
+import type { Http1Request } from '../../net/edge/http1-request.ts'
 import { type SlowBodyLimit, SlowBodies } from '../edge/slow-bodies.ts'
 import { HttpExchange } from './http-exchange.ts'
 

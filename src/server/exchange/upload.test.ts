@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Stream } from '../../yamux/session.ts'
-import type { RequestBody } from '../edge/client-request.ts'
+import type { RequestBody } from '../../net/edge/client-request.ts'
 import { Upload } from './upload.ts'
 
 const BODY: RequestBody = {

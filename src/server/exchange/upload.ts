@@ -3,7 +3,7 @@ import type { Fields } from '../../http/fields.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { assert } from '../../std/assert.ts'
 import type { Stream } from '../../yamux/session.ts'
-import type { RequestBody } from '../edge/client-request.ts'
+import type { RequestBody } from '../../net/edge/client-request.ts'
 import { forwardedTrailers } from '../edge/forwarded-head.ts'
 
 /** How the upstream finds the end of the body; `until-end` is the end of the stream. */

@@ -2,7 +2,7 @@ import type { Server, Socket } from 'node:net'
 import { refusesBadToken } from '../../auth/denial.ts'
 import { DescriptorReserve } from '../../net/limits/descriptor-reserve.ts'
 import { errorResponseBytes } from '../../net/http/error-response.ts'
-import { parserErrorKind } from '../../net/http/parser-error.ts'
+import { parserErrorKind } from '../../net/edge/parser-error.ts'
 import { Bans, type BannedAddress } from '../../net/limits/bans.ts'
 import {
   ConnectionLimits,

@@ -2,13 +2,16 @@ import type { Socket } from 'node:net'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { peerAddress, proxyHeaderFor } from '../../net/socket/peer-address.ts'
-import { handshakeRefusal, refuseHandshake, WebSocketAcceptor } from '../../websocket/accept.ts'
-import type { HandshakeRequest } from '../../websocket/accept.ts'
+import {
+  handshakeRefusal,
+  refuseHandshake,
+  WebSocketAcceptor,
+  type HandshakeRequest,
+} from '../../websocket/accept.ts'
 import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
 import { HALF_CLOSE_FIELD } from '../../websocket/tcp-stream.ts'
-import { writeUpgradeError } from '../tunnels/upstream-errors.ts'
-import type { UpstreamError } from '../tunnels/upstream-errors.ts'
-import type { Http1Request } from '../edge/http1/http1-request.ts'
+import { writeUpgradeError, type UpstreamError } from '../tunnels/upstream-errors.ts'
+import type { Http1Request } from '../../net/edge/http1-request.ts'
 import type { Allowed, Decision } from './access-control.ts'
 import type { AttemptsShared } from '../routing/attempts.ts'
 import { TcpExchange } from '../exchange/tcp-exchange.ts'

@@ -5,16 +5,16 @@ import { whenKnown, type PortGate } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { MuxShared } from '../../mux/mux-connection.ts'
+import type { PortSecurity } from '../../net/edge/socket-server.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 import {
   CONNECTION_CHECK_MS,
   createPortServer,
-  type PortSecurity,
   type RequestHandler,
-} from '../../net/http/http-server.ts'
+} from '../../net/edge/http-server.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
-import { parserErrorKind, parserErrorResponse } from '../../net/http/parser-error.ts'
-import { ServerConnections, type ServerConnection } from '../../net/http/server-connection.ts'
+import { parserErrorKind, parserErrorResponse } from '../../net/edge/parser-error.ts'
+import { ServerConnections, type ServerConnection } from '../../net/edge/server-connection.ts'
 import {
   adoptConnection,
   boundPort,

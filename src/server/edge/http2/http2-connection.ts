@@ -1,8 +1,12 @@
-import { constants, performServerHandshake } from 'node:http2'
-import type { ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
+import {
+  constants,
+  performServerHandshake,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Fields } from '../../../http/fields.ts'
-import type { InFlight } from '../../../net/http/server-connection.ts'
+import type { InFlight } from '../../../net/edge/client-request.ts'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
 import type { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { errorCode } from '../../../std/errors.ts'
@@ -12,8 +16,7 @@ import { PacedSocket } from './paced-socket.ts'
 import { receiveStream, type ReceivedStream } from './received-stream.ts'
 import { SessionKeeper } from './session-keeper.ts'
 import { SessionShutdown } from './session-shutdown.ts'
-import { SessionWatch } from './session-watch.ts'
-import type { SessionFault } from './session-watch.ts'
+import { SessionWatch, type SessionFault } from './session-watch.ts'
 
 /** The settings in `proxy.http2`, and those of `proxy.http` that hold for HTTP/2 as well. */
 export interface Http2Limits {

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { isAllOfClass, TEXT, TOKEN } from '../../../http/characters.ts'
 import { fieldValue, withoutField, type Fields } from '../../../http/fields.ts'
-import type { ReceivedHead } from '../edge-request.ts'
+import type { ReceivedHead } from '../../../net/edge/client-request.ts'
 
 /** Fields of HTTP/1.1 connections, which make an HTTP/2 request malformed (RFC 9113 §8.2.2). */
 const CONNECTION_FIELDS: ReadonlySet<string> = new Set([

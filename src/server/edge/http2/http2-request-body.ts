@@ -1,6 +1,6 @@
 import { constants, type ServerHttp2Stream } from 'node:http2'
 import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
-import type { RequestBody } from '../client-request.ts'
+import type { RequestBody } from '../../../net/edge/client-request.ts'
 import type { ReceivedStream } from './received-stream.ts'
 
 /** Pieces that are a smaller share of their read are copied. */

@@ -2,11 +2,13 @@ import type { ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import { fieldValue } from '../../../http/fields.ts'
 import type { ErrorResponse } from '../../../net/http/error-response.ts'
-import type { Expectation } from '../../../net/http/http-server.ts'
-import type { InFlight } from '../../../net/http/server-connection.ts'
 import type { TurnFlush } from '../../../net/loop/turn-flush.ts'
-import type { ClientRequest } from '../client-request.ts'
-import type { ReceivedHead } from '../edge-request.ts'
+import type {
+  ClientRequest,
+  ReceivedHead,
+  Expectation,
+  InFlight,
+} from '../../../net/edge/client-request.ts'
 import { isGrpc } from './grpc-error.ts'
 import type { Http2Connection } from './http2-connection.ts'
 import { Http2RequestBody } from './http2-request-body.ts'

@@ -1,14 +1,18 @@
-import {
-  type OutgoingHttpHeaders,
-  type ServerHttp2Stream,
-  type ServerStreamResponseOptions,
+import type {
+  OutgoingHttpHeaders,
+  ServerHttp2Stream,
+  ServerStreamResponseOptions,
 } from 'node:http2'
 import type { BodyFraming } from '../../../http1/body/body-framing.ts'
 import type { Fields } from '../../../http/fields.ts'
 import type { ResponseHead } from '../../../http1/head/head-parser.ts'
 import { renderErrorResponse, type ErrorResponse } from '../../../net/http/error-response.ts'
 import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
-import type { ResponseWriter, ResponseWriterHandler, SentResponse } from '../client-request.ts'
+import type {
+  ResponseWriter,
+  ResponseWriterHandler,
+  SentResponse,
+} from '../../../net/edge/client-request.ts'
 import { grpcErrorFields } from './grpc-error.ts'
 
 /** node:http2 throws for a higher status, which counts as a server error (RFC 9110 §15). */

@@ -1,20 +1,24 @@
 import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
-import type { BodyFraming } from '../../../http1/body/body-framing.ts'
-import { CHUNK_TAIL, chunkLead, lastChunk } from '../../../http1/body/chunked-encoder.ts'
-import { isField, type Fields } from '../../../http/fields.ts'
-import type { ResponseHead } from '../../../http1/head/head-parser.ts'
-import { formatResponseHead } from '../../../http1/head/head-writer.ts'
+import type { BodyFraming } from '../../http1/body/body-framing.ts'
+import { CHUNK_TAIL, chunkLead, lastChunk } from '../../http1/body/chunked-encoder.ts'
+import { isField, type Fields } from '../../http/fields.ts'
+import type { ResponseHead } from '../../http1/head/head-parser.ts'
+import { formatResponseHead } from '../../http1/head/head-writer.ts'
 import {
   closesConnection,
   renderErrorResponse,
   type ErrorResponse,
-} from '../../../net/http/error-response.ts'
-import type { Expectation } from '../../../net/http/http-server.ts'
-import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
-import { abortSocket } from '../../../net/socket/abort-socket.ts'
-import type { ResponseWriter, ResponseWriterHandler, SentResponse } from '../client-request.ts'
-import type { ReceivedHead } from '../edge-request.ts'
+} from '../http/error-response.ts'
+import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
+import { abortSocket } from '../socket/abort-socket.ts'
+import type {
+  ResponseWriter,
+  ResponseWriterHandler,
+  SentResponse,
+  ReceivedHead,
+  Expectation,
+} from './client-request.ts'
 
 /** Larger pieces of a body go to the socket at once, so that it tells when it is full. */
 const HELD_BYTES_MAX = 4_096

@@ -3,10 +3,36 @@ import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
-import type { Expectation } from '../../net/http/http-server.ts'
-import type { InFlight } from '../../net/http/server-connection.ts'
-import type { ReceivedHead } from './edge-request.ts'
+import type { ErrorResponse } from '../http/error-response.ts'
+
+/** The protocol of a request, as metrics and logs name it. */
+export type ClientProtocol = 'HTTP/1.0' | 'HTTP/1.1' | 'HTTP/2.0' | 'TLS'
+
+/** A request head as it was received. */
+export interface ReceivedHead {
+  readonly protocol: ClientProtocol
+  readonly method: string
+  readonly target: string
+  /** With Host, also in HTTP/2. */
+  readonly fields: Readonly<Fields>
+  /** HTTP/2 only, where frames tell whether a body follows. */
+  readonly hasBody?: boolean
+  /** HTTP/2 only: the reason why the head is malformed. */
+  readonly error?: string | undefined
+  /** HTTP/2 only: the protocol that the stream is to carry (RFC 8441). */
+  readonly upgrade?: string | undefined
+}
+
+/** The Expect field of a request (RFC 9110 §10.1.1). */
+export type Expectation = 'none' | 'continue' | 'unknown'
+
+/** A request whose response is in progress. */
+export interface InFlight {
+  /** The connection has closed. */
+  clientDone(): void
+  /** The rest of the request is malformed. Sends this response unless another one has begun. */
+  refuse(answer: ErrorResponse): void
+}
 
 /** The body of a client's request. It waits until it is read. */
 export interface RequestBody {

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
-import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
-import type { Fields } from '../../../http/fields.ts'
-import type { RequestBody } from '../client-request.ts'
+import type { BodyHandler } from '../../http1/body/body-decoder.ts'
+import type { Fields } from '../../http/fields.ts'
+import type { RequestBody } from './client-request.ts'
 
 /** How long a client may continue to send a body after it has received its whole response. */
 const LINGER_MS = 5_000

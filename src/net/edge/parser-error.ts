@@ -1,5 +1,5 @@
 import { errorCode } from '../../std/errors.ts'
-import { ERROR_RESPONSES, badRequest, type ErrorResponse } from './error-response.ts'
+import { ERROR_RESPONSES, badRequest, type ErrorResponse } from '../http/error-response.ts'
 
 /**
  * What an error of node:http's parser says about the client:

@@ -1,19 +1,14 @@
 import type { Socket } from 'node:net'
-import type { BodyFraming } from '../../../http1/body/body-framing.ts'
-import type { Fields } from '../../../http/fields.ts'
-import type { RequestHead } from '../../../http1/head/head-parser.ts'
-import { RequestReader } from '../../../http1/request-reader.ts'
-import type { RequestHandler } from '../../../http1/request-reader.ts'
-import type { HttpViolation } from '../../../http1/head/violation.ts'
-import {
-  ERROR_RESPONSES,
-  errorResponseBytes,
-  type ErrorResponse,
-} from '../../../net/http/error-response.ts'
-import { decodeLatin1 } from '../../../net/http/latin1.ts'
-import type { InFlightSet, Timed } from '../../../net/loop/in-flight-set.ts'
-import type { TurnFlush } from '../../../net/loop/turn-flush.ts'
-import { closeGently } from '../../../net/socket/close-gently.ts'
+import type { BodyFraming } from '../../http1/body/body-framing.ts'
+import type { Fields } from '../../http/fields.ts'
+import type { RequestHead } from '../../http1/head/head-parser.ts'
+import { RequestReader, type RequestHandler } from '../../http1/request-reader.ts'
+import type { HttpViolation } from '../../http1/head/violation.ts'
+import { ERROR_RESPONSES, errorResponseBytes, type ErrorResponse } from '../http/error-response.ts'
+import { decodeLatin1 } from '../http/latin1.ts'
+import type { InFlightSet, Timed } from '../loop/in-flight-set.ts'
+import type { TurnFlush } from '../loop/turn-flush.ts'
+import { closeGently } from '../socket/close-gently.ts'
 import { Http1Request } from './http1-request.ts'
 
 /** What the connections of a port share. */

@@ -1,17 +1,13 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
-import type { BodyFraming } from '../../../http1/body/body-framing.ts'
-import { readConnection, type Connection } from '../../../http/connection.ts'
-import { fieldValue } from '../../../http/fields.ts'
-import type { RequestHead } from '../../../http1/head/head-parser.ts'
-import type { ErrorResponse } from '../../../net/http/error-response.ts'
-import type { Expectation } from '../../../net/http/http-server.ts'
-import type { InFlight } from '../../../net/http/server-connection.ts'
-import type { ClientRequest } from '../client-request.ts'
-import { receivedHead, type ReceivedHead } from '../edge-request.ts'
+import type { BodyFraming } from '../../http1/body/body-framing.ts'
+import { readConnection, type Connection } from '../../http/connection.ts'
+import { fieldValue } from '../../http/fields.ts'
+import type { RequestHead } from '../../http1/head/head-parser.ts'
+import type { ErrorResponse } from '../http/error-response.ts'
+import type { ClientRequest, InFlight, ReceivedHead, Expectation } from './client-request.ts'
 import { Http1RequestBody } from './http1-request-body.ts'
-import { Http1ResponseWriter } from './http1-response-writer.ts'
-import type { WritableConnection } from './http1-response-writer.ts'
+import { Http1ResponseWriter, type WritableConnection } from './http1-response-writer.ts'
 
 /** The connection that a request arrived on. */
 interface RequestConnection extends WritableConnection {
@@ -116,4 +112,9 @@ function expectationOf({ fields }: RequestHead): Expectation {
   const expected = fieldValue(fields, 'expect')
   if (expected === undefined) return 'none'
   return expected.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
+}
+
+/** The head of an HTTP/1.1 request. */
+export function receivedHead({ minorVersion, method, target, fields }: RequestHead): ReceivedHead {
+  return { protocol: minorVersion === 0 ? 'HTTP/1.0' : 'HTTP/1.1', method, target, fields }
 }

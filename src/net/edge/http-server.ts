@@ -1,24 +1,18 @@
-import { createServer as createHttpServer } from 'node:http'
-import type { IncomingMessage, Server, ServerOptions, ServerResponse } from 'node:http'
+import {
+  createServer as createHttpServer,
+  type IncomingMessage,
+  type Server,
+  type ServerOptions,
+  type ServerResponse,
+} from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import type { Socket } from 'node:net'
-import type { Server as TlsServer } from 'node:tls'
-import { badRequest, errorResponseBytes, type ErrorResponse } from './error-response.ts'
-import { handshakeFailure } from '../tls/handshake-failure.ts'
-import type { HandshakeFailure } from '../tls/handshake-failure.ts'
-import { responseOn } from './server-connection.ts'
-import type { ServerConnection, ServerConnections } from './server-connection.ts'
+import { badRequest, type ErrorResponse } from '../http/error-response.ts'
+import type { Expectation } from './client-request.ts'
+import { responseOn, type ServerConnection, type ServerConnections } from './server-connection.ts'
 import { parserErrorKind } from './parser-error.ts'
-import type { ServerTls } from '../tls/server-tls.ts'
-import { inheritPeer } from '../socket/peer-address.ts'
-import { connectionBelow } from '../socket/socket-below-tls.ts'
 import { throttled, PerTurnQueue } from '../limits/per-turn-queue.ts'
-
-/** The TLS of a port, and the callback for failed handshakes. */
-export interface PortSecurity {
-  readonly tls: ServerTls
-  readonly handshakeFailed: (failure: HandshakeFailure) => void
-}
+import { type PortSecurity, secure } from './socket-server.ts'
 
 /** Limits that node:http applies to the requests of a port. */
 export interface RequestLimits {
@@ -88,28 +82,6 @@ function createTlsPort(options: ServerOptions, security: PortSecurity): Server {
 }
 
 /**
- * Keeps the certificate of a TLS server up to date, handles failed handshakes, and allows half-open
- * connections after the handshake.
- */
-export function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void {
-  server.prependListener('secureConnection', (socket) => {
-    inheritPeer(socket)
-    socket.allowHalfOpen = true
-  })
-  tls.keep(server)
-  server.prependListener('tlsClientError', (error, socket) => {
-    const failure = handshakeFailure(error, socket)
-    if (failure.isPlain) {
-      connectionBelow(socket)?.write(
-        errorResponseBytes(badRequest('this port speaks TLS: use https')),
-      )
-    }
-    socket.destroy()
-    handshakeFailed(failure)
-  })
-}
-
-/**
  * The event with which such a server passes a socket to the HTTP parser. Emitting it makes the
  * server read from that socket.
  */
@@ -119,9 +91,6 @@ function connectionEvent(security: PortSecurity | undefined): 'connection' | 'se
 
 /** The check interval of public ports. */
 export const CONNECTION_CHECK_MS = 100
-
-/** The Expect field of a request (RFC 9110 §10.1.1). */
-export type Expectation = 'none' | 'continue' | 'unknown'
 
 /** Handles the requests of a port's connections, one at a time for each connection. */
 export interface RequestHandler {

@@ -1,13 +1,23 @@
 import { createServer, type Server, type Socket } from 'node:net'
-import { createServer as createTlsServer, TLSSocket } from 'node:tls'
+import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } from 'node:tls'
+import { errorResponseBytes, badRequest } from '../http/error-response.ts'
 import { readFirstBytes } from '../socket/first-bytes.ts'
-import { secure, type PortSecurity } from './http-server.ts'
+import { inheritPeer } from '../socket/peer-address.ts'
+import { connectionBelow } from '../socket/socket-below-tls.ts'
+import { type HandshakeFailure, handshakeFailure } from '../tls/handshake-failure.ts'
+import type { ServerTls } from '../tls/server-tls.ts'
 
 /** The first bytes of every HTTP/2 connection (RFC 9113 §3.4). No HTTP/1.1 request begins so. */
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
 
 /** How long the rest of a preface may take; the connection is then treated as HTTP/1.1. */
 const PREFACE_MS = 2_000
+
+/** The TLS of a port, and the callback for failed handshakes. */
+export interface PortSecurity {
+  readonly tls: ServerTls
+  readonly handshakeFailed: (failure: HandshakeFailure) => void
+}
 
 export interface SocketServerOptions {
   /** The port speaks TLS. */
@@ -43,6 +53,28 @@ export function createSocketServer(options: SocketServerOptions): Server {
   })
   secure(server, security)
   return server
+}
+
+/**
+ * Keeps the certificate of a TLS server up to date, handles failed handshakes, and allows half-open
+ * connections after the handshake.
+ */
+export function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void {
+  server.prependListener('secureConnection', (socket) => {
+    inheritPeer(socket)
+    socket.allowHalfOpen = true
+  })
+  tls.keep(server)
+  server.prependListener('tlsClientError', (error, socket) => {
+    const failure = handshakeFailure(error, socket)
+    if (failure.isPlain) {
+      connectionBelow(socket)?.write(
+        errorResponseBytes(badRequest('this port speaks TLS: use https')),
+      )
+    }
+    socket.destroy()
+    handshakeFailed(failure)
+  })
 }
 
 /** Tells whether a connection begins with the preface of HTTP/2, as soon as that is known. */

@@ -1,7 +1,6 @@
 import type { Server, Socket } from 'node:net'
-import type { Ticking } from '../../../net/loop/coarse-timer.ts'
-import { Http1Connection } from './http1-connection.ts'
-import type { Http1Port } from './http1-connection.ts'
+import type { Ticking } from '../loop/coarse-timer.ts'
+import { Http1Connection, type Http1Port } from './http1-connection.ts'
 
 /** How long a connection of a leaving node may still send a request. */
 const IDLE_MS = 500

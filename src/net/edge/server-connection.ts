@@ -1,15 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { sendErrorResponse, writeErrorResponse, type ErrorResponse } from './error-response.ts'
+import {
+  sendErrorResponse,
+  writeErrorResponse,
+  type ErrorResponse,
+} from '../http/error-response.ts'
 import { closeGently, closeGentlyBehindResponse } from '../socket/close-gently.ts'
-
-/** A request whose response is in progress. */
-export interface InFlight {
-  /** The connection has closed. */
-  clientDone(): void
-  /** The rest of the request is malformed. Sends this response unless another one has begun. */
-  refuse(answer: ErrorResponse): void
-}
+import type { InFlight } from './client-request.ts'
 
 /** A request that arrived during the response to another one. */
 interface Pipelined {

@@ -1,5 +1,5 @@
-import type { HttpViolationCode } from '../../../http1/head/violation.ts'
-import { badRequest, type ErrorResponse } from '../../../net/http/error-response.ts'
+import type { HttpViolationCode } from '../../http1/head/violation.ts'
+import { badRequest, type ErrorResponse } from '../http/error-response.ts'
 
 const MALFORMED = badRequest('malformed request')
 const INVALID_FIELD = badRequest('invalid header field')
