@@ -1,13 +1,8 @@
-import { once } from 'node:events'
-import {
-  request as requestHttp,
-  type IncomingMessage,
-  type OutgoingHttpHeaders,
-  type RequestOptions,
-} from 'node:http'
-import { request as requestHttps } from 'node:https'
+import type { OutgoingHttpHeaders } from 'node:http'
 import { withoutHopByHop } from '../http/hop-by-hop.ts'
 import { fieldValues, type Fields } from '../http/fields.ts'
+import { sendRequest } from '../net/outbound/http-request.ts'
+import { formatHostPort } from '../std/host-port.ts'
 import { describeError } from '../std/errors.ts'
 import type { PastRequest } from './request-history.ts'
 
@@ -34,23 +29,19 @@ export async function repeatRequest(past: PastRequest): Promise<Omit<PastRequest
   const result = { ...past, timeMs: Date.now(), repeats: past.id, responseBytes: 0 }
   const ended = () => performance.now() - startedMs
   try {
-    const { method, target, fields, body = Buffer.alloc(0) } = past
+    const { method, target, fields, body } = past
     const passed = withoutHopByHop(fields)
-    const options: RequestOptions = {
+    const response = await sendRequest({
+      url: new URL(`${service.tls ? 'https' : 'http'}://${formatHostPort(service)}`),
       socketPath: service.path,
-      host: service.host,
-      port: service.port,
+      tls: service.tls ? serviceTls() : undefined,
+      proxyUrl: 'none',
       method,
       path: `${service.basePath}${target}`,
-      headers: headersOf(rewrite?.request(method, passed) ?? passed, body.length),
-      agent: false,
+      headers: headersOf(rewrite?.request(method, passed) ?? passed),
+      body: body?.length === 0 ? undefined : body,
       signal: AbortSignal.timeout(TIMEOUT_MS),
-    }
-    const sent = service.tls
-      ? requestHttps({ ...options, ...serviceTls().connectOptions(service.host) })
-      : requestHttp(options)
-    sent.end(body)
-    const [response] = (await once(sent, 'response')) as [IncomingMessage]
+    })
     let responseBytes = 0
     for await (const piece of response) responseBytes += (piece as Buffer).length
     return {
@@ -68,7 +59,7 @@ export async function repeatRequest(past: PastRequest): Promise<Omit<PastRequest
 }
 
 /** Fields of the same name stay separate. */
-function headersOf(fields: Readonly<Fields>, bodyBytes: number): OutgoingHttpHeaders {
+function headersOf(fields: Readonly<Fields>): OutgoingHttpHeaders {
   const headers: OutgoingHttpHeaders = {}
   for (let i = 0; i < fields.length; i += 2) {
     const name = (fields[i] as string).toLowerCase()
@@ -77,5 +68,5 @@ function headersOf(fields: Readonly<Fields>, bodyBytes: number): OutgoingHttpHea
     headers[name] = values.length === 1 ? values[0] : values
   }
   delete headers['content-length']
-  return bodyBytes > 0 ? { ...headers, 'content-length': bodyBytes } : headers
+  return headers
 }

@@ -1,10 +1,8 @@
 import type { JsonWebKey } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { type IncomingMessage, request as requestHttp } from 'node:http'
-import { request as requestHttps } from 'node:https'
-import { fileURLToPath, urlToHttpOptions } from 'node:url'
-import { directConnection } from '../net/outbound/http-connection.ts'
-import { SocketDialer } from '../net/socket/socket-dialer.ts'
+import type { IncomingMessage } from 'node:http'
+import { fileURLToPath } from 'node:url'
+import { readText, sendRequest } from '../net/outbound/http-request.ts'
 import { keyOfJwk, type VerificationKey } from './verification-key.ts'
 
 /** Real key sets are a few kilobytes. */
@@ -20,13 +18,13 @@ export async function readJwks(url: URL, timeoutMs: number): Promise<string> {
   const signal = AbortSignal.timeout(timeoutMs)
   let response: IncomingMessage | undefined
   try {
-    response = await request(url, signal)
-    // Redirects are not followed: one could lead anywhere, even to plain http.
+    const headers = { accept: 'application/json' }
+    response = await sendRequest({ url, proxyUrl: 'none', headers, signal })
     if (response.statusCode !== 200) {
       response.destroy()
       throw new Error(`the server responds with status ${response.statusCode}`)
     }
-    return await limitedText(response)
+    return await readText(response, DOCUMENT_BYTES_MAX)
   } catch (error) {
     if (!signal.aborted && response?.complete === false && response.errored !== null) {
       throw new Error('the response is truncated', { cause: error })
@@ -34,32 +32,6 @@ export async function readJwks(url: URL, timeoutMs: number): Promise<string> {
     // The error only says that the signal has aborted the request.
     throw signal.aborted ? new Error('the server does not respond in time') : error
   }
-}
-
-async function request(url: URL, signal: AbortSignal): Promise<IncomingMessage> {
-  const connection = directConnection({ url, dialer: new SocketDialer(), signal })
-  return new Promise((resolve, reject) => {
-    ;(url.protocol === 'https:' ? requestHttps : requestHttp)({
-      ...urlToHttpOptions(url),
-      ...connection,
-      headers: { accept: 'application/json' },
-      signal,
-    })
-      .once('response', resolve)
-      .once('error', reject)
-      .end()
-  })
-}
-
-async function limitedText(response: IncomingMessage): Promise<string> {
-  const pieces: Uint8Array[] = []
-  let byteLength = 0
-  for await (const piece of response as AsyncIterable<Uint8Array>) {
-    byteLength += piece.length
-    if (byteLength > DOCUMENT_BYTES_MAX) throw new Error('the response is too large')
-    pieces.push(piece)
-  }
-  return Buffer.concat(pieces).toString('utf8')
 }
 
 /** A key set's usable keys, and for each unusable member the reason. */

@@ -1,19 +1,30 @@
-import { request as requestHttp } from 'node:http'
-import type { ClientRequest, IncomingMessage } from 'node:http'
-import { request as requestHttps } from 'node:https'
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
-import { urlToHttpOptions } from 'node:url'
-import { assert } from '../std/assert.ts'
-import type { CreateConnection } from '../net/outbound/http-connection.ts'
-import { networkError, routeTo } from './dial-attempt.ts'
-import type { DialAttempt, DialTarget } from './dial-attempt.ts'
 import { DialError, refusal } from '../net/outbound/dial-error.ts'
-import { acceptValue, makeKey, upgradesToWebSocket } from './handshake.ts'
-import { WEBSOCKET_VERSION } from './handshake.ts'
+import { beginRequest } from '../net/outbound/http-connection.ts'
+import { networkError, routeTo, type RouteTarget } from '../net/outbound/route.ts'
+import { assert } from '../std/assert.ts'
+import { acceptValue, makeKey, upgradesToWebSocket, WEBSOCKET_VERSION } from './handshake.ts'
 import { WebSocketTransport } from './transport.ts'
 
-export interface DialOptions extends DialTarget {
+/** The target of a dial. In its URL, http: and https: mean ws: and wss:. */
+export interface DialOptions extends RouteTarget {
+  readonly headers: Readonly<Record<string, string>>
+  /** The timeout of the whole handshake. */
+  readonly timeoutMs: number
   readonly signal: AbortSignal
+  /** Called with the fields of the server's 101, before the dial resolves. */
+  readonly answered?: ((fields: IncomingHttpHeaders) => void) | undefined
+  /** Called with the fields of any other response, before the dial rejects. */
+  readonly refused?: ((fields: IncomingHttpHeaders) => void) | undefined
+}
+
+/** A dial in flight. */
+interface DialAttempt {
+  /** Rejects with a DialError. */
+  readonly opened: Promise<WebSocketTransport>
+  /** Ends the attempt with this error, unless it has ended. */
+  fail(error: DialError): void
 }
 
 /** Opens a WebSocket to carry a tunnel (RFC 6455 §4.1). Rejects with a DialError. */
@@ -35,11 +46,18 @@ export async function dialWebSocket(options: DialOptions): Promise<WebSocketTran
 }
 
 /** `failed` cancels the connection of an attempt that has failed. */
-function beginDial(target: DialTarget, failed: AbortSignal): DialAttempt {
+function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
   const { url, timeoutMs } = target
   const key = makeKey()
   const { connection, towards } = routeTo(target, failed)
-  const request = upgradeRequest(target, key, connection)
+  const headers = {
+    ...target.headers,
+    Connection: 'Upgrade',
+    Upgrade: 'websocket',
+    'Sec-WebSocket-Version': WEBSOCKET_VERSION,
+    'Sec-WebSocket-Key': key,
+  }
+  const request = beginRequest(url, { ...connection, headers })
   const { promise: opened, resolve, reject } = deferred()
   const fail = (error: DialError): void => {
     reject(error)
@@ -72,27 +90,6 @@ function beginDial(target: DialTarget, failed: AbortSignal): DialAttempt {
   request.on('error', noAnswer)
   request.end()
   return { opened, fail }
-}
-
-function upgradeRequest(
-  { url, headers }: DialTarget,
-  key: string,
-  connection: CreateConnection,
-): ClientRequest {
-  const isSecure = url.protocol === 'https:' || url.protocol === 'wss:'
-  const request = isSecure ? requestHttps : requestHttp
-  return request({
-    ...urlToHttpOptions(url),
-    protocol: isSecure ? 'https:' : 'http:',
-    ...connection,
-    headers: {
-      ...headers,
-      Connection: 'Upgrade',
-      Upgrade: 'websocket',
-      'Sec-WebSocket-Version': WEBSOCKET_VERSION,
-      'Sec-WebSocket-Key': key,
-    },
-  })
 }
 
 /**

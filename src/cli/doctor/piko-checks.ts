@@ -1,10 +1,7 @@
 import { lookup } from 'node:dns/promises'
-import { request as requestHttp } from 'node:http'
 import type { IncomingMessage } from 'node:http'
-import { request as requestHttps } from 'node:https'
 import { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { urlToHttpOptions } from 'node:url'
 import { adviceOn } from '../../client/connect/connect-advice.ts'
 import { PikoError } from '../../client/connect/piko-error.ts'
 import { listenerUrl } from '../../client/connect/piko-url.ts'
@@ -17,10 +14,11 @@ import {
 } from '../../net/socket/socket-dialer.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { toError } from '../../std/errors.ts'
-import { proxyFor, routeTo } from '../../websocket/dial-attempt.ts'
 import { NODE_FIELD, refusal, type DialError } from '../../net/outbound/dial-error.ts'
 import { portOf } from '../../net/outbound/http-connection.ts'
 import { proxyName } from '../../net/outbound/http-proxy.ts'
+import { sendRequest } from '../../net/outbound/http-request.ts'
+import { proxyFor } from '../../net/outbound/route.ts'
 import { CheckError, type CheckList } from './check.ts'
 import { checkTunnel, type PikoTarget } from './tunnel-check.ts'
 
@@ -103,19 +101,12 @@ async function ask(target: PikoTarget): Promise<IncomingMessage> {
   const url = listenerUrl(target.url, endpointId)
   url.protocol = protocol
   const signal = AbortSignal.timeout(timeoutMs)
-  const { connection } = routeTo({ url, tls, proxyUrl }, signal)
-  const request = protocol === 'https:' ? requestHttps : requestHttp
   const headers = {
     ...(token !== '' && { authorization: `Bearer ${token}` }),
     ...(tenantId !== '' && { 'x-piko-tenant-id': tenantId }),
   }
   try {
-    return await new Promise<IncomingMessage>((responded, reject) => {
-      request({ ...urlToHttpOptions(url), ...connection, headers, signal })
-        .once('response', responded)
-        .once('error', reject)
-        .end()
-    })
+    return await sendRequest({ url, tls, proxyUrl, headers, signal })
   } catch (thrown) {
     const failure = explainTlsFailure(toError(thrown), tls.hasCertificate)
     if (failure !== undefined) {

@@ -1,4 +1,4 @@
-import { httpRequest } from '../../client/admin/http-request.ts'
+import { readText, sendRequest } from '../../net/outbound/http-request.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 
 /** The response of an admin port. */
@@ -31,8 +31,6 @@ export async function requestAdmin(
     ...(body !== undefined && { 'content-type': 'application/json' }),
   }
   const text = body === undefined ? undefined : JSON.stringify(body)
-  const response = await httpRequest(url, { ...options, headers, body: text })
-  let received = ''
-  for await (const piece of response.setEncoding('utf8')) received += piece as string
-  return { status: response.statusCode as number, text: received }
+  const response = await sendRequest({ url, ...options, headers, body: text })
+  return { status: response.statusCode as number, text: await readText(response) }
 }

@@ -2,15 +2,15 @@ import type { IncomingMessage } from 'node:http'
 import { portOfError, portWithDefault } from '../../net/http/port-routes.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { toError } from '../../std/errors.ts'
-import { networkError } from '../../websocket/dial-attempt.ts'
+import { networkError } from '../../net/outbound/route.ts'
 import { DialError, refusal } from '../../net/outbound/dial-error.ts'
+import { readText, sendRequest } from '../../net/outbound/http-request.ts'
 import { onAbort } from '../connect/abort-hooks.ts'
 import { authorizationFields } from '../connect/authorization-fields.ts'
 import { connectError } from '../connect/connect-error.ts'
 import type { TokenSource } from '../connect/connect-options.ts'
 import { abortedBy } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
-import { httpRequest } from './http-request.ts'
 
 /** How to reach an admin port. */
 export interface AdminTarget {
@@ -48,7 +48,7 @@ export class AdminPort {
   async read(question: AdminQuestion): Promise<unknown> {
     const response = await this.open(question)
     try {
-      return JSON.parse(Buffer.concat(await response.toArray()).toString()) as unknown
+      return JSON.parse(await readText(response)) as unknown
     } catch (cause) {
       throw this.signal?.aborted === true
         ? abortedBy(this.signal)
@@ -71,7 +71,8 @@ export class AdminPort {
     try {
       const fields = await authorizationFields(token, { timeoutMs, signal: attempt.signal })
       const sent = { ...headers, ...fields }
-      const response = await httpRequest(url, {
+      const response = await sendRequest({
+        url,
         headers: sent,
         tls,
         proxyUrl,

@@ -1,6 +1,7 @@
-import type { RequestOptions } from 'node:http'
+import { request, type ClientRequest, type RequestOptions } from 'node:http'
 import { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
+import { urlToHttpOptions } from 'node:url'
 import { toError } from '../../std/errors.ts'
 import { ClientTls } from '../tls/client-tls.ts'
 import type { SocketDialer } from '../socket/socket-dialer.ts'
@@ -9,20 +10,31 @@ import type { SocketDialer } from '../socket/socket-dialer.ts'
 export interface ConnectionTarget {
   readonly url: URL
   readonly tls?: ClientTls | undefined
+  readonly socketPath?: string | undefined
   readonly dialer: SocketDialer
   /** Cancels the attempt when the request is cancelled. */
   readonly signal: AbortSignal
 }
 
-/** Makes node:http and node:https use the dialer for one request. */
+/** Makes node:http use the dialer for one request. */
 export type CreateConnection = Required<Pick<RequestOptions, 'createConnection'>>
+
+/**
+ * Begins a request for `url`, which the caller ends. Requests, WebSocket handshakes and CONNECTs to
+ * proxies all begin here. TLS is a part of the connection, so node:http serves every scheme.
+ */
+export function beginRequest(url: URL, options: RequestOptions & CreateConnection): ClientRequest {
+  // Without an agent node:http knows no default port, and would write `Host: name:80` for https.
+  const defaultPort = isSecure(url.protocol) ? 443 : 80
+  return request({ ...urlToHttpOptions(url), protocol: 'http:', defaultPort, ...options })
+}
 
 /** A direct connection to the target. */
 export function directConnection(target: ConnectionTarget): CreateConnection {
-  const { url, dialer, signal } = target
+  const { url, socketPath: path, dialer, signal } = target
   return {
     createConnection: (_options, created) => {
-      const address = { host: hostOf(url), port: portOf(url) }
+      const address = path === undefined ? { host: hostOf(url), port: portOf(url) } : { path }
       const cancel = dialer.dial(address, { noDelay: true }, (outcome) => {
         signal.removeEventListener('abort', abort)
         if (outcome instanceof Socket) created(null, secured(outcome, target))

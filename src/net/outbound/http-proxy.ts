@@ -1,10 +1,7 @@
-import { request as requestHttp } from 'node:http'
-import { request as requestHttps } from 'node:https'
 import { Socket } from 'node:net'
-import { urlToHttpOptions } from 'node:url'
 import { assert } from '../../std/assert.ts'
 import type { ProxyChoice } from './environment-proxy.ts'
-import { directConnection, portOf } from './http-connection.ts'
+import { beginRequest, directConnection, portOf } from './http-connection.ts'
 import type { SocketDialer } from '../socket/socket-dialer.ts'
 import { DialError } from './dial-error.ts'
 
@@ -24,11 +21,10 @@ export async function connectThroughProxy(
   { dialer, signal }: ProxyDial,
 ): Promise<Socket> {
   const { url: proxyUrl } = proxy
-  const isSecure = proxyUrl.protocol === 'https:'
   const authority = authorityOf(target)
-  const { auth: _plain, ...address } = urlToHttpOptions(proxyUrl)
-  const request = (isSecure ? requestHttps : requestHttp)({
-    ...address,
+  const request = beginRequest(proxyUrl, {
+    // The credentials of the URL are for the proxy, so they belong in another field.
+    auth: undefined,
     method: 'CONNECT',
     path: authority,
     headers: { Host: authority, ...credentials(proxyUrl) },

@@ -1,24 +1,16 @@
-import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
-import type { ClientTls } from '../net/tls/client-tls.ts'
-import type { WebSocketTransport } from './transport.ts'
-import { connectThroughProxy, proxyName } from '../net/outbound/http-proxy.ts'
-import { environmentProxy, noProxyOf } from '../net/outbound/environment-proxy.ts'
-import type { ProxyChoice } from '../net/outbound/environment-proxy.ts'
-import { connectionBy, directConnection } from '../net/outbound/http-connection.ts'
-import type { CreateConnection } from '../net/outbound/http-connection.ts'
-import { bypassesProxy } from '../net/outbound/no-proxy.ts'
-import { SocketDialer } from '../net/socket/socket-dialer.ts'
-import { explainTlsFailure } from '../net/tls/explain-failure.ts'
-import { DialError } from '../net/outbound/dial-error.ts'
+import { SocketDialer } from '../socket/socket-dialer.ts'
+import type { ClientTls } from '../tls/client-tls.ts'
+import { explainTlsFailure } from '../tls/explain-failure.ts'
+import { DialError } from './dial-error.ts'
+import { environmentProxy, noProxyOf, type ProxyChoice } from './environment-proxy.ts'
+import { connectionBy, directConnection, type CreateConnection } from './http-connection.ts'
+import { connectThroughProxy, proxyName } from './http-proxy.ts'
+import { bypassesProxy } from './no-proxy.ts'
 
-/** The target of a dial, and its options. */
-export interface DialTarget {
-  /** http: and https: mean ws: and wss:. */
+/** A host, and how to reach it. */
+export interface RouteTarget {
   readonly url: URL
-  readonly headers: Readonly<Record<string, string>>
-  /** The timeout of the whole handshake. */
-  readonly timeoutMs: number
   /** For https: and wss:. By default, Node's own authorities and the system's are trusted. */
   readonly tls?: ClientTls | undefined
   /**
@@ -26,20 +18,10 @@ export interface DialTarget {
    * the proxy of the environment.
    */
   readonly proxyUrl?: URL | 'none' | undefined
+  /** A Unix socket that a connection without a proxy leads to, in place of the URL's host. */
+  readonly socketPath?: string | undefined
   /** Remembers addresses that did not connect, for frequent dials. */
   readonly dialer?: SocketDialer | undefined
-  /** Called with the fields of the server's 101, before the dial resolves. */
-  readonly answered?: ((fields: IncomingHttpHeaders) => void) | undefined
-  /** Called with the fields of any other response, before the dial rejects. */
-  readonly refused?: ((fields: IncomingHttpHeaders) => void) | undefined
-}
-
-/** A dial in flight. */
-export interface DialAttempt {
-  /** Rejects with a DialError. */
-  readonly opened: Promise<WebSocketTransport>
-  /** Ends the attempt with this error, unless it has ended. */
-  fail(error: DialError): void
 }
 
 /** The connection to a target, and its description for errors. */
@@ -48,9 +30,6 @@ export interface OutboundRoute {
   /** For example `http://piko:8001 through proxy squid:3128`. */
   readonly towards: () => string
 }
-
-/** The part of a target that determines the connection. */
-export type RouteTarget = Pick<DialTarget, 'url' | 'tls' | 'proxyUrl' | 'dialer'>
 
 /**
  * The connection for a request: through the proxy of the target or of the environment, or direct.
@@ -91,11 +70,7 @@ export function proxyFor({ url, proxyUrl }: RouteTarget): ProxyChoice | undefine
  * The error of a dial without a response. It explains TLS failures. A proxy's error is already a
  * DialError.
  */
-export function networkError(
-  { url, tls }: Pick<DialTarget, 'url' | 'tls'>,
-  cause: Error,
-  towards: string,
-): DialError {
+export function networkError({ url, tls }: RouteTarget, cause: Error, towards: string): DialError {
   if (cause instanceof DialError) return cause
   const failure = explainTlsFailure(cause, tls?.hasCertificate ?? false)
   const text = failure === undefined ? `no answer from ${towards}` : `${url.origin}: ${failure}`

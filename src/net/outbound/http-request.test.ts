@@ -1,0 +1,60 @@
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import { beginRequest } from './http-connection.ts'
+import { keptConnections, readText, sendRequest, type OutboundRequest } from './http-request.ts'
+
+/** Starts a server, and returns a function that sends it a request. */
+async function serve(
+  respond: RequestListener,
+): Promise<(request?: Partial<OutboundRequest>) => Promise<IncomingMessage>> {
+  const server = createServer(respond).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  onTestFinished(() => server.close().closeAllConnections())
+  const url = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}/a?b`)
+  const { signal } = new AbortController()
+  return async (request) => sendRequest({ url, headers: {}, signal, ...request })
+}
+
+test.each([
+  ['https://piko.test', 'piko.test'],
+  ['wss://piko.test', 'piko.test'],
+  ['ws://piko.test', 'piko.test'],
+  ['https://piko.test:80', 'piko.test:80'],
+  ['http://[::1]:8001', '[::1]:8001'],
+])('beginRequest: the Host of %s is %s', (url, host) => {
+  const request = beginRequest(new URL(url), { createConnection: () => undefined })
+  expect(request.getHeader('host')).toBe(host)
+})
+
+test('sendRequest: a DELETE has the length of its body, and a path is sent as it is', async () => {
+  const send = await serve(({ url, headers }, response) => {
+    response.end(`${url} ${headers['content-length']}`)
+  })
+  expect(await readText(await send({ method: 'DELETE', body: 'é' }))).toBe('/a?b 2')
+  expect(await readText(await send({ path: '/x/../y' }))).toBe('/x/../y undefined')
+})
+
+test('sendRequest: requests share a connection only if it is kept', async () => {
+  const send = await serve(({ socket }, response) => response.end(String(socket.remotePort)))
+  const connections = keptConnections()
+  const kept = await readText(await send({ connections }))
+  expect(await readText(await send({ connections }))).toBe(kept)
+  expect(await readText(await send())).not.toBe(kept)
+  connections.destroy()
+})
+
+test('sendRequest: the signal ends a response that has begun', async () => {
+  const send = await serve((_request, response) => response.write('a'))
+  const ended = new AbortController()
+  const text = readText(await send({ signal: ended.signal }))
+  ended.abort()
+  await expect(text).rejects.toThrow('aborted')
+})
+
+test('readText: reads up to its limit, and no more', async () => {
+  const send = await serve((_request, response) => response.end('four'))
+  expect(await readText(await send(), 4)).toBe('four')
+  await expect(readText(await send(), 3)).rejects.toThrow('the response is too large')
+})

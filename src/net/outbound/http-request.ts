@@ -1,0 +1,61 @@
+import { Agent, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http'
+import { beginRequest, type CreateConnection } from './http-connection.ts'
+import { routeTo, type RouteTarget } from './route.ts'
+
+/** A request of Piko to another host. */
+export interface OutboundRequest extends RouteTarget {
+  /** GET by default. */
+  readonly method?: string | undefined
+  /** Sent as it is, in place of the URL's path and query. */
+  readonly path?: string
+  readonly headers: Readonly<OutgoingHttpHeaders>
+  readonly body?: string | Uint8Array | undefined
+  /** The limit of time: ends the dial, the request, and the response that has begun. */
+  readonly signal: AbortSignal
+  /** From `keptConnections`. By default, the request has a connection of its own. */
+  readonly connections?: Agent
+}
+
+/**
+ * The one HTTP client. Resolves with the head of the response, whatever its status; rejects with
+ * the error of Node or of the dial. It follows no redirect: one could lead anywhere, even to plain
+ * http.
+ */
+export async function sendRequest(request: OutboundRequest): Promise<IncomingMessage> {
+  const { url, method, path, body, signal, connections: agent } = request
+  // Node sends no length for a DELETE: its body would be read as the next request.
+  const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
+  const headers = { ...request.headers, ...length }
+  const { connection } = routeTo(request, signal)
+  const options = { ...connection, ...(path !== undefined && { path }), method, headers, signal }
+  return new Promise((resolve, reject) => {
+    beginRequest(url, { ...options, agent })
+      .once('response', resolve)
+      .on('error', reject)
+      .end(body)
+  })
+}
+
+/** The body of a response as text. Rejects when it breaks off, or exceeds `bytesMax`. */
+export async function readText(
+  response: IncomingMessage,
+  bytesMax = Number.POSITIVE_INFINITY,
+): Promise<string> {
+  const pieces: Uint8Array[] = []
+  let byteLength = 0
+  for await (const piece of response as AsyncIterable<Uint8Array>) {
+    byteLength += piece.length
+    if (byteLength > bytesMax) throw new Error('the response is too large')
+    pieces.push(piece)
+  }
+  return Buffer.concat(pieces).toString('utf8')
+}
+
+/** Keeps one idle connection for the next request to the same target, until `destroy`. */
+export function keptConnections(): Agent {
+  const agent = new Agent({ keepAlive: true, maxFreeSockets: 1 })
+  // An agent ignores the `createConnection` of a request, but gets it among the options.
+  agent.createConnection = (options, created = () => {}) =>
+    (options as CreateConnection).createConnection?.(options, created)
+  return agent
+}
