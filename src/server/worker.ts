@@ -43,7 +43,6 @@ export class Worker {
   private readonly reports: ConnectionReports
   private begun: { readonly parts: WorkerParts; readonly log: ProgramLog } | undefined
   private folder = ''
-  private stopVacating = (): void => {}
   private end: () => void = () => {}
 
   constructor(port: ChannelPort) {
@@ -93,19 +92,8 @@ export class Worker {
         // The log says from now on what is still in flight.
         this.tellLoad()
       },
-      stay: () => {
-        this.stopVacating()
-        this.parts.traffic.stay()
-      },
-      vacate: () => {
-        this.stopVacating = this.parts.upstream.tunnels.vacate()
-      },
-      shed: (count) => this.parts.upstream.tunnels.shed(count),
-      handOver: (count) => this.parts.upstream.tunnels.handOver(count),
-      lend: ({ count, there }) => {
-        const known = new Set(there)
-        this.parts.upstream.tunnels.lend(count, (routeKey) => known.has(routeKey))
-      },
+      stay: () => this.parts.traffic.stay(),
+      redial: (why) => this.parts.upstream.tunnels.redial(why),
       moveListeners: (departure) => this.parts.traffic.moveListeners(departure),
       finishRequests: async () => this.parts.traffic.finishRequests(),
       sendListenersAway: async (departure) => this.parts.traffic.sendListenersAway(departure),
@@ -182,7 +170,7 @@ export class Worker {
 
   /** The steps in which a node leaves (Server.shutdown), towards the other workers. */
   private async retire(withinMs: number): Promise<void> {
-    const { traffic, upstream } = this.parts
+    const { traffic } = this.parts
     const deadlineMs = performance.now() + withinMs
     const departure = () => ({
       hasOthers: true,
@@ -190,7 +178,6 @@ export class Worker {
       withinMs: deadlineMs - performance.now(),
     })
     const cut = setTimeout(() => traffic.cut(), withinMs)
-    upstream.tunnels.announceMove()
     traffic.leave()
     traffic.moveListeners(departure())
     // Clients that send one request after the other connect anew, each behind a response.

@@ -36,7 +36,6 @@ export class NodeDrain {
   private readonly options: NodeDrainOptions
   private isDraining = false
   private isStopping = false
-  private stopAsking = (): void => {}
 
   constructor(options: NodeDrainOptions) {
     this.options = options
@@ -67,7 +66,7 @@ export class NodeDrain {
     admin.draining()
     traffic.leave()
     membership.tellLeaving()
-    this.stopAsking = tunnels.vacate()
+    tunnels.redial({ reason: 'node-drains' })
     return this.state()
   }
 
@@ -75,7 +74,6 @@ export class NodeDrain {
     const { membership, traffic, admin, logger } = this.options
     if (!this.isDraining) return this.state()
     this.isDraining = false
-    this.stopAsking()
     logger.info('serving again on request of an operator')
     membership.tellStaying()
     traffic.stay()
@@ -87,7 +85,7 @@ export class NodeDrain {
     const { nodeId, table, tunnels } = this.options
     const others = stayingPeers(table).map(upstreamCount)
     const moving = upstreamsToShed(tunnels.stayingCount, others, TO_THE_AVERAGE)
-    tunnels.shed(moving)
+    tunnels.redial({ reason: 'node-has-too-many', count: moving })
     return { id: nodeId, moving }
   }
 

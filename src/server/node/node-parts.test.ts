@@ -50,11 +50,11 @@ test('buildNode: requests that wait for an endpoint go on when another node has 
 
 test('buildNode: tunnels learn of a node whose ports are open, and of one that is back', () => {
   const { membership, upstream } = builtNode()
-  const onPeerJoined = vi.spyOn(upstream.tunnels, 'onPeerJoined')
+  const redial = vi.spyOn(upstream.tunnels, 'redial')
   membership.event(upserted(PROXY_ADDRESS_KEY, '10.0.0.2:8000'))
-  expect(onPeerJoined).toHaveBeenCalledTimes(1)
+  expect(redial).toHaveBeenCalledExactlyOnceWith({ reason: 'peer-joined' })
   membership.event({ type: 'reachable', id: 'n2' })
-  expect(onPeerJoined).toHaveBeenCalledTimes(2)
+  expect(redial).toHaveBeenCalledTimes(2)
 })
 
 test('buildNode: an endpoint of this node is advertised, and requests for it go on', () => {

@@ -128,7 +128,7 @@ function buildCluster(foundation: Foundation, routing: Routing, pool: WorkerPool
     logger: logger.child('gossip'),
     appeared: (routeKey) => router.appeared(routeKey),
     hostClaimed: (host) => claimedHosts.check(host),
-    opened: () => upstream.tunnels.onPeerJoined(),
+    opened: () => upstream.tunnels.redial({ reason: 'peer-joined' }),
     gone: (id) => relays.drop(id),
     changed: pool && ((event) => pool.peerChanged(event)),
   })

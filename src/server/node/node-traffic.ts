@@ -8,7 +8,7 @@ import type { RelaySessions } from '../relay/relay-sessions.ts'
 import type { HostDirectory } from '../policy/host-directory.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { SheddingUpstreams } from '../tunnels/rebalancer.ts'
-import type { DrainOptions } from '../tunnels/tunnel-set.ts'
+import type { DrainOptions, NodeRedial } from '../tunnels/tunnel-set.ts'
 import type { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { WebPageGuard } from './web-page-guard.ts'
 
@@ -33,8 +33,7 @@ export interface TrafficLoad {
 /** The tunnels of a node, and how their listeners are sent to other nodes. */
 export interface NodeTunnels extends SheddingUpstreams {
   readonly count: number
-  /** See TunnelSet. */
-  vacate(): () => void
+  redial(why: NodeRedial): void
 }
 
 /**
@@ -115,7 +114,7 @@ export class NodeTraffic implements Traffic {
   }
 
   moveListeners(departure: Departure): void {
-    this.parts.upstream.tunnels.move(this.drainOptions(departure))
+    this.parts.upstream.tunnels.redial({ reason: 'stops-soon', ...this.drainOptions(departure) })
   }
 
   async finishRequests(): Promise<void> {
@@ -145,15 +144,20 @@ export class NodeTraffic implements Traffic {
     await this.parts.tracing?.close()
   }
 
-  private drainOptions({ hasOthers, withinMs, isWorker: toWorkers }: Departure): DrainOptions {
+  private drainOptions({
+    hasOthers,
+    withinMs,
+    isWorker: toWorkers = false,
+  }: Departure): DrainOptions {
     const { table } = this.parts
     return {
       hasOthers,
       isServedElsewhere: (routeKey) =>
         table
           .candidates(routeKey)
-          .some(({ isLeaving, isWorker }) => !isLeaving && (toWorkers === true || !isWorker)),
+          .some(({ isLeaving, isWorker }) => !isLeaving && (toWorkers || !isWorker)),
       withinMs,
+      toWorkers,
     }
   }
 }

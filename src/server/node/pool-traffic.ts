@@ -1,4 +1,3 @@
-import type { RouteKey } from '../../cluster/route-key.ts'
 import { changedSettings } from '../../config/reload/changed-settings.ts'
 import type { Foundation } from './node-foundation.ts'
 import type { Departure, NodeTraffic, NodeTunnels, Traffic, TrafficLoad } from './node-traffic.ts'
@@ -6,7 +5,8 @@ import type { Membership } from '../peers/membership.ts'
 import type { RecordStore } from '../records/record-store.ts'
 import type { CallHandlers } from '../calls/call-handlers.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
-import type { WorkerUpstreams } from '../tunnels/rebalancer.ts'
+import type { SheddingUpstreams } from '../tunnels/rebalancer.ts'
+import type { NodeRedial } from '../tunnels/tunnel-set.ts'
 import type { DialledListeners } from '../tunnels/upstream-demand.ts'
 import type { ProcessBucket, UsageLedger } from '../features/usage/usage-ledger.ts'
 import { sendableSettings } from '../../workers/sent-settings.ts'
@@ -143,31 +143,19 @@ export class PoolTunnels implements NodeTunnels {
     return this.pool.workers.load.stayingTunnels
   }
 
-  get workers(): WorkerUpstreams[] {
+  get workers(): SheddingUpstreams[] {
     const serving = [...this.pool.workers.all()].filter(({ isRetiring }) => !isRetiring)
     return serving.map(({ load, process }) => ({
       stayingCount: load.stayingTunnels,
-      handOver: (count) => process.channel.tell('handOver', count),
+      redial: (why) => process.channel.tell('redial', why),
     }))
   }
 
-  shed(count: number): void {
-    for (const [{ process }, portion] of this.pool.workers.portions(count)) {
-      process.channel.tell('shed', portion)
+  redial(why: NodeRedial): void {
+    if (why.reason === 'node-drains') return this.pool.workers.tell('redial', why)
+    for (const [{ process }, count] of this.pool.workers.portions(why.count)) {
+      process.channel.tell('redial', { ...why, count })
     }
-  }
-
-  lend(count: number, isThere: (routeKey: RouteKey) => boolean): void {
-    const there = [...this.pool.endpoints()].filter(isThere)
-    for (const [{ process }, portion] of this.pool.workers.portions(count)) {
-      process.channel.tell('lend', { count: portion, there })
-    }
-  }
-
-  vacate(): () => void {
-    this.pool.workers.tell('vacate', null)
-    // The workers stop asking when they are told to stay.
-    return () => {}
   }
 }
 

@@ -60,7 +60,7 @@ export function buildWorker(config: ServerConfig, logger: Logger, primary: Prima
       logger: { info: (...line) => debug.debug(...line), debug: (...line) => debug.debug(...line) },
       appeared: (routeKey) => router.appeared(routeKey),
       hostClaimed: (host) => claimedHosts.check(host),
-      opened: () => upstream.tunnels.onPeerJoined(),
+      opened: () => upstream.tunnels.redial({ reason: 'peer-joined' }),
       gone: (id) => relays.drop(id),
     }),
   }

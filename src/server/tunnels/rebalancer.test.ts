@@ -2,9 +2,10 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { endpointKey, LEAVING_KEY, SEEKS_UPSTREAMS_KEY } from '../../cluster/node.ts'
 import type { RebalanceConfig } from '../../cluster/rebalance.ts'
-import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
+import { asRouteKey } from '../../cluster/route-key.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import { Rebalancer } from './rebalancer.ts'
+import type { Rebalancing } from './tunnel-set.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -15,14 +16,12 @@ class World {
   readonly table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
   readonly upstreams = {
     stayingCount: 0,
-    shed: (count: number): void => {
-      this.shed.push(count)
-      this.upstreams.stayingCount -= count
-    },
-    lend: (count: number, isThere: (routeKey: RouteKey) => boolean): void => {
+    redial: (why: Rebalancing): void => {
       const endpoints = ['endpoint-0', 'endpoint-1'].map(asRouteKey)
-      this.lent.push([count, endpoints.map(isThere)])
-      this.upstreams.stayingCount -= count
+      if (why.reason === 'peer-seeks') {
+        this.lent.push([why.count, endpoints.map((routeKey) => why.there.includes(routeKey))])
+      } else this.shed.push(why.count)
+      this.upstreams.stayingCount -= why.count
     },
   }
   /** What went to a node that sought some, and which endpoints were known to be there. */

@@ -6,8 +6,8 @@ import {
   upstreamsToShed,
   type RebalanceConfig,
 } from '../../cluster/rebalance.ts'
-import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
+import type { Rebalancing } from './tunnel-set.ts'
 import { UpstreamDemand, type DialledListeners } from './upstream-demand.ts'
 
 /** How often a node compares itself with the others. */
@@ -26,23 +26,13 @@ export interface RebalancerOptions {
   readonly logger: Logger
 }
 
-/** The upstreams of this node. */
+/** The upstreams of this node, or of one of its workers. */
 export interface SheddingUpstreams {
   /** Upstreams that were not asked to leave. */
   readonly stayingCount: number
-  /** Asks so many upstreams to go to another node. */
-  shed(count: number): void
-  /** Asks so many to go to a node that seeks some; `isThere`: whether it has the endpoint. */
-  lend(count: number, isThere: (routeKey: RouteKey) => boolean): void
+  redial(why: Rebalancing): void
   /** The part of each worker, in a node with workers. */
-  readonly workers?: readonly WorkerUpstreams[]
-}
-
-/** The upstreams of one worker. */
-export interface WorkerUpstreams {
-  readonly stayingCount: number
-  /** Asks so many upstreams to dial again; the other workers take them. */
-  handOver(count: number): void
+  readonly workers?: readonly SheddingUpstreams[]
 }
 
 /**
@@ -51,13 +41,13 @@ export interface WorkerUpstreams {
  */
 export class Rebalancer {
   private readonly options: RebalancerOptions
-  private readonly search: UpstreamDemand
+  private readonly demand: UpstreamDemand
   private seeksUpstreams = false
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: RebalancerOptions) {
     this.options = options
-    this.search = new UpstreamDemand(options.listeners)
+    this.demand = new UpstreamDemand(options.listeners)
   }
 
   start(): void {
@@ -83,8 +73,9 @@ export class Rebalancer {
     const count = Math.max(excess, lent)
     if (count === 0) return this.evenOutWorkers(others)
     logger.info('rebalancing', { upstreams: local, 'sent-away': count })
-    if (lent > excess) upstreams.lend(count, (routeKey) => seeker?.endpoints.has(routeKey) === true)
-    else upstreams.shed(count)
+    if (seeker !== undefined && lent > excess) {
+      upstreams.redial({ reason: 'peer-seeks', count, there: [...seeker.endpoints.keys()] })
+    } else upstreams.redial({ reason: 'node-has-too-many', count })
   }
 
   /** The tunnels of a worker that died are with the others before its successor has started. */
@@ -97,13 +88,13 @@ export class Rebalancer {
     for (const [i, count] of counts.entries()) {
       if (count === 0) continue
       logger.info('rebalancing workers', { upstreams: staying[i], 'sent-away': count })
-      workers[i]?.handOver(count)
+      workers[i]?.redial({ reason: 'worker-has-too-many', count })
     }
   }
 
   /** Tells the other nodes whether this one seeks upstreams. */
   private seek(others: readonly ClusterNode[]): void {
-    const seeksUpstreams = this.search.isOn(performance.now(), () => this.hasFewest(others))
+    const seeksUpstreams = this.demand.isOn(performance.now(), () => this.hasFewest(others))
     if (seeksUpstreams === this.seeksUpstreams) return
     this.seeksUpstreams = seeksUpstreams
     this.options.advertise(SEEKS_UPSTREAMS_KEY, String(seeksUpstreams))

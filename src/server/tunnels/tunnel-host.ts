@@ -204,7 +204,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     // The next tunnel is opened before this one ends, and must not find its place taken.
     if (movesFirst) release()
     this.isRenewing = true
-    this.host.options.tunnels.renew(this.tunnel)
+    this.host.options.tunnels.redial({ reason: 'token-expires', tunnel: this.tunnel })
   }
 
   expired(): void {

@@ -58,6 +58,12 @@ class World {
     return tunnel
   }
 
+  /** Resolves when all tunnels are done. */
+  async stop(options: DrainOptions): Promise<void> {
+    this.set.redial({ reason: 'stops', ...options })
+    await this.set.untilEmpty()
+  }
+
   addMany(count: number, options: FakeTunnelOptions = {}): FakeTunnel[] {
     return Array.from({ length: count }, () => this.add(options))
   }
@@ -95,14 +101,14 @@ test('TunnelSet: counts streams, and the upstreams that were not asked to leave'
 })
 
 test('TunnelSet: drain is done at once when there are no tunnels', async () => {
-  await expect(new World().set.drain(drainOptions())).resolves.toBeUndefined()
+  await expect(new World().stop(drainOptions())).resolves.toBeUndefined()
 })
 
 test('TunnelSet: drain is done when the last tunnel is gone', async () => {
   const world = new World()
   const [first, second] = [world.add(), world.add()]
   let isDone = false
-  const drained = world.set.drain(drainOptions({ hasOthers: false }))
+  const drained = world.stop(drainOptions({ hasOthers: false }))
   void drained.finally(() => {
     isDone = true
   })
@@ -116,7 +122,7 @@ test('TunnelSet: drain is done when the last tunnel is gone', async () => {
 test('TunnelSet: drain asks all listeners within 5 ms for each, no share more than two', () => {
   const world = new World()
   const tunnels = world.addMany(100)
-  void world.set.drain(drainOptions())
+  void world.stop(drainOptions())
   for (let share = 1; share <= 100; share++) {
     const before = noticed(tunnels)
     vi.advanceTimersByTime(5)
@@ -128,7 +134,7 @@ test('TunnelSet: drain asks all listeners within 5 ms for each, no share more th
 test('TunnelSet: drain takes a quarter of the time that it has at most', () => {
   const world = new World()
   const tunnels = world.addMany(1_000)
-  void world.set.drain(drainOptions({ withinMs: 400 }))
+  void world.stop(drainOptions({ withinMs: 400 }))
   vi.advanceTimersByTime(101)
   expect(noticed(tunnels)).toBe(1_000)
 })
@@ -136,7 +142,7 @@ test('TunnelSet: drain takes a quarter of the time that it has at most', () => {
 test('TunnelSet: drain asks all at once when there is no other node', () => {
   const world = new World()
   const tunnels = world.addMany(10)
-  void world.set.drain(drainOptions({ hasOthers: false }))
+  void world.stop(drainOptions({ hasOthers: false }))
   expect(noticed(tunnels)).toBe(10)
   expect(tunnels[0]?.notices[0]?.notice.hasOthers).toBe(false)
 })
@@ -144,7 +150,7 @@ test('TunnelSet: drain asks all at once when there is no other node', () => {
 test('TunnelSet: a tunnel that is gone before its turn is not asked', () => {
   const world = new World()
   const [gone, other] = [world.add(), world.add()]
-  void world.set.drain(drainOptions())
+  void world.stop(drainOptions())
   world.remove(gone)
   vi.advanceTimersByTime(10)
   expect([gone.notices.length, other.notices.length]).toEqual([0, 1])
@@ -160,7 +166,7 @@ test.each([
     const startMs = performance.now()
     const world = new World()
     const [tunnel] = world.addMany(20)
-    void world.set.drain(drainOptions({ withinMs }))
+    void world.stop(drainOptions({ withinMs }))
     vi.advanceTimersByTime(withinMs)
     const { atMs = 0, notice } = tunnel?.notices[0] ?? {}
     // However late a listener is asked, the moments are those of the node.
@@ -173,31 +179,31 @@ test('TunnelSet: a notice asks whether the endpoint of its own tunnel is served 
   const world = new World()
   const tunnels = [world.add({ routeKey: SHOP }), world.add({ routeKey: WIKI })]
   const isServedElsewhere = (routeKey: RouteKey): boolean => routeKey === WIKI
-  void world.set.drain(drainOptions({ hasOthers: false, isServedElsewhere }))
+  void world.stop(drainOptions({ hasOthers: false, isServedElsewhere }))
   const served = tunnels.map(({ notices }) => notices[0]?.notice.isServedElsewhere())
   expect(served).toEqual([false, true])
 })
 
-test('TunnelSet: move asks the listeners that move first, drain asks the others', () => {
+test('TunnelSet: a node that stops asks the listeners that move first, later the others', () => {
   const world = new World()
   const moving = world.addMany(1_000, { movesFirst: true })
   const others = world.addMany(10)
-  world.set.move(drainOptions())
+  world.set.redial({ reason: 'stops-soon', ...drainOptions() })
   vi.advanceTimersByTime(2_001)
   expect([noticed(moving), noticed(others)]).toEqual([1_000, 0])
   const late = world.add({ movesFirst: true })
-  void world.set.drain(drainOptions())
+  void world.stop(drainOptions())
   vi.advanceTimersByTime(20_000)
   expect([noticed(others), late.notices.length]).toEqual([10, 1])
   expect(moving.every(({ notices }) => notices.length === 1)).toBe(true)
 })
 
-test('TunnelSet: shed asks so many listeners that stay to leave, and counts them', async () => {
+test('TunnelSet: a node with too many asks listeners that stay, and counts them', async () => {
   const world = new World()
   const tunnels = world.addMany(5)
-  world.set.shed(2)
+  world.set.redial({ reason: 'node-has-too-many', count: 2 })
   expect([noticed(tunnels), world.set.stayingCount]).toEqual([2, 3])
-  world.set.shed(2)
+  world.set.redial({ reason: 'node-has-too-many', count: 2 })
   expect([noticed(tunnels), world.set.stayingCount]).toEqual([4, 1])
   const { notice } = tunnels.find(({ notices }) => notices.length > 0)?.notices[0] ?? {}
   expect(notice).toMatchObject({ hasOthers: true, lastCallMs: 60_000, endMs: Infinity })
@@ -205,23 +211,22 @@ test('TunnelSet: shed asks so many listeners that stay to leave, and counts them
   expect(await world.metrics.text()).toContain('piko_upstreams_rebalanced_total 4')
 })
 
-test('TunnelSet: shed of more than there are asks each once', () => {
+test('TunnelSet: asking more than there are asks each once', () => {
   const world = new World()
   const tunnels = world.addMany(2)
-  world.set.shed(5)
+  world.set.redial({ reason: 'node-has-too-many', count: 5 })
   expect(tunnels.map(({ notices }) => notices.length)).toEqual([1, 1])
 })
 
-test('TunnelSet: lend asks first the listeners that have no tunnel to the other node', () => {
+test('TunnelSet: a node that seeks gets first the listeners that have no tunnel to it', () => {
   const world = new World()
   const tunnels = [
     world.add({ routeKey: SHOP }),
     ...[SHOP, SHOP, WIKI, WIKI, WIKI].map((routeKey) => world.add({ routeKey, movesFirst: true })),
   ]
-  const isThere = (routeKey: RouteKey) => routeKey === WIKI
-  world.set.lend(2, isThere)
+  world.set.redial({ reason: 'peer-seeks', count: 2, there: [WIKI] })
   expect(tunnels.map(({ notices }) => notices.length)).toEqual([0, 1, 1, 0, 0, 0])
-  world.set.lend(9, isThere)
+  world.set.redial({ reason: 'peer-seeks', count: 9, there: [WIKI] })
   expect(tunnels.map(({ notices }) => notices.length)).toEqual([0, 1, 1, 1, 1, 1])
 })
 
@@ -231,13 +236,13 @@ test('TunnelSet: when a node joins, listeners with a sole tunnel dial again, onc
   const gone = world.add({}, true)
   const leaving = world.add({}, true)
   const other = world.add()
-  world.set.onPeerJoined()
+  world.set.redial({ reason: 'peer-joined' })
   world.remove(gone)
   leaving.isLeaving = true
   vi.advanceTimersByTime(100)
   const counts = [sole, gone, leaving, other].map(({ notices }) => notices.length)
   expect(counts).toEqual([1, 0, 0, 0])
-  world.set.onPeerJoined()
+  world.set.redial({ reason: 'peer-joined' })
   vi.advanceTimersByTime(100)
   expect(sole.notices.length).toBe(1)
 })
@@ -272,7 +277,7 @@ test('TunnelSet: a listener whose token ends soon may open its next tunnel here'
   vi.advanceTimersByTime(10_000)
   const tunnel = world.add(LISTENER)
   expect(world.set.isRenewing(LISTENER)).toBe(false)
-  world.set.renew(asTunnel(tunnel))
+  world.set.redial({ reason: 'token-expires', tunnel: asTunnel(tunnel) })
   expect(tunnel.renewals).toBe(1)
   expect([world.set.isRenewing(LISTENER), world.set.hasJustOpened(LISTENER)]).toEqual([true, false])
   expect(world.set.isRenewing({ ...LISTENER, listenerId: '' })).toBe(false)
@@ -284,12 +289,36 @@ test('TunnelSet: end ends every tunnel, and asks none that is still to be asked'
   const world = new World()
   const tunnels = world.addMany(100)
   world.add({}, true)
-  void world.set.drain(drainOptions())
-  world.set.onPeerJoined()
+  void world.stop(drainOptions())
+  world.set.redial({ reason: 'peer-joined' })
   world.set.end()
   const before = noticed(tunnels)
   vi.advanceTimersByTime(60_000)
   expect(noticed(tunnels)).toBe(before)
   expect(tunnels.every(({ ends }) => ends === 1)).toBe(true)
   expect(vi.getTimerCount()).toBe(0)
+})
+
+test('TunnelSet: a drained node asks one after the other, and no more when it stays', () => {
+  const world = new World()
+  const tunnels = world.addMany(100)
+  world.set.redial({ reason: 'node-drains' })
+  vi.advanceTimersByTime(250)
+  world.set.stay()
+  const asked = noticed(tunnels)
+  vi.advanceTimersByTime(60_000)
+  expect(asked).toBeCloseTo(50, -1)
+  expect(noticed(tunnels)).toBe(asked)
+})
+
+test('TunnelSet: the other workers hear of the listeners that may come to them', () => {
+  const world = new World()
+  const asked = vi.fn<(listeners: unknown) => void>()
+  world.set.onAsked(asked)
+  world.add(LISTENER)
+  world.set.redial({ reason: 'stops-soon', ...drainOptions() })
+  expect(asked).not.toHaveBeenCalled()
+  world.set.redial({ reason: 'stops-soon', ...drainOptions({ toWorkers: true }) })
+  world.set.redial({ reason: 'worker-has-too-many', count: 1 })
+  expect(asked.mock.calls).toEqual([[[LISTENER]], [[LISTENER]]])
 })

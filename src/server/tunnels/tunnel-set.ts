@@ -36,7 +36,37 @@ export interface DrainOptions {
   /** Whether another node has an upstream of the endpoint. */
   readonly isServedElsewhere: (routeKey: RouteKey) => boolean
   readonly withinMs: number
+  /** Only this worker stops: the others of the node are told to expect its listeners. */
+  readonly toWorkers?: boolean
 }
+
+/** A reason to ask so many listeners, drawn at random, to dial again. It is plain data. */
+export type Rebalancing =
+  /** The node has more than its share. */
+  | { readonly reason: 'node-has-too-many'; readonly count: number }
+  /** The worker has more than its share: the other workers of this node take them, too. */
+  | { readonly reason: 'worker-has-too-many'; readonly count: number }
+  /** Another node seeks upstreams (UpstreamDemand), and has some of the endpoints `there`. */
+  | { readonly reason: 'peer-seeks'; readonly count: number; readonly there: readonly RouteKey[] }
+
+/** A reason that concerns a node with all its workers, and so travels to them. */
+export type NodeRedial =
+  | Rebalancing
+  /** An operator takes the node out of traffic: all listeners go, until `stay`. */
+  | { readonly reason: 'node-drains' }
+
+/** Why listeners are asked to dial again; the reason decides which of them, and how fast. */
+export type RedialReason =
+  | NodeRedial
+  /** Another node can be reached: listeners that had no second node to dial look for it. */
+  | { readonly reason: 'peer-joined' }
+  /** The listener dials with a fresh token, this node or another. */
+  | { readonly reason: 'token-expires'; readonly tunnel: Tunnel }
+  | { readonly reason: 'operator-asks'; readonly tunnel: Tunnel }
+  /** Listeners that open their next tunnel first do so now, and are served meanwhile. */
+  | ({ readonly reason: 'stops-soon' } & DrainOptions)
+  /** All other listeners go. */
+  | ({ readonly reason: 'stops' } & DrainOptions)
 
 /** The tunnels of a node, and how their listeners are sent to other nodes. */
 export class TunnelSet {
@@ -47,7 +77,7 @@ export class TunnelSet {
   private readonly soleTunnels = new Set<Tunnel>()
   /** Tunnels of listeners that were asked to dial again with a fresh token. */
   private readonly renewing = new Set<Tunnel>()
-  /** Tunnels that `move` has asked to leave. */
+  /** Tunnels that were asked to leave for `stops-soon`. */
   private readonly moved = new Set<Tunnel>()
   /** Listeners that other workers of this node have asked to dial again. */
   readonly expected = new ExpectedListeners()
@@ -55,6 +85,7 @@ export class TunnelSet {
   private emptied: (() => void) | undefined
   private readonly stopDrainNotices: (() => void)[] = []
   private stopRedials = (): void => {}
+  private stopVacating = (): void => {}
   private asked: (listeners: readonly ListenerName[]) => void = () => {}
 
   constructor(metrics: Metrics) {
@@ -91,21 +122,57 @@ export class TunnelSet {
     if (this.tunnels.size === 0) this.emptied?.()
   }
 
-  /** The listener's token expires soon: it is asked to dial again, this node or another. */
-  renew(tunnel: Tunnel): void {
-    this.renewing.add(tunnel)
-    this.asked([nameOf(tunnel)])
-    tunnel.renew()
+  /** Asks listeners to dial again. While the node stays, requests in flight may take any time. */
+  redial(why: RedialReason): void {
+    switch (why.reason) {
+      case 'node-has-too-many':
+        return this.rebalance(draw(this.staying, why.count))
+      case 'worker-has-too-many': {
+        const tunnels = draw(this.staying, why.count)
+        this.asked(tunnels.map(nameOf))
+        return this.rebalance(tunnels)
+      }
+      case 'peer-seeks':
+        return this.rebalance(drawAbsentFirst(this.staying, why.count, new Set(why.there)))
+      case 'node-drains':
+        this.stopVacating = this.shedOneByOne(this.staying)
+        return
+      case 'peer-joined':
+        this.stopRedials()
+        this.stopRedials = this.shedOneByOne([...this.soleTunnels])
+        return this.soleTunnels.clear()
+      case 'token-expires':
+        this.renewing.add(why.tunnel)
+        this.asked([nameOf(why.tunnel)])
+        return why.tunnel.renew()
+      case 'operator-asks':
+        return why.tunnel.drain(SHED)
+      case 'stops-soon': {
+        if (why.toWorkers === true) this.asked(Array.from(this.tunnels, nameOf))
+        const moving = [...this.tunnels].filter(({ movesFirst }) => movesFirst)
+        for (const tunnel of moving) this.moved.add(tunnel)
+        return this.sendAway(moving, why, MOVE_WITHIN_MS)
+      }
+      case 'stops': {
+        const others = [...this.tunnels].filter((tunnel) => !this.moved.has(tunnel))
+        return this.sendAway(others, why, Number.POSITIVE_INFINITY)
+      }
+    }
+  }
+
+  /** Undoes `node-drains` for the listeners that were not asked yet. */
+  stay(): void {
+    this.stopVacating()
+  }
+
+  /** Resolves when all tunnels are done. */
+  async untilEmpty(): Promise<void> {
+    if (this.tunnels.size > 0) await new Promise<void>((resolve) => (this.emptied = resolve))
   }
 
   /** Calls `asked` with listeners that are asked to dial again and may come back to this node. */
   onAsked(asked: (listeners: readonly ListenerName[]) => void): void {
     this.asked = asked
-  }
-
-  /** All listeners will be asked to go to other workers of this node. */
-  announceMove(): void {
-    this.asked(Array.from(this.tunnels, nameOf))
   }
 
   /** Whether the listener was asked to dial again, and may come back to this node. */
@@ -136,11 +203,6 @@ export class TunnelSet {
     return this.tunnels
   }
 
-  /** Asks the listener to open another tunnel, to another node if there is one. */
-  release(tunnel: Tunnel): void {
-    tunnel.drain(SHED)
-  }
-
   /** Requests and connections in flight on all tunnels. */
   get streamCount(): number {
     let count = 0
@@ -155,31 +217,36 @@ export class TunnelSet {
     return count
   }
 
-  /**
-   * Asks the listeners that open their next tunnel first to do so, and serves them meanwhile.
-   * `drain` sends the others away.
-   */
-  move(options: DrainOptions): void {
-    const moving = [...this.tunnels].filter(({ movesFirst }) => movesFirst)
-    for (const tunnel of moving) this.moved.add(tunnel)
-    this.sendAway(moving, options, MOVE_WITHIN_MS)
+  /** Ends every tunnel with the requests that are still on it. */
+  end(): void {
+    for (const stop of this.stopDrainNotices) stop()
+    this.stopRedials()
+    for (const tunnel of this.tunnels) tunnel.end()
   }
 
-  /**
-   * Sends the listeners to other nodes, one after the other, so that those do not get all of them
-   * at once. Resolves when all tunnels are done.
-   */
-  async drain(options: DrainOptions): Promise<void> {
-    if (this.tunnels.size === 0) return
-    const done = new Promise<void>((resolve) => {
-      this.emptied = resolve
+  private get staying(): Tunnel[] {
+    return [...this.tunnels].filter(({ isLeaving }) => !isLeaving)
+  }
+
+  private rebalance(tunnels: readonly Tunnel[]): void {
+    for (const tunnel of tunnels) tunnel.drain(SHED)
+    this.sentAway.inc(tunnels.length)
+  }
+
+  /** Returns a call that stops asking. */
+  private shedOneByOne(tunnels: readonly Tunnel[]): () => void {
+    return stagger(tunnels, {
+      withinMs: tunnels.length * DRAIN_NOTICE_MS,
+      visit: (tunnel) => {
+        if (this.tunnels.has(tunnel) && !tunnel.isLeaving) tunnel.drain(SHED)
+      },
     })
-    const staying = [...this.tunnels].filter((tunnel) => !this.moved.has(tunnel))
-    this.sendAway(staying, options, Number.POSITIVE_INFINITY)
-    await done
   }
 
-  /** Asks each listener to leave, the last one after `mostMs` at the latest. */
+  /**
+   * Asks each listener to leave, one after the other so that the other nodes do not get all of them
+   * at once, and the last one after `mostMs` at the latest.
+   */
   private sendAway(
     tunnels: readonly Tunnel[],
     { hasOthers, isServedElsewhere, withinMs }: DrainOptions,
@@ -203,77 +270,18 @@ export class TunnelSet {
     })
     this.stopDrainNotices.push(stop)
   }
+}
 
-  /** Asks so many listeners, drawn at random, to go to another node. */
-  shed(count: number): void {
-    this.askToLeave(draw(this.staying, count))
-  }
-
-  /** The same, but the other workers of this node take them, too. */
-  handOver(count: number): void {
-    const tunnels = draw(this.staying, count)
-    this.asked(tunnels.map(nameOf))
-    this.askToLeave(tunnels)
-  }
-
-  /**
-   * Asks so many listeners that open their next tunnel first to go to a node that seeks some. Those
-   * of endpoints that are there come last: they may have a tunnel to that node already.
-   */
-  lend(count: number, isThere: (routeKey: RouteKey) => boolean): void {
-    const movable = this.staying.filter(({ movesFirst }) => movesFirst)
-    const absent = movable.filter(({ routeKey }) => !isThere(routeKey))
-    const present = movable.filter(({ routeKey }) => isThere(routeKey))
-    const first = draw(absent, count)
-    this.askToLeave([...first, ...draw(present, count - first.length)])
-  }
-
-  private get staying(): Tunnel[] {
-    return [...this.tunnels].filter(({ isLeaving }) => !isLeaving)
-  }
-
-  private askToLeave(tunnels: readonly Tunnel[]): void {
-    // The node stays, so that requests in flight may take as long as they need.
-    for (const tunnel of tunnels) tunnel.drain(SHED)
-    this.sentAway.inc(tunnels.length)
-  }
-
-  /**
-   * Asks all listeners to go to other nodes while this one stays: requests in flight may take as
-   * long as they need. Returns a call that stops asking.
-   */
-  vacate(): () => void {
-    const { staying } = this
-    return stagger(staying, {
-      withinMs: staying.length * DRAIN_NOTICE_MS,
-      visit: (tunnel) => {
-        if (this.tunnels.has(tunnel)) tunnel.drain(SHED)
-      },
-    })
-  }
-
-  /**
-   * Another node can be reached. Listeners that had no other node to dial are asked to dial again,
-   * little by little, so that they hold tunnels to both (client/tunnels/tunnel-group.ts).
-   */
-  onPeerJoined(): void {
-    const soleTunnels = [...this.soleTunnels]
-    this.soleTunnels.clear()
-    this.stopRedials()
-    this.stopRedials = stagger(soleTunnels, {
-      withinMs: soleTunnels.length * DRAIN_NOTICE_MS,
-      visit: (tunnel) => {
-        if (this.tunnels.has(tunnel) && !tunnel.isLeaving) tunnel.drain(SHED)
-      },
-    })
-  }
-
-  /** Ends every tunnel with the requests that are still on it. */
-  end(): void {
-    for (const stop of this.stopDrainNotices) stop()
-    this.stopRedials()
-    for (const tunnel of this.tunnels) tunnel.end()
-  }
+/**
+ * Draws listeners that open their next tunnel first. Those of the endpoints `there` come last: they
+ * may have a tunnel to that node already.
+ */
+function drawAbsentFirst(tunnels: Tunnel[], count: number, there: ReadonlySet<RouteKey>): Tunnel[] {
+  const movable = tunnels.filter(({ movesFirst }) => movesFirst)
+  const absent = movable.filter(({ routeKey }) => !there.has(routeKey))
+  const present = movable.filter(({ routeKey }) => there.has(routeKey))
+  const first = draw(absent, count)
+  return [...first, ...draw(present, count - first.length)]
 }
 
 /** Removes so many of `tunnels` at random, or all, and returns them. */

@@ -181,13 +181,15 @@ export class UpstreamPort {
 
   /** Undoes `leave`. */
   stay(): void {
+    this.tunnels.stay()
     this.handshake.stay()
   }
 
   /** Sends the listeners to other nodes. Resolves when all tunnels are done. */
   async drain(options: DrainOptions): Promise<void> {
     this.leave()
-    await this.tunnels.drain(options)
+    this.tunnels.redial({ reason: 'stops', ...options })
+    await this.tunnels.untilEmpty()
   }
 
   /** Ends every tunnel, and cuts what is still on it. */

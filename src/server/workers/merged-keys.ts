@@ -1,5 +1,5 @@
 import { parseCount, parseNodeKey } from '../../cluster/node.ts'
-import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
+import { asRouteKey } from '../../cluster/route-key.ts'
 import type { Announcer } from '../peers/membership.ts'
 import type { KeyChange, TableChange } from './worker-messages.ts'
 
@@ -38,14 +38,6 @@ export class MergedKeys {
       workerId,
       keys.map(([key]) => ({ key })),
     )
-  }
-
-  /** The endpoints that have an upstream on any worker. */
-  *endpoints(): Generator<RouteKey> {
-    for (const key of this.keys.keys()) {
-      const parsed = parseNodeKey(key)
-      if (parsed.kind === 'endpoint') yield parsed.routeKey
-    }
   }
 
   /** What all workers advertise, for the table of another one. */

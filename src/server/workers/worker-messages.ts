@@ -1,4 +1,3 @@
-import type { RouteKey } from '../../cluster/route-key.ts'
 import type { MetricValues } from '../../metrics/merged-metrics.ts'
 import type { NewEvent } from '../events/event.ts'
 import type { PortName, SharedPort } from '../limits/node-limits.ts'
@@ -8,6 +7,7 @@ import type { CallResponse } from '../calls/call-handlers.ts'
 import type { CallPreamble } from '../relay/preamble.ts'
 import type { TenantUse } from '../tenants/quotas.ts'
 import type { ListenerName } from '../tunnels/expected-listeners.ts'
+import type { NodeRedial } from '../tunnels/tunnel-set.ts'
 import type { BucketJson } from '../features/usage/usage-bucket.ts'
 
 /** A key that a worker advertises; without a value it advertises the key no more. */
@@ -87,11 +87,7 @@ export interface WorkerMethods {
   /** The steps of NodeTraffic. */
   leave(body: null): void
   stay(body: null): void
-  vacate(body: null): void
-  shed(count: number): void
-  handOver(count: number): void
-  /** `there`: endpoints that the node has which seeks upstreams. */
-  lend(order: { readonly count: number; readonly there: readonly RouteKey[] }): void
+  redial(why: NodeRedial): void
   moveListeners(departure: WorkerDeparture): void
   finishRequests(body: null): Promise<void>
   sendListenersAway(departure: WorkerDeparture): Promise<void>

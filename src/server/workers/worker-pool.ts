@@ -3,7 +3,6 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer, type Server, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
@@ -108,11 +107,6 @@ export class WorkerPool {
     this.folder = await mkdtemp(join(tmpdir(), 'piko-'))
     await new Promise<void>((resolve) => this.gossipStreams.listen(this.gossipPath, resolve))
     await Promise.all(Array.from({ length: this.options.count }, async () => this.launch()))
-  }
-
-  /** The endpoints that have a tunnel to a worker. */
-  endpoints(): Iterable<RouteKey> {
-    return this.keys?.endpoints() ?? []
   }
 
   /** Gossip reported a change of another node. */

@@ -9,6 +9,7 @@ import type {
   TunnelsDocument,
 } from './tunnel-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
+import type { TunnelSet } from '../../tunnels/tunnel-set.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
 import { ask, gather, reachableIds, type Gathered, type PresenceCalls } from '../../calls/gather.ts'
 import { pageOf, type SortKey } from '../../calls/page.ts'
@@ -25,11 +26,7 @@ export interface TunnelViewOptions {
   readonly table: ClusterTable
   readonly calls: PresenceCalls
   /** The tunnels of this node. */
-  readonly tunnels: {
-    all(): Iterable<Tunnel>
-    /** Asks the listener to open another tunnel in place of this one. */
-    release(tunnel: Tunnel): void
-  }
+  readonly tunnels: Pick<TunnelSet, 'all' | 'redial'>
 }
 
 /** What a node found among its own tunnels. */
@@ -135,7 +132,7 @@ export class TunnelView {
   private disconnectHere(id: string): DisconnectedDocument | undefined {
     const tunnel = this.find(id)
     if (tunnel === undefined) return undefined
-    this.options.tunnels.release(tunnel)
+    this.options.tunnels.redial({ reason: 'operator-asks', tunnel })
     return { id, in_flight: tunnel.streamCount }
   }
 
