@@ -15,7 +15,7 @@ import {
 import type { HealthCheck } from '../../net/pool/health-check.ts'
 import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
 import type { Http2Pool } from '../../net/pool/http2-pool.ts'
-import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
+import { decodeLatin1 } from '../../net/http/latin1.ts'
 import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { Timed } from '../../net/loop/in-flight-set.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
@@ -361,7 +361,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   private respond(errorResponse: ErrorResponse): void {
     this.note(errorResponse)
     const { trace, status } = this.response
-    const bytes = encodeLatin1(errorResponseBytes(errorResponse))
+    const bytes = errorResponseBytes(errorResponse)
     const spans = trace?.responded({ status, error: this.reason })
     // In one frame: the node resets the stream when it has read why the service failed.
     this.stream.write(spans === undefined ? bytes : Buffer.concat([bytes, spans]))

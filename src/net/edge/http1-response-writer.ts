@@ -161,8 +161,8 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     const { fields, body } = renderErrorResponse(errorResponse)
     const { status } = errorResponse
     if (this.awaitsContinue || closesConnection(errorResponse)) this.connection.last()
-    this.writeHead(`${VERSION} ${status} ${STATUS_CODES[status]}\r\n`, fields)
-    if (this.request.head.method !== 'HEAD') this.add(Buffer.from(body))
+    this.writeHead(`${VERSION} ${status} ${STATUS_CODES[status] ?? ''}\r\n`, fields)
+    if (this.request.head.method !== 'HEAD') this.add(body)
     this.isEnding = true
     this.flushSoon()
     return { status, fields, byteCount: body.length }

@@ -8,7 +8,7 @@ export interface ErrorResponse {
   readonly error: string
   /**
    * The first two kinds differ in content type and line end, as in the Go Piko. The third has
-   * no body.
+   * no body of Piko's.
    */
   readonly kind: 'gateway' | 'request' | 'empty'
   /** Why a request failed, for the metrics. Without it, Piko refused the request. */
@@ -18,11 +18,14 @@ export interface ErrorResponse {
   readonly showsDetail?: boolean
   /** The body, in place of `error`, for clients that read a format of their own. */
   readonly json?: object
+  /** With the kind `empty`: a body of any type, which `fields` name. */
+  readonly body?: string | Uint8Array
   /** Additional fields. */
   readonly fields?: ErrorResponseFields
 }
 
-export type ErrorResponseFields = Readonly<Record<string, string>>
+/** A field with several values is sent once for each. */
+export type ErrorResponseFields = Readonly<Record<string, string | readonly string[]>>
 
 /**
  * Every cause for which a request does not get the whole response of its service. They are the
@@ -93,6 +96,15 @@ export const ERROR_RESPONSES = {
   },
 } as const satisfies Record<string, ErrorResponse>
 
+/** A response with any status, fields and body. The caller makes sure that the fields are valid. */
+export function localReply(
+  status: number,
+  fields: ErrorResponseFields = {},
+  body: string | Uint8Array = '',
+): ErrorResponse {
+  return { status, error: 'local reply', kind: 'empty', fields, body }
+}
+
 export function badRequest(error: string): ErrorResponse {
   return { status: 400, error, kind: 'request' }
 }
@@ -119,31 +131,38 @@ export function closesConnection({ status }: ErrorResponse): boolean {
 }
 
 /** The fields (in Node's raw form) and the body of a response. */
-export function renderErrorResponse(answer: ErrorResponse): { fields: string[]; body: string } {
-  const more = Object.entries(answer.fields ?? {}).flat()
-  if (answer.kind === 'empty') return { fields: ['Content-Length', '0', ...more], body: '' }
+export function renderErrorResponse(answer: ErrorResponse): { fields: string[]; body: Buffer } {
+  const more = Object.entries(answer.fields ?? {}).flatMap(([name, values]) =>
+    [values].flat().flatMap((value) => [name, value]),
+  )
+  // RFC 9110 §8.6: these have neither a body nor its length.
+  if (answer.status === 204 || answer.status === 304) return { fields: more, body: Buffer.alloc(0) }
+  if (answer.kind === 'empty') {
+    const body = Buffer.from(answer.body ?? '')
+    return { fields: ['Content-Length', String(body.length), ...more], body }
+  }
   const reason = answer.showsDetail === true ? answer.detail : undefined
   const json = JSON.stringify(answer.json ?? { error: answer.error, reason })
   const gateway = answer.kind === 'gateway'
-  const body = gateway ? `${json}\n` : json
+  const body = Buffer.from(gateway ? `${json}\n` : json)
   const fields = ['Content-Type', gateway ? 'application/json' : 'application/json; charset=utf-8']
   if (gateway) fields.push('X-Content-Type-Options', 'nosniff')
   // RFC 9110 §15.5.2: a 401 names the required scheme.
   if (answer.status === 401) fields.push('WWW-Authenticate', 'Bearer')
   // RFC 9110 §15.5.22: a 426 names the required protocol.
   if (answer.status === 426) fields.push('Connection', 'close, upgrade', 'Upgrade', 'websocket')
-  fields.push('Content-Length', String(Buffer.byteLength(body)))
+  fields.push('Content-Length', String(body.length))
   fields.push(...more)
   return { fields, body }
 }
 
 /** The response as bytes for a plain socket, which closes after it. */
-export function errorResponseBytes(answer: ErrorResponse): string {
+export function errorResponseBytes(answer: ErrorResponse): Buffer {
   const { fields, body } = renderErrorResponse(answer)
   if (answer.status !== 426) fields.push('Connection', 'close')
-  let head = `HTTP/1.1 ${answer.status} ${STATUS_CODES[answer.status]}\r\n`
+  let head = `HTTP/1.1 ${answer.status} ${STATUS_CODES[answer.status] ?? ''}\r\n`
   for (let i = 0; i < fields.length; i += 2) head += `${fields[i]}: ${fields[i + 1]}\r\n`
-  return `${head}\r\n${body}`
+  return Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), body])
 }
 
 /** Sends the whole response through node:http. */

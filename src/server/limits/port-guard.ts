@@ -101,7 +101,7 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
     },
     attach: (server, silenceMs, introduce) =>
       connections.limit(server, {
-        refusal: REFUSAL,
+        refusal: REFUSAL.toString(),
         handOver,
         silenceMs,
         introduce,

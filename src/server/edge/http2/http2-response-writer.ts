@@ -119,7 +119,8 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     const { fields, body } = renderErrorResponse(errorResponse)
     if (this.isOpen) {
       stream.respond(headersOf(fields, status))
-      stream.end(body)
+      // node:http2 has ended a response to HEAD, a 204 and a 304.
+      if (!stream.writableEnded) stream.end(body)
     }
     return { status, fields, byteCount: body.length }
   }
