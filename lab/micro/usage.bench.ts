@@ -10,7 +10,10 @@ const usage: Benchmark = {
     for (let done = 0; done < count; done += 1) {
       const request = requests[done & 63] as { endpointId: string }
       const durationMs = (done & 4_095) / 1_000
-      meter.finished(request, true, { requestBytes: 120, responseBytes: 100, durationMs })
+      meter.finished(
+        { request: request, attempts: 1 },
+        { requestBytes: 120, responseBytes: 100, durationMs },
+      )
     }
     return meter.read().tenants.length
   },

@@ -5,11 +5,7 @@ import type { ListenerChoices } from '../balancing/listener-choices.ts'
 import type { Foundation } from './node-foundation.ts'
 import { AccessControl } from '../proxy/access-control.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
-import {
-  RequestTelemetry,
-  type RequestCaptures,
-  type RequestWatcher,
-} from '../proxy/request-telemetry.ts'
+import { RequestTelemetry, type RequestWatcher } from '../proxy/request-telemetry.ts'
 import type { HostDirectory } from '../policy/host-directory.ts'
 import { RetryAllowance } from '../routing/retry-budget.ts'
 import type { Router } from '../routing/router.ts'
@@ -25,7 +21,7 @@ export interface ProxyRouting {
 /** What operators see of requests. */
 export interface RequestViews {
   readonly requestTap: RequestWatcher
-  readonly recorder: RequestCaptures
+  readonly recorder: RequestWatcher
 }
 
 /** Builds the proxy port, and the parts that count its requests. */
@@ -40,10 +36,8 @@ export function buildProxy(
     metrics,
     accessLog: new AccessLog(logger.child('proxy.access'), config.proxy.accessLog),
     endpointMetricsMax: config.proxy.endpointMetrics,
-    watcher: requestTap,
-    captures: recorder,
-    usage: foundation.usageMeter,
   })
+  for (const watcher of [foundation.usageMeter, requestTap, recorder]) telemetry.watch(watcher)
   const proxy = new ProxyPort({
     config: config.proxy,
     security: foundation.tls.security('proxy'),

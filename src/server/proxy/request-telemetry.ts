@@ -8,27 +8,27 @@ import { type RequestCounters, RequestMetrics } from '../../metrics/request-metr
 import type { ClientProtocol } from '../../net/edge/client-request.ts'
 import { ERROR_CAUSES, type ErrorCause } from '../../net/http/error-response.ts'
 import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-exchange.ts'
-import type { RequestUse } from '../features/usage/usage-meter.ts'
 import { EndpointMetrics } from './endpoint-metrics.ts'
 import { errorCounts, sumOfBuckets, type TrafficTotals } from './traffic-totals.ts'
 
-/** Sees requests that are over, while an operator watches. */
+/** The bytes and the time that a request has used so far, as the access log counts them. */
+export interface RequestUse {
+  /** With the head. */
+  readonly requestBytes: number
+  readonly responseBytes: number
+  readonly durationMs: number
+}
+
+/** A feature that hears of the requests and connections of the proxy port. */
 export interface RequestWatcher {
+  /** While it is false, nothing is called. A field and no getter: each request reads it. */
   readonly isActive: boolean
-  finished(outcome: Outcome, durationMs: number, nowMs: number): void
-}
-
-/** Records the requests of endpoints that an operator captures. */
-export interface RequestCaptures extends RequestWatcher {
-  bodyObserver(request: Outcome['request']): BodyObserver | undefined
-}
-
-/** Counts what tenants and endpoints use, as the access log has it. */
-export interface UsageCounter {
-  /** `isServed`: an upstream had the request. */
-  finished(request: Outcome['request'], isServed: boolean, use: RequestUse): void
-  /** The client has a connection, which ends with `finished`; `read` tells its use so far. */
-  connected(request: Outcome['request'], read: () => RequestUse): void
+  /** A request or connection is over. */
+  finished(outcome: Outcome, use: RequestUse, nowMs: number): void
+  /** The client has a connection (status 101), which ends with `finished`. */
+  connected?(outcome: Outcome, useSoFar: () => RequestUse): void
+  /** A request begins; undefined: its bodies are of no interest. */
+  bodyObserver?(request: Outcome['request']): BodyObserver | undefined
 }
 
 export interface RequestTelemetryOptions {
@@ -36,24 +36,18 @@ export interface RequestTelemetryOptions {
   readonly accessLog: AccessLog
   /** How many endpoints have metrics of their own. */
   readonly endpointMetricsMax: number
-  readonly watcher: RequestWatcher
-  readonly captures: RequestCaptures
-  readonly usage: UsageCounter
 }
 
-/** Counts requests in the metrics, and writes the access log where it is enabled. */
+/** Counts requests in the metrics, writes the access log, and tells the watchers. */
 export class RequestTelemetry implements RequestObserver {
   private readonly counters: RequestCounters
   private readonly errors: ReadonlyMap<ErrorCause, Counter>
   private readonly protocols: Readonly<Record<ClientProtocol, Counter>>
   private readonly endpoints: EndpointMetrics
   private readonly accessLog: AccessLog
-  private readonly watcher: RequestWatcher
-  private readonly captures: RequestCaptures
-  private readonly usage: UsageCounter
+  private readonly watchers: RequestWatcher[] = []
 
-  constructor(options: RequestTelemetryOptions) {
-    const { metrics, accessLog, endpointMetricsMax, watcher, captures, usage } = options
+  constructor({ metrics, accessLog, endpointMetricsMax }: RequestTelemetryOptions) {
     this.counters = new RequestMetrics(metrics, 'piko_proxy').scope()
     const errors = metrics.counterFamily(
       'piko_proxy_errors_total',
@@ -75,9 +69,10 @@ export class RequestTelemetry implements RequestObserver {
     }
     this.endpoints = new EndpointMetrics(metrics, endpointMetricsMax)
     this.accessLog = accessLog
-    this.watcher = watcher
-    this.captures = captures
-    this.usage = usage
+  }
+
+  watch(watcher: RequestWatcher): void {
+    this.watchers.push(watcher)
   }
 
   /** Applies to requests that end from now on. */
@@ -105,14 +100,19 @@ export class RequestTelemetry implements RequestObserver {
   }
 
   connected(startedMs: number, outcome: () => Outcome): void {
-    this.usage.connected(outcome().request, () => useOf(outcome(), performance.now() - startedMs))
-    if (!this.captures.isActive) return
-    const nowMs = performance.now()
-    this.captures.finished(outcome(), nowMs - startedMs, nowMs)
+    const useSoFar = (): RequestUse => useOf(outcome(), performance.now() - startedMs)
+    for (const watcher of this.watchers) {
+      if (watcher.isActive) watcher.connected?.(outcome(), useSoFar)
+    }
   }
 
+  /** The observer of the first watcher that has one for the request. */
   bodyObserver(request: Outcome['request']): BodyObserver | undefined {
-    return this.captures.isActive ? this.captures.bodyObserver(request) : undefined
+    let observer: BodyObserver | undefined
+    for (const watcher of this.watchers) {
+      if (watcher.isActive) observer ??= watcher.bodyObserver?.(request)
+    }
+    return observer
   }
 
   /** The request is over. Called once for each request. */
@@ -127,13 +127,10 @@ export class RequestTelemetry implements RequestObserver {
     this.counters.finished({ method, status, durationMs, requestBytes, responseBytes, traceId })
     this.protocols[request.protocol].inc()
     const hadUpstream = attempts > 0
-    this.usage.finished(request, hadUpstream, use)
     this.endpoints.finished({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
     if (cause !== undefined) this.errors.get(cause)?.inc()
-    if (this.watcher.isActive) this.watcher.finished(outcome, durationMs, nowMs)
-    // A connection was captured when it began (`connected`).
-    if (this.captures.isActive && status !== 101) {
-      this.captures.finished(outcome, durationMs, nowMs)
+    for (const watcher of this.watchers) {
+      if (watcher.isActive) watcher.finished(outcome, use, nowMs)
     }
     if (!this.accessLog.isEnabled(status)) return
     this.accessLog.write({

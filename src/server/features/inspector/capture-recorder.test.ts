@@ -48,7 +48,7 @@ test('CaptureRecorder: records all fields without their secrets', () => {
   recorder.set(SHOP, TERMS)
   expect(recorder.isActive).toBe(true)
   expect(recorder.bodyObserver(outcomeOf().request)).toBeUndefined()
-  recorder.finished(outcomeOf(), 5)
+  recorder.finished(outcomeOf(), { durationMs: 5 })
   expect(recorded()).toMatchObject([
     {
       path: '/a',
@@ -63,13 +63,13 @@ test('CaptureRecorder: records the endpoint of its tenant and no other', () => {
   const { recorder, recorded } = recorderOf()
   const ofAcme = routeKeyOf('acme', 'shop')
   recorder.set(ofAcme, TERMS)
-  recorder.finished(outcomeOf('shop'), 1)
-  recorder.finished(outcomeOf('shop', 'globex'), 1)
-  recorder.finished(outcomeOf('wiki', 'acme'), 1)
+  recorder.finished(outcomeOf('shop'), { durationMs: 1 })
+  recorder.finished(outcomeOf('shop', 'globex'), { durationMs: 1 })
+  recorder.finished(outcomeOf('wiki', 'acme'), { durationMs: 1 })
   expect(recorded(ofAcme)).toEqual([])
-  recorder.finished(outcomeOf('shop', 'acme'), 1)
+  recorder.finished(outcomeOf('shop', 'acme'), { durationMs: 1 })
   // A quota refused it: the request does not have its tenant yet.
-  recorder.finished({ ...outcomeOf('shop'), routeKey: ofAcme }, 1)
+  recorder.finished({ ...outcomeOf('shop'), routeKey: ofAcme }, { durationMs: 1 })
   expect(recorded(ofAcme)).toHaveLength(2)
 })
 
@@ -77,16 +77,16 @@ test('CaptureRecorder: a request in flight at the end is recorded, a later one n
   const { recorder, recorded } = recorderOf()
   recorder.set(SHOP, TERMS)
   vi.setSystemTime(TERMS.untilMs + 10_000)
-  recorder.finished(outcomeOf(), 9_000)
+  recorder.finished(outcomeOf(), { durationMs: 9_000 })
   expect(recorded()).toEqual([])
-  recorder.finished(outcomeOf(), 11_000)
+  recorder.finished(outcomeOf(), { durationMs: 11_000 })
   expect(recorded()).toHaveLength(1)
 })
 
 test('CaptureRecorder: a new capture and the expiry drop the requests', () => {
   const { recorder, recorded } = recorderOf()
   recorder.set(SHOP, TERMS)
-  recorder.finished(outcomeOf(), 1)
+  recorder.finished(outcomeOf(), { durationMs: 1 })
   recorder.set(SHOP, { ...TERMS, untilMs: NOW })
   expect(recorded()).toHaveLength(1)
   recorder.set(SHOP, { ...TERMS, id: 'b' })
@@ -104,7 +104,7 @@ test('CaptureRecorder: records bodies only where the setting allows it', () => {
   const observer = recorder.bodyObserver(outcome.request)
   observer?.requestData(Buffer.from('question'))
   observer?.responseData(Buffer.from('answer'))
-  recorder.finished(outcome, 1)
+  recorder.finished(outcome, { durationMs: 1 })
   expect(recorded()).toMatchObject([
     { request_body: { text: 'question' }, response_body: { text: 'answer' } },
   ])

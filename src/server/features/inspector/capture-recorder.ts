@@ -1,7 +1,7 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import { RequestDocuments } from './request-documents.ts'
-import type { RequestCaptures } from '../../proxy/request-telemetry.ts'
+import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { BodyObserver, Outcome } from '../../routing/client-exchange.ts'
 import { routeKeyOf } from '../../tenants/route-key.ts'
 import { BodyExcerpt } from './body-excerpt.ts'
@@ -34,20 +34,17 @@ export interface CaptureRecorderOptions {
  * Records the requests of captured endpoints that clients send to this process: each one that was
  * in flight while its capture ran. Without a capture each request costs two comparisons.
  */
-export class CaptureRecorder implements RequestCaptures {
+export class CaptureRecorder implements RequestWatcher {
   private readonly options: CaptureRecorderOptions
   private readonly documents: RequestDocuments
   private readonly recordings = new Map<RouteKey, Recording>()
   /** Of requests in flight. */
   private readonly bodies = new WeakMap<EdgeRequest, CapturedBodies>()
+  isActive = false
 
   constructor(options: CaptureRecorderOptions) {
     this.options = options
     this.documents = new RequestDocuments(options.nodeId, ['*'])
-  }
-
-  get isActive(): boolean {
-    return this.recordings.size > 0
   }
 
   /** Begins a capture, or changes the end of one. */
@@ -57,11 +54,13 @@ export class CaptureRecorder implements RequestCaptures {
     const expiry = setTimeout(() => this.delete(routeKey), terms.keptUntilMs - Date.now()).unref()
     const log = known?.terms.id === terms.id ? known.log : new CaptureLog()
     this.recordings.set(routeKey, { terms, log, expiry })
+    this.isActive = true
   }
 
   delete(routeKey: RouteKey): void {
     clearTimeout(this.recordings.get(routeKey)?.expiry)
     this.recordings.delete(routeKey)
+    this.isActive = this.recordings.size > 0
   }
 
   /** Undefined while this process has not heard of the capture. */
@@ -78,7 +77,16 @@ export class CaptureRecorder implements RequestCaptures {
     return bodies
   }
 
-  finished(outcome: Outcome, durationMs: number): void {
+  /** A connection may last for days, so it is recorded when it begins. */
+  connected(outcome: Outcome, useSoFar: () => RequestUse): void {
+    this.record(outcome, useSoFar().durationMs)
+  }
+
+  finished(outcome: Outcome, { durationMs }: RequestUse): void {
+    if (outcome.status !== 101) this.record(outcome, durationMs)
+  }
+
+  private record(outcome: Outcome, durationMs: number): void {
     const { request, responseFields } = outcome
     const routeKey = outcome.routeKey ?? this.keyOf(request)
     const recording = this.recordingOf(routeKey, Date.now() - durationMs)

@@ -29,20 +29,20 @@ test('RequestTap: gathers only while a viewer asks', () => {
   const tap = new RequestTap('n1')
   expect(tap.isActive).toBe(false)
   expect(tap.take('a', {}, 0).requests).toEqual([])
-  tap.finished(outcome(), 1.26, 10)
+  tap.finished(outcome(), { durationMs: 1.26 }, 10)
   expect(tap.take('a', {}, 20).requests).toMatchObject([
     { node_id: 'n1', path: '/a', status: 200, duration_ms: 1.3 },
   ])
   expect(tap.take('a', {}, 30).requests).toEqual([])
   expect(tap.isActive).toBe(true)
-  tap.finished(outcome(), 1, 5_031)
+  tap.finished(outcome(), { durationMs: 1 }, 5_031)
   expect(tap.isActive).toBe(false)
 })
 
 test('RequestTap: shows no credentials', () => {
   const tap = new RequestTap('n1')
   tap.take('a', {}, 0)
-  tap.finished(outcome(), 1, 0)
+  tap.finished(outcome(), { durationMs: 1 }, 0)
   const [seen] = tap.take('a', {}, 0).requests
   expect(JSON.stringify(seen)).not.toContain('s3cret')
   expect(seen).toMatchObject({
@@ -55,10 +55,10 @@ test('RequestTap: a viewer sees what it asked for, at most 50 in a second', () =
   const tap = new RequestTap('n1')
   tap.take('errors', { status: '5xx' }, 0)
   tap.take('missing', { status: '404', endpoint: 'wiki' }, 0)
-  for (let i = 0; i < 120; i++) tap.finished(outcome(502), 1, 500)
-  tap.finished(outcome(502), 1, 1_000)
-  tap.finished(outcome(404), 1, 1_000)
-  tap.finished(outcome(404, 'wiki'), 1, 1_000)
+  for (let i = 0; i < 120; i++) tap.finished(outcome(502), { durationMs: 1 }, 500)
+  tap.finished(outcome(502), { durationMs: 1 }, 1_000)
+  tap.finished(outcome(404), { durationMs: 1 }, 1_000)
+  tap.finished(outcome(404, 'wiki'), { durationMs: 1 }, 1_000)
   expect(tap.take('errors', {}, 1_000)).toMatchObject({ skipped: 70, requests: { length: 51 } })
   expect(tap.take('missing', {}, 1_000).requests).toHaveLength(1)
 })

@@ -1,5 +1,5 @@
 import type { RequestDocument, RequestFilter } from './request-operations.ts'
-import type { RequestWatcher } from '../../proxy/request-telemetry.ts'
+import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 import { RequestDocuments } from './request-documents.ts'
 
@@ -51,13 +51,10 @@ interface Viewer {
 export class RequestTap implements RequestWatcher {
   private readonly viewers = new Map<string, Viewer>()
   private readonly documents: RequestDocuments
+  isActive = false
 
   constructor(nodeId: string) {
     this.documents = new RequestDocuments(nodeId, SHOWN_FIELDS)
-  }
-
-  get isActive(): boolean {
-    return this.viewers.size > 0
   }
 
   /** The requests since the viewer asked last; its first call begins to gather. */
@@ -69,6 +66,7 @@ export class RequestTap implements RequestWatcher {
       if (this.viewers.size >= VIEWERS_MAX && first !== undefined) this.viewers.delete(first)
       const none = { requests: [], skipped: 0, second: 0, count: 0 }
       this.viewers.set(viewerId, { filter, askedMs: nowMs, ...none })
+      this.isActive = true
       return none
     }
     const { requests, skipped } = viewer
@@ -76,7 +74,7 @@ export class RequestTap implements RequestWatcher {
     return { requests, skipped }
   }
 
-  finished(outcome: Outcome, durationMs: number, nowMs: number): void {
+  finished(outcome: Outcome, { durationMs }: RequestUse, nowMs: number): void {
     this.dropOld(nowMs)
     const second = Math.floor(nowMs / 1_000)
     let document: RequestDocument | undefined
@@ -93,6 +91,7 @@ export class RequestTap implements RequestWatcher {
     for (const [id, { askedMs }] of this.viewers) {
       if (nowMs - askedMs > VIEWER_GONE_MS) this.viewers.delete(id)
     }
+    this.isActive = this.viewers.size > 0
   }
 }
 

@@ -7,7 +7,6 @@ import type { ErrorCause } from '../../../net/http/error-response.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import { RequestTelemetry } from '../../proxy/request-telemetry.ts'
 import { routeKeyOf } from '../../tenants/route-key.ts'
-import { UsageMeter } from '../usage/usage-meter.ts'
 import { STEP_MS, STEPS } from './traffic-history.ts'
 import { TrafficView } from './traffic-view.ts'
 
@@ -30,9 +29,6 @@ function startNode() {
       responseHeaders: NO_FIELDS,
     }),
     endpointMetricsMax: 10,
-    watcher: { isActive: false, finished: () => {} },
-    captures: { isActive: false, finished: () => {}, bodyObserver: () => undefined },
-    usage: new UsageMeter(),
   })
   const counts = { retries: 0, limited: 0 }
   const handlers = new Map<string, (body: unknown) => unknown>()

@@ -24,10 +24,10 @@ function usageIn(bucket: BucketJson): Record<string, Partial<Usage>> {
 test('UsageMeter: a request counts for its endpoint, a refused one for its tenant', () => {
   const meter = new UsageMeter()
   const use = { requestBytes: 10, responseBytes: 20, durationMs: 1.6 }
-  meter.finished(SHOP, true, use)
-  meter.finished({ ...SHOP }, false, use)
-  meter.finished({ tenantId: 'acme', endpointId: 'made-up' }, false, use)
-  meter.finished({ endpointId: undefined }, false, use)
+  meter.finished({ request: SHOP, attempts: 1 }, use)
+  meter.finished({ request: { ...SHOP }, attempts: 0 }, use)
+  meter.finished({ request: { tenantId: 'acme', endpointId: 'made-up' }, attempts: 0 }, use)
+  meter.finished({ request: { endpointId: undefined }, attempts: 0 }, use)
   const one = { requests: 1, receivedBytes: 10, sentBytes: 20, connectionMs: 2 }
   expect(usageIn(meter.read())).toEqual({
     'acme/': one,
@@ -43,7 +43,7 @@ test('UsageMeter: a connection and a tunnel count in each hour that they last', 
   const end = meter.tunnelOpened('acme', 'shop')
   let bytes = 0
   const read = () => ({ requestBytes: bytes, responseBytes: 0, durationMs: Date.now() - START })
-  meter.connected(SHOP, read)
+  meter.connected({ request: SHOP, attempts: 1 }, read)
 
   bytes = 70
   vi.advanceTimersByTime(60_000)
@@ -52,7 +52,7 @@ test('UsageMeter: a connection and a tunnel count in each hour that they last', 
   vi.advanceTimersByTime(1_000)
   end()
   end()
-  meter.finished(SHOP, true, read())
+  meter.finished({ request: SHOP, attempts: 1 }, read())
   expect(hours.map(usageIn)).toEqual([
     { 'acme/': {}, 'acme/shop': { receivedBytes: 70, connectionMs: 60_000, tunnelMs: 60_000 } },
   ])
@@ -65,7 +65,7 @@ test('UsageMeter: a connection and a tunnel count in each hour that they last', 
 test('UsageMeter: of many endpoints the busiest keep a row, and nothing is lost', () => {
   const meter = new UsageMeter()
   const use = { requestBytes: 1, responseBytes: 0, durationMs: 0 }
-  const ask = (i: number) => meter.finished({ endpointId: `e${i}` }, true, use)
+  const ask = (i: number) => meter.finished({ request: { endpointId: `e${i}` }, attempts: 1 }, use)
   for (let i = 0; i < 10; i++) ask(i)
   for (let i = 0; i < 2 * ENDPOINTS_KEPT + 1; i++) ask(i)
   const rows = [...rowsOf(meter.read())]

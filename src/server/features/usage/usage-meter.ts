@@ -1,18 +1,18 @@
+import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { Usage } from './usage.ts'
 import { UsageBucket, type BucketJson } from './usage-bucket.ts'
-
-/** What a request has used so far, as the access log counts it. */
-export interface RequestUse {
-  readonly requestBytes: number
-  readonly responseBytes: number
-  readonly durationMs: number
-}
 
 /** The request, by which its connection is recognised at its end. */
 interface Request {
   readonly tenantId?: string
   /** Undefined: it was refused before it had an endpoint. */
   readonly endpointId: string | undefined
+}
+
+interface Counted {
+  readonly request: Request
+  /** How many upstreams had the request. */
+  readonly attempts: number
 }
 
 interface OpenConnection {
@@ -34,7 +34,8 @@ const NOTHING: RequestUse = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
  * when they end. Connections and tunnels may last for days: what they have used so far is added to
  * the bucket whenever it is read, and when its hour ends.
  */
-export class UsageMeter {
+export class UsageMeter implements RequestWatcher {
+  readonly isActive = true
   private bucket = new UsageBucket(Date.now())
   private readonly connections = new Map<Request, OpenConnection>()
   private readonly tunnels = new Set<OpenTunnel>()
@@ -52,18 +53,16 @@ export class UsageMeter {
     return this.bucket.toJson()
   }
 
-  /** A request or connection is over. `isServed`: an upstream had it. */
-  finished(request: Request, isServed: boolean, use: RequestUse): void {
+  finished({ request, attempts }: Counted, use: RequestUse): void {
     this.turn()
-    const usage = this.usageOf(request, isServed)
+    const usage = this.usageOf(request, attempts > 0)
     usage.requests += 1
     const connection = this.connections.get(request)
     if (connection !== undefined) this.connections.delete(request)
     addUse(usage, use, connection?.counted ?? NOTHING)
   }
 
-  /** The client has a connection now, which ends with `finished`. */
-  connected(request: Request, read: () => RequestUse): void {
+  connected({ request }: Counted, read: () => RequestUse): void {
     this.connections.set(request, { read, counted: NOTHING })
   }
 

@@ -32,7 +32,10 @@ class FakeCluster {
       store,
       logger,
       request: (endpointId: string) =>
-        meter.finished({ endpointId }, true, { requestBytes: 3, responseBytes: 4, durationMs: 0 }),
+        meter.finished(
+          { request: { endpointId }, attempts: 1 },
+          { requestBytes: 3, responseBytes: 4, durationMs: 0 },
+        ),
       read: async (search = {}) =>
         new UsageView(this.tableOf(nodeId, () => true).table, calls).read({
           fromMs: undefined,
