@@ -29,6 +29,7 @@ const STACKS = [
     'server/limits',
     'server/edge',
     'server/balancing',
+    'server/policy',
     'server/routing',
     'server/exchange',
     'server/tunnels',

@@ -60,6 +60,11 @@ export class ListenerTable {
     this.watchers.push(watcher)
   }
 
+  /** Whether `of` has listeners. It turns true only with a call of the watchers. */
+  has(routeKey: RouteKey): boolean {
+    return this.endpoints.has(routeKey)
+  }
+
   /** Undefined for endpoints whose upstreams are all alike. */
   of(routeKey: RouteKey): EndpointListeners | undefined {
     const endpoint = this.endpoints.get(routeKey)

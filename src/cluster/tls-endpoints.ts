@@ -3,6 +3,12 @@ import type { RouteKey } from './route-key.ts'
 /** The endpoints whose services have TLS of their own, with the nodes that announced it. */
 export class TlsEndpoints {
   private readonly nodes = new Map<RouteKey, Set<string>>()
+  private readonly watchers: ((routeKey: RouteKey) => void)[] = []
+
+  /** Calls `watcher` whenever `has` may have changed. */
+  watch(watcher: (routeKey: RouteKey) => void): void {
+    this.watchers.push(watcher)
+  }
 
   get size(): number {
     return this.nodes.size
@@ -14,11 +20,14 @@ export class TlsEndpoints {
 
   add(nodeId: string, routeKey: RouteKey): void {
     this.nodes.set(routeKey, (this.nodes.get(routeKey) ?? new Set<string>()).add(nodeId))
+    for (const watcher of this.watchers) watcher(routeKey)
   }
 
   delete(nodeId: string, routeKey: RouteKey): void {
     const nodeIds = this.nodes.get(routeKey)
-    if (nodeIds?.delete(nodeId) === true && nodeIds.size === 0) this.nodes.delete(routeKey)
+    if (nodeIds?.delete(nodeId) !== true || nodeIds.size > 0) return
+    this.nodes.delete(routeKey)
+    for (const watcher of this.watchers) watcher(routeKey)
   }
 
   /** The node is gone. */

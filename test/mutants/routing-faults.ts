@@ -269,8 +269,8 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   },
   {
     name: 'disappeared-clients-hold-up-their-node',
-    file: 'src/server/proxy/tcp-route.ts',
-    search: 'this.connections.start()',
+    file: 'src/server/proxy/proxy-port.ts',
+    search: 'this.spliced.start()',
     replace: '',
     why: 'A node whose TCP clients are gone takes the whole grace period to stop.',
     tests: [DISAPPEARED_CLIENTS],

@@ -190,6 +190,7 @@ export function routeTo(head: string, more: Partial<Route> = {}): Route {
     pinning: undefined,
     head,
     rate: undefined,
+    responseHook: undefined,
     ...more,
   }
 }

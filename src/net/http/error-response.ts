@@ -75,7 +75,6 @@ export const ERROR_RESPONSES = {
     kind: 'gateway',
     cause: 'no_upstreams',
   },
-  blocked: { status: 403, error: 'endpoint is blocked', kind: 'request' },
   ambiguous: { status: 502, error: 'ambiguous endpoint', kind: 'gateway' },
   sharedLogin: {
     status: 502,

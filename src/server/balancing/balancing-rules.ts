@@ -1,7 +1,8 @@
 import { parseAffinityMode, type AffinityMode } from '../../announcement/affinity-mode.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { assert } from '../../std/assert.ts'
-import { EndpointRules } from '../policy/endpoint-rules.ts'
+import { splitRouteKey } from '../tenants/route-key.ts'
+import { endpointPattern } from './endpoint-pattern.ts'
 import { type LabelRoute, labelRouteOf } from './label-route.ts'
 import type { AffinityRule, RouteRule } from './settings.ts'
 
@@ -10,33 +11,46 @@ export interface BalancingSettings {
   readonly routes: readonly RouteRule[]
 }
 
+/** The rules for one endpoint; see `affinityOf` and `routesOf`. */
+export interface EndpointBalancing {
+  readonly affinity: AffinityMode | undefined
+  readonly routes: readonly LabelRoute[]
+}
+
+/** Rules in the order of the configuration, each with the pattern of its endpoints. */
+type Rules<Rule> = readonly (readonly [RegExp, Rule])[]
+
 /** The operator's rules for the choice between the listeners of an endpoint. */
 export class BalancingRules {
-  private readonly affinity = new EndpointRules<AffinityMode>()
-  private readonly routes = new EndpointRules<LabelRoute>()
+  private affinity: Rules<AffinityMode> = []
+  private routes: Rules<LabelRoute> = []
 
   constructor(settings: BalancingSettings) {
     this.configure(settings)
   }
 
   configure({ affinity, routes }: BalancingSettings): void {
-    this.affinity.configure(
-      affinity.map(({ endpoint, mode: text }) => {
-        const mode = parseAffinityMode(text)
-        assert(mode !== undefined, 'a configured mode was checked')
-        return [endpoint, mode] as const
-      }),
-    )
-    this.routes.configure(routes.map((rule) => [rule.endpoint, labelRouteOf(rule)] as const))
+    this.affinity = affinity.map(({ endpoint, mode: text }) => {
+      const mode = parseAffinityMode(text)
+      assert(mode !== undefined, 'a configured mode was checked')
+      return [endpointPattern(endpoint), mode]
+    })
+    this.routes = routes.map((rule) => [endpointPattern(rule.endpoint), labelRouteOf(rule)])
   }
 
   /** `proxy.affinity`. Undefined without a rule: then the listeners of the endpoint decide. */
   affinityOf(routeKey: RouteKey): AffinityMode | undefined {
-    return this.affinity.of(routeKey)[0]
+    return matching(this.affinity, routeKey)[0]
   }
 
   /** `proxy.routes` */
   routesOf(routeKey: RouteKey): readonly LabelRoute[] {
-    return this.routes.of(routeKey)
+    return matching(this.routes, routeKey)
   }
+}
+
+function matching<Rule>(rules: Rules<Rule>, routeKey: RouteKey): Rule[] {
+  if (rules.length === 0) return []
+  const { endpointId } = splitRouteKey(routeKey)
+  return rules.filter(([pattern]) => pattern.test(endpointId)).map(([, rule]) => rule)
 }

@@ -15,7 +15,7 @@ export interface ChoiceFacts {
   /** Names the listener of the request's session; '' for a request without a session. */
   readonly sessionTag: string
   /** Whether the client speaks TLS. */
-  readonly isSecure: () => boolean
+  readonly isSecure: boolean
   readonly tags: SessionTags
   /** Whether the request should go to a listener, if one is there for which this is true. */
   readonly isMeant: ((target: ListenerTarget) => boolean) | undefined
@@ -63,7 +63,7 @@ export class ListenerChoice {
     const tag = tags.tagOf(routeKey, pickedId)
     if (mode.kind === 'mcp') return withMcpTag(fields, tag)
     if (tag === sessionTag) return fields
-    return [...fields, 'Set-Cookie', tagCookie(mode.name, tag, isSecure())]
+    return [...fields, 'Set-Cookie', tagCookie(mode.name, tag, isSecure)]
   }
 }
 

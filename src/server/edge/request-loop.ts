@@ -1,4 +1,4 @@
-import { type Fields, fieldValue, listMembers } from '../../http/fields.ts'
+import { type Fields, listMembers } from '../../http/fields.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 
 /**
@@ -12,7 +12,6 @@ const PASSES_MAX = 10
 
 /** The response to a request that runs in a circle (RFC 9110 §7.6). */
 export function loopRefusal(fields: Readonly<Fields>): ErrorResponse | undefined {
-  if (fieldValue(fields, 'cdn-loop') === undefined) return undefined
   const passes = listMembers(fields, 'cdn-loop').filter((member) => member === LOOP_FIELD[1])
   return passes.length >= PASSES_MAX ? ERROR_RESPONSES.loop : undefined
 }

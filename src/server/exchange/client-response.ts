@@ -4,7 +4,6 @@ import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import type { ResponseHandler } from '../../http1/response-reader.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
-import type { ListenerChoice } from '../balancing/listener-choice.ts'
 import type { ResponseWriter, ResponseWriterHandler } from '../../net/edge/client-request.ts'
 import type { BodyObserver } from '../routing/client-exchange.ts'
 import { reportedFailure } from '../routing/failure.ts'
@@ -12,8 +11,8 @@ import { reportedFailure } from '../routing/failure.ts'
 export interface ClientResponseHandler {
   /** The agent reports that its service gave no response. */
   failed(errorResponse: ErrorResponse): void
-  /** The response begins. */
-  responding(): void
+  /** The response begins. Returns the fields that the client gets. */
+  responding(head: ResponseHead): Fields
   /** The client takes bytes again. */
   drained(): void
   /** The upstream's response is complete, and all of it was written. */
@@ -33,8 +32,6 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   status = 0
   fields: Fields = []
   byteCount = 0
-  /** Set where the response leads the client's next requests to the same listener. */
-  choice: ListenerChoice | undefined
   /** The client gets an error response in place of the agent's. */
   private isReplaced = false
 
@@ -58,9 +55,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
       return this.handler.failed(failure)
     }
     this.status = head.status
-    const fields = withoutHopByHop(head.fields)
-    this.fields = this.choice === undefined ? fields : this.choice.marked(fields)
-    this.handler.responding()
+    this.fields = this.handler.responding(head)
     this.writer.head({ ...head, fields: this.fields }, framing)
   }
 

@@ -47,6 +47,8 @@ async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]
         request: readEdgeRequest(asked.head, { fieldsMax: 100 }) as EdgeRequest,
         timeoutMs: TIMEOUT_MS,
         release: () => {},
+      },
+      {
         isUpgrade: false,
         headBytesMax: 16_384,
         slowBodies,

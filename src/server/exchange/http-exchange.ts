@@ -1,18 +1,20 @@
 import type { Fields } from '../../http/fields.ts'
+import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ClientRequest, RequestBody, InFlight } from '../../net/edge/client-request.ts'
+import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { IncomingBody, SlowBodies } from '../edge/slow-bodies.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { BodyObserver, ClientExchange } from '../routing/client-exchange.ts'
-import { lateResponse, malformedResponse, TRUNCATED_RESPONSE } from '../routing/failure.ts'
+import { malformedResponse, TRUNCATED_RESPONSE } from '../routing/failure.ts'
 import { ClientResponse, type ClientResponseHandler } from './client-response.ts'
 import { Upload, type UploadFraming } from './upload.ts'
 
-export interface HttpExchangeOptions extends AttemptsOptions {
+export interface HttpExchangeOptions {
   /** The stream of an HTTP/2 client is to carry another protocol (RFC 8441). */
   readonly isUpgrade: boolean
   readonly headBytesMax: number
@@ -31,6 +33,7 @@ export interface HttpExchangeOptions extends AttemptsOptions {
  */
 export class HttpExchange implements ClientExchange, ClientResponseHandler, IncomingBody, InFlight {
   private readonly body: RequestBody
+  private readonly framing: EdgeRequest['body']
   private readonly options: HttpExchangeOptions
   private readonly response: ClientResponse
   private readonly reader: ResponseReader
@@ -42,11 +45,14 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
 
   constructor(
     { body, response }: Pick<ClientRequest, 'body' | 'response'>,
+    attempts: AttemptsOptions,
     options: HttpExchangeOptions,
   ) {
     this.body = body
     this.options = options
-    const { shared, request, isUpgrade } = options
+    const { shared, request } = attempts
+    const { isUpgrade } = options
+    this.framing = request.body
     // After an upgrade the bodies are another protocol.
     this.observer = isUpgrade ? undefined : shared.telemetry.bodyObserver(request)
     this.response = new ClientResponse(response, this, this.observer)
@@ -56,7 +62,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
       headBytesMax: options.headBytesMax,
       decodeLatin1,
     })
-    this.attempts = new Attempts(this, options)
+    this.attempts = new Attempts(this, attempts)
   }
 
   get status(): number {
@@ -81,7 +87,6 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   }
 
   start(route: Route): void {
-    this.response.choice = route.choice
     this.attempts.start(route)
   }
 
@@ -93,12 +98,11 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
 
   begin(stream: Stream, head: string): void {
     stream.write(encodeLatin1(head))
-    const { request, slowBodies } = this.options
     if (this.upload !== undefined) {
       this.upload.redirect(stream)
-    } else if (request.body !== 'none') {
-      this.startUpload(stream, request.body)
-      slowBodies.watch(this)
+    } else if (this.framing !== 'none') {
+      this.startUpload(stream, this.framing)
+      this.options.slowBodies.watch(this)
     }
   }
 
@@ -114,9 +118,10 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     return this.upload === undefined || this.upload.rewind()
   }
 
-  expired(): void {
-    if (this.awaitsClient) this.options.slowBodies.stalled(this)
-    else this.refuse(lateResponse(this.options.timeoutMs))
+  expired(): boolean {
+    if (!this.awaitsClient) return false
+    this.options.slowBodies.stalled(this)
+    return true
   }
 
   sendErrorResponse(errorResponse: ErrorResponse): void {
@@ -165,11 +170,12 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     this.refuse(errorResponse)
   }
 
-  responding(): void {
+  responding(head: ResponseHead): Fields {
     const { attempts, reader } = this
-    attempts.responding()
+    const fields = attempts.responding(head)
     // A service that does not switch would read the other protocol as its next request.
     if (reader.upgraded) this.startUpload(attempts.stream as Stream, 'until-end')
+    return fields
   }
 
   drained(): void {

@@ -43,20 +43,25 @@ function asked(
     endpointId: 'e',
     fields,
   }
-  const exchange = new UpgradeExchange(client.asSocket, {
-    shared: port,
-    request: { ...request, isNamedByHost: true, isTcp: false, body: 'none' },
-    timeoutMs: TIMEOUT_MS,
-    release: () => {},
-    body: Buffer.from(body),
-    early: Buffer.from(early),
-    declined: () => {},
-    mayKeep: () => mayKeep,
-    kept: (bytes) => kept.push(bytes.toString()),
-    upgrade: 'chat',
-    headBytesMax: 16_384,
-    connections,
-  })
+  const exchange = new UpgradeExchange(
+    client.asSocket,
+    {
+      shared: port,
+      request: { ...request, isNamedByHost: true, isTcp: false, body: 'none' },
+      timeoutMs: TIMEOUT_MS,
+      release: () => {},
+    },
+    {
+      body: Buffer.from(body),
+      early: Buffer.from(early),
+      declined: () => {},
+      mayKeep: () => mayKeep,
+      kept: (bytes) => kept.push(bytes.toString()),
+      upgrade: 'chat',
+      headBytesMax: 16_384,
+      connections,
+    },
+  )
   client.once('close', () => exchange.clientDone())
   exchange.start(routeTo(HEAD))
   return {

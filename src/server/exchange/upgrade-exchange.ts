@@ -7,7 +7,11 @@ import { wantsUpgrade, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { type ResponseHandler, ResponseReader } from '../../http1/response-reader.ts'
 import type { InFlight } from '../../net/edge/client-request.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
-import { type ErrorResponse, renderErrorResponse } from '../../net/http/error-response.ts'
+import {
+  type ErrorResponse,
+  errorResponseBytes,
+  renderErrorResponse,
+} from '../../net/http/error-response.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
@@ -15,18 +19,12 @@ import type { ClientConnection, DisappearedClients } from '../../net/socket/disa
 import { assert } from '../../std/assert.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
-import type { ListenerChoice } from '../balancing/listener-choice.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
-import {
-  lateResponse,
-  malformedResponse,
-  reportedFailure,
-  TRUNCATED_RESPONSE,
-} from '../routing/failure.ts'
+import { malformedResponse, reportedFailure, TRUNCATED_RESPONSE } from '../routing/failure.ts'
 import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
 
-export interface UpgradeExchangeOptions extends AttemptsOptions {
+export interface UpgradeExchangeOptions {
   /** The body of the request, framed as its head says; empty without one. */
   readonly body: Uint8Array
   /** Bytes that the client sent right behind its request. */
@@ -71,23 +69,22 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
   private readonly bytesWrittenBefore: number
   private state: State = { kind: 'waiting' }
   private owedBytes = 0
-  private choice: ListenerChoice | undefined
   status = 0
   responseFields: Fields = []
 
-  constructor(socket: Socket, options: UpgradeExchangeOptions) {
+  constructor(socket: Socket, attempts: AttemptsOptions, options: UpgradeExchangeOptions) {
     this.socket = socket
     this.options = options
     this.bytesReadBefore = socket.bytesRead
     this.bytesWrittenBefore = socket.bytesWritten
     this.waiting = new WaitingSocket(socket, options.early)
     this.reader = new ResponseReader(this.responseHandler, {
-      requestMethod: options.request.method,
+      requestMethod: attempts.request.method,
       mayUpgrade: true,
       headBytesMax: options.headBytesMax,
       decodeLatin1,
     })
-    this.attempts = new Attempts(this, options)
+    this.attempts = new Attempts(this, attempts)
     socket.on('drain', this.repay)
   }
 
@@ -101,7 +98,6 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
   }
 
   start(route: Route): void {
-    this.choice = route.choice
     this.attempts.start(route)
   }
 
@@ -136,19 +132,12 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     if (body.length > 0) stream.write(body)
   }
 
-  rewind(): boolean {
-    return true
-  }
-
-  expired(): void {
-    this.refuse(lateResponse(this.options.timeoutMs))
-  }
-
   sendErrorResponse(errorResponse: ErrorResponse): void {
     this.status = errorResponse.status
     this.responseFields = renderErrorResponse(errorResponse).fields
     this.state = { kind: 'closing' }
-    this.waiting.sendErrorResponse(errorResponse)
+    this.socket.write(errorResponseBytes(errorResponse))
+    this.waiting.close()
   }
 
   breakOff(): void {
@@ -199,10 +188,8 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
   private respond(head: ResponseHead, framing: BodyFraming): void {
     const failure = reportedFailure(head)
     if (failure !== undefined) return this.refuse(failure)
-    this.attempts.responding()
+    this.responseFields = this.attempts.responding(head)
     this.status = head.status
-    const fields = withoutHopByHop(head.fields)
-    this.responseFields = this.choice?.marked(fields) ?? fields
     const { mayKeep, upgrade } = this.options
     if (head.status === 101) {
       const protocol = wantsUpgrade(head.fields) ?? upgrade

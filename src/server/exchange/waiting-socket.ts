@@ -1,6 +1,4 @@
 import type { Socket } from 'node:net'
-import { errorResponseBytes } from '../../net/http/error-response.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { closeGently } from '../../net/socket/close-gently.ts'
 
 /** Bytes that are kept of a client that writes before its upgrade is granted. */
@@ -44,12 +42,6 @@ export class WaitingSocket {
   release(): Buffer {
     this.socket.off('error', this.left)
     return this.stopWaiting()
-  }
-
-  /** Sends a response of Piko's own, and closes. */
-  sendErrorResponse(errorResponse: ErrorResponse): void {
-    this.socket.write(errorResponseBytes(errorResponse))
-    this.close()
   }
 
   /** Closes behind a response that did not grant the protocol. */

@@ -10,7 +10,6 @@ import { NodeLimits, type OtherProcesses } from '../limits/node-limits.ts'
 import { PortTls } from '../certificates/port-tls.ts'
 import type { OtherWorkers } from '../relay/relay-sessions.ts'
 import type { ServerConfig } from '../settings.ts'
-import { BlockedEndpoints } from '../policy/blocked-endpoints.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
 import { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { NodeTracing } from './node-tracing.ts'
@@ -64,7 +63,6 @@ export function buildFoundation(
     tls: new PortTls(config, { logger: logger.child('tls'), metrics, ticketSecret }),
     authentication,
     webPages: new WebPageGuard(config, authentication.refusals),
-    blocked: new BlockedEndpoints(),
     tenants: new TenantDirectory(upstream.tenants),
     quotas: TenantQuotas.measured(upstream.tenants, metrics, processes.count),
     usageMeter: new UsageMeter(),

@@ -9,6 +9,7 @@ import { EndpointCaptures } from '../features/inspector/endpoint-captures.ts'
 import { EndpointBlocks } from '../features/blocks/endpoint-blocks.ts'
 import { EndpointKeys } from '../admin/api/endpoint-keys.ts'
 import { ListenerShares } from '../features/shares/listener-shares.ts'
+import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import { RecordStore } from '../records/record-store.ts'
 import { TenantRecords } from '../features/tenants/tenant-records.ts'
 import { TokenRevocations } from '../features/revocations/token-revocations.ts'
@@ -17,6 +18,7 @@ import type { UpstreamPort } from '../tunnels/upstream-port.ts'
 
 interface RecordParts extends Foundation {
   readonly calls: NodeCalls
+  readonly policies: EndpointPolicies
   readonly table: ClusterTable
   readonly membership: Pick<Membership, 'advertise'>
   readonly upstream: UpstreamPort
@@ -27,7 +29,7 @@ interface RecordParts extends Foundation {
 export type NodeRecords = ReturnType<typeof buildRecords>
 
 export function buildRecords(parts: RecordParts) {
-  const { blocked, tenantNamespaces, authentication, events, notices, quotas } = parts
+  const { policies, tenantNamespaces, authentication, events, notices, quotas } = parts
   const { tenants: directory, logger, config, nodeId } = parts
   const records = buildStore(parts)
   const endRefused = oncePerTurn(() => endRefusedTunnels(parts))
@@ -52,7 +54,7 @@ export function buildRecords(parts: RecordParts) {
   return {
     records,
     tenantRecords: tenants,
-    blocks: new EndpointBlocks({ records, blocked, endRefused, keys }),
+    blocks: new EndpointBlocks({ records, policies, endRefused, keys }),
     recorder,
     captures: new EndpointCaptures({ ...parts, records, keys, recorder, bodies }),
     shares: new ListenerShares({
@@ -71,11 +73,11 @@ export function buildRecords(parts: RecordParts) {
 
 /** Ends the tunnels of blocked endpoints, revoked tokens and tenants that are gone. */
 function endRefusedTunnels(parts: RecordParts): void {
-  const { blocked, authentication, upstream, tenants, logger } = parts
+  const { policies, authentication, upstream, tenants, logger } = parts
   const { revoked } = authentication
   const refused = [...upstream.tunnels.all()].filter(
     ({ routeKey, grant, tenantId }) =>
-      blocked.has(routeKey) ||
+      policies.listenerRefusal(routeKey) !== undefined ||
       (grant !== undefined && revoked.has(grant, tenantId)) ||
       (tenantId !== '' && tenants.get(tenantId) === undefined),
   )

@@ -5,6 +5,7 @@ import type { NodeLimits } from '../limits/node-limits.ts'
 import type { PortTls } from '../certificates/port-tls.ts'
 import type { ProxyPort } from '../proxy/proxy-port.ts'
 import type { RelaySessions } from '../relay/relay-sessions.ts'
+import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { HostDirectory } from '../policy/host-directory.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { SheddingUpstreams } from '../tunnels/rebalancer.ts'
@@ -71,6 +72,7 @@ export interface TrafficParts {
   readonly relays: RelaySessions
   readonly table: ClusterTable
   readonly hosts: HostDirectory
+  readonly policies: EndpointPolicies
   readonly notices: ListenerNotices
   readonly webPages: WebPageGuard
   readonly limits: NodeLimits
@@ -98,6 +100,7 @@ export class NodeTraffic implements Traffic {
     proxy.reload(config.proxy)
     this.parts.upstream.proxyTimeoutMs = config.proxy.timeoutMs
     notices.configure(config.proxy)
+    this.parts.policies.changed()
     webPages.reload(config)
     tls.renew()
     tracing?.reload(config)

@@ -6,6 +6,7 @@ import type { Foundation } from './node-foundation.ts'
 import { AccessControl } from '../proxy/access-control.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
 import { RequestTelemetry, type RequestWatcher } from '../proxy/request-telemetry.ts'
+import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { HostDirectory } from '../policy/host-directory.ts'
 import { RetryAllowance } from '../routing/retry-budget.ts'
 import type { Router } from '../routing/router.ts'
@@ -16,6 +17,7 @@ export interface ProxyRouting {
   readonly router: Router
   readonly hosts: HostDirectory
   readonly choices: ListenerChoices
+  readonly policies: EndpointPolicies
 }
 
 /** What operators see of requests. */
@@ -27,7 +29,7 @@ export interface RequestViews {
 /** Builds the proxy port, and the parts that count its requests. */
 export function buildProxy(
   foundation: Foundation,
-  { table, router, hosts, choices }: ProxyRouting,
+  { table, router, hosts, choices, policies }: ProxyRouting,
   { requestTap, recorder }: RequestViews,
 ) {
   const { config, logger, metrics, runtime, quotas, tenantNamespaces } = foundation
@@ -43,17 +45,17 @@ export function buildProxy(
     security: foundation.tls.security('proxy'),
     upstreams: router,
     choices,
+    policies,
     tracer: foundation.tracing?.requests,
     retryAllowance,
     origins: foundation.webPages.proxy,
     access: new AccessControl({
       gate: foundation.authentication.proxy,
-      blocked: foundation.blocked,
+      policies,
       quotas,
       tenantNamespaces,
       endpointOfLabel: (prefix, label) => table.endpointOfLabel(prefix, label, performance.now()),
       hosts,
-      tlsEndpoints: table.tlsEndpoints,
     }),
     turn: runtime.turn,
     timer: runtime.timer,

@@ -11,6 +11,7 @@ import type { Announcer } from '../peers/membership.ts'
 import { bypassesKeys } from './port-exposure.ts'
 import { NodeCalls } from '../calls/node-calls.ts'
 import { RelaySessions } from '../relay/relay-sessions.ts'
+import { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import { HostDirectory } from '../policy/host-directory.ts'
 import { Router } from '../routing/router.ts'
 import type { TlsNotices } from '../tunnels/tls-notices.ts'
@@ -62,8 +63,9 @@ export function buildRouting(foundation: Foundation) {
   const hosts = new HostDirectory(config.proxy.hosts, (name) => table.claimantOf(name))
   const rules = new BalancingRules(config.proxy)
   const tags = new SessionTags(clusterSecrets(config.cluster))
-  const choices = new ListenerChoices({ rules, listeners: table.listeners, tags })
-  return { registry, gossipPort, relays, table, router, calls, hosts, rules, choices }
+  const choices = new ListenerChoices({ listeners: table.listeners, tags })
+  const policies = new EndpointPolicies({ table, rules, isServed: (key) => router.isServed(key) })
+  return { registry, gossipPort, relays, table, router, calls, hosts, rules, choices, policies }
 }
 
 interface Notices {
@@ -73,7 +75,7 @@ interface Notices {
 
 /** Hands the events of the routing to the parts that handle them. */
 export function connectRouting(
-  { registry, relays, table, router, notices, tlsNotices }: Routing & Notices,
+  { registry, relays, table, router, policies, notices, tlsNotices }: Routing & Notices,
   announcer: Announcer,
 ): void {
   // A node that a session broke off to is passed over for a while.
@@ -89,7 +91,9 @@ export function connectRouting(
   })
   // Requests wait for the listener of their session; one that asks for more concerns the others.
   table.listeners.watch((routeKey) => {
+    policies.changed(routeKey)
     notices.update(routeKey)
     router.appeared(routeKey)
   })
+  table.tlsEndpoints.watch((routeKey) => policies.changed(routeKey))
 }

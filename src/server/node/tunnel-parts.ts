@@ -11,7 +11,7 @@ import { UpstreamPort } from '../tunnels/upstream-port.ts'
 /** Builds the upstream port, and the parts that decide about its listeners. */
 export function buildTunnels(
   foundation: Foundation,
-  { registry, table, hosts }: Routing,
+  { registry, table, hosts, policies }: Routing,
   advertiseHost: Announcer['advertiseHost'],
 ) {
   const { nodeId, config, logger, metrics } = foundation
@@ -27,7 +27,7 @@ export function buildTunnels(
     registry,
     runtime: foundation.runtime,
     gate: foundation.authentication.upstream,
-    blocked: foundation.blocked,
+    policies,
     origins: foundation.webPages.upstream,
     quotas: foundation.quotas,
     tenantNamespaces: foundation.tenantNamespaces,

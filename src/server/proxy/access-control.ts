@@ -5,24 +5,34 @@ import { whenKnown, type Identity } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import { DENIALS, type Denied as DeniedIdentity } from '../../auth/denial.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import type { TlsEndpoints } from '../../cluster/tls-endpoints.ts'
-import { isField, withoutField, type Fields } from '../../http/fields.ts'
-import type { NetworkSet } from '../../net/limits/network-set.ts'
-import { peerAddress } from '../../net/socket/peer-address.ts'
+import { withoutField } from '../../http/fields.ts'
 import { ERROR_RESPONSES, badRequest, type ErrorResponse } from '../../net/http/error-response.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
-import type { BlockedEndpoints } from '../policy/blocked-endpoints.ts'
+import type { EndpointPolicies, EndpointPolicy } from '../policy/endpoint-policy.ts'
+import { type FilteredRequest, verdictOf } from '../policy/request-filter.ts'
 import { endpointIdError, routeKeyOf, tenantPrefix } from '../tenants/route-key.ts'
 import type { Release, TenantLimit, TenantQuotas } from '../tenants/quotas.ts'
-import type { ClientRequest } from '../../net/edge/client-request.ts'
+import type { ClientInfo } from '../edge/forwarded-head.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { HostDirectory, HostTarget } from '../policy/host-directory.ts'
+
+/** The sender of a request. `address` is that of the socket. */
+export interface Client extends ClientInfo {
+  readonly socket: Socket
+  /** As trusted proxies name it: for logs, filters and the limits of token verification. */
+  readonly namedAddress: string
+  /** Whether it speaks TLS, to this node or to a trusted proxy in front of it. */
+  readonly isSecure: boolean
+}
 
 /** A request that may be routed. */
 export interface Allowed {
   /** Without the token among its fields. */
   readonly request: EdgeRequest
   readonly routeKey: RouteKey
+  readonly policy: EndpointPolicy
+  /** The request as the filters know it; undefined without filters. */
+  readonly filtered: FilteredRequest | undefined
   readonly errorResponse?: undefined
   /** Ends the request's part of the tenant's quota. */
   readonly release: Release
@@ -41,21 +51,18 @@ export interface Denied {
 
 export type Decision = Allowed | Denied
 
-/** An IPv6 address with a zone and a port. A longer text is no address. */
-const ADDRESS_CHARACTERS_MAX = 64
+/** A promise only while a new token is verified, or a filter waits. It never rejects. */
+type Deciding = Decision | Promise<Decision>
 
 export interface AccessControlOptions {
   readonly gate: ProxyGate
   readonly quotas: TenantQuotas
   /** Whether tenants have endpoints of their own, or share them all. */
   readonly tenantNamespaces: boolean
-  /** Endpoints that operators took out of service. */
-  readonly blocked: BlockedEndpoints
+  readonly policies: EndpointPolicies
   /** See ClusterTable.endpointOfLabel. */
   readonly endpointOfLabel: (prefix: string, label: string) => string | undefined
   readonly hosts: HostDirectory
-  /** Endpoints whose services have TLS of their own. */
-  readonly tlsEndpoints: Pick<TlsEndpoints, 'size' | 'has'>
 }
 
 /** RFC 9110 §15.5.20: the client repeats the request on a connection of its own. */
@@ -65,7 +72,11 @@ const MISDIRECTED: ErrorResponse = {
   kind: 'request',
 }
 
-/** Decides whether a client may send a request to the endpoint that the request names. */
+/**
+ * Decides whether a client may send a request to the endpoint that the request names:
+ *
+ *     host ─▶ token and tenant ─▶ route key ─▶ filters of its policy ─▶ quota
+ */
 export class AccessControl {
   private readonly options: AccessControlOptions
 
@@ -73,43 +84,33 @@ export class AccessControl {
     this.options = options
   }
 
-  /**
-   * Decides at once unless a token has to be verified that was not verified before. Never rejects.
-   */
-  decide(received: EdgeRequest, socket: Socket, trusted: NetworkSet): Decision | Promise<Decision> {
+  decide(received: EdgeRequest, client: Client): Deciding {
     const target = received.isNamedByHost ? this.options.hosts.find(received.host) : undefined
     const request = target === undefined ? received : withTarget(received, target)
     if (this.options.gate.isOpen && !namesTenant(request.fields)) {
       const resolved = this.resolved(request, '')
       if (resolved === undefined) return { request, errorResponse: ERROR_RESPONSES.ambiguous }
-      return this.admitted(resolved, '')
+      return this.admitted(resolved, '', client)
     }
-    const peer = peerAddress(socket)
-    const address = trusted.includes(peer) ? clientAddress(request.fields, peer) : peer
-    const credentials = findCredentials(request.fields, address)
+    const credentials = findCredentials(request.fields, client.namedAddress)
     return whenKnown(this.identify(credentials, request.host, target?.tenantId), (identity) =>
-      this.authorized(request, identity),
+      this.authorized(request, identity, client),
     )
-  }
-
-  /** Whether a TLS connection may be for an endpoint whose service has the certificate. */
-  get hasTlsEndpoints(): boolean {
-    return this.options.tlsEndpoints.size > 0
   }
 
   /**
    * Decides over a TLS connection by the host in its ClientHello. It has no token that Piko could
    * read. Undefined: the host leads to no endpoint whose service has the certificate.
    */
-  decideTls(received: EdgeRequest): Decision | undefined {
-    const { gate, hosts, tenantNamespaces, tlsEndpoints } = this.options
+  decideTls(received: EdgeRequest, client: Client): Deciding | undefined {
+    const { gate, hosts, tenantNamespaces, policies } = this.options
     const target = hosts.find(received.host)
     const tenantId = target?.tenantId || gate.tenantOf(received.host)
     const request = target === undefined ? received : withTarget(received, target)
     const resolved = this.resolved(request, tenantId)
     if (resolved?.endpointId === undefined) return undefined
     const routeKey = routeKeyOf(tenantNamespaces ? tenantId : '', resolved.endpointId)
-    return tlsEndpoints.has(routeKey) ? this.admitted(resolved, tenantId) : undefined
+    return policies.of(routeKey).passesTls ? this.admitted(resolved, tenantId, client) : undefined
   }
 
   /** `owner` is the tenant of the host's endpoint, if a rule names one: no other gets through. */
@@ -126,7 +127,11 @@ export class AccessControl {
     return gate.admit({ ...credentials, tenantId: owner }, host)
   }
 
-  private authorized(request: EdgeRequest, identity: Identity | DeniedIdentity): Decision {
+  private authorized(
+    request: EdgeRequest,
+    identity: Identity | DeniedIdentity,
+    client: Client,
+  ): Deciding {
     if ('refused' in identity) return { request, errorResponse: DENIALS[identity.refused] }
     const { grant, tenantId, field } = identity
     const resolved = this.resolved(request, tenantId)
@@ -142,7 +147,7 @@ export class AccessControl {
     // No service may see the token. forwardedHead removes the other field that can carry it.
     const fields =
       field === 'authorization' ? withoutField(resolved.fields, field) : resolved.fields
-    return this.admitted({ ...resolved, fields }, tenantId)
+    return this.admitted({ ...resolved, fields }, tenantId, client)
   }
 
   /**
@@ -158,8 +163,8 @@ export class AccessControl {
     return endpointId === request.endpointId ? request : { ...request, endpointId }
   }
 
-  private admitted(request: EdgeRequest, tenantId: string): Decision {
-    const { quotas, tenantNamespaces, tlsEndpoints, blocked } = this.options
+  private admitted(request: EdgeRequest, tenantId: string, client: Client): Deciding {
+    const { tenantNamespaces, policies } = this.options
     const { endpointId } = request
     if (endpointId === undefined) {
       return { request, errorResponse: ERROR_RESPONSES.missingEndpoint }
@@ -169,14 +174,30 @@ export class AccessControl {
     const error = endpointIdError(endpointId, namespace)
     if (error !== undefined) return { request, errorResponse: badRequest(error) }
     const routeKey = routeKeyOf(namespace, endpointId)
-    const denied = (errorResponse: ErrorResponse): Denied => ({ request, routeKey, errorResponse })
-    if (blocked.has(routeKey)) return denied(ERROR_RESPONSES.blocked)
+    const policy = policies.of(routeKey)
+    if (policy.filters.length === 0) return this.counted({ request, routeKey, tenantId }, policy)
+    const { namedAddress: clientAddress, isSecure } = client
+    const filtered = { request, routeKey, tenantId, clientAddress, isSecure }
+    return whenKnown(verdictOf(policy.filters, filtered), (errorResponse) =>
+      errorResponse === undefined
+        ? this.counted(filtered, policy, filtered)
+        : { request, routeKey, errorResponse },
+    )
+  }
+
+  /** Takes the request's part of the tenant's quota. */
+  private counted(
+    { request, routeKey, tenantId }: Pick<FilteredRequest, 'request' | 'routeKey' | 'tenantId'>,
+    policy: EndpointPolicy,
+    filtered?: FilteredRequest,
+  ): Decision {
+    const { quotas } = this.options
     // A browser sends such a request on a connection to another name with the same certificate.
-    if (!request.isTcp && tlsEndpoints.has(routeKey)) return denied(MISDIRECTED)
+    if (policy.passesTls && !request.isTcp) return { request, routeKey, errorResponse: MISDIRECTED }
     const release = quotas.beginRequest(tenantId)
-    if (typeof release === 'string') return denied(tooMany(release))
+    if (typeof release === 'string') return { request, routeKey, errorResponse: tooMany(release) }
     const named = tenantId === '' ? request : { ...request, tenantId }
-    return { request: named, routeKey, release, rate: quotas.rateOf(tenantId) }
+    return { request: named, routeKey, policy, filtered, release, rate: quotas.rateOf(tenantId) }
   }
 }
 
@@ -187,41 +208,4 @@ function withTarget(request: EdgeRequest, { endpointId, hasLabel }: HostTarget):
 
 function tooMany(limit: TenantLimit): ErrorResponse {
   return { status: 429, error: `too many ${limit} of the tenant`, kind: 'request' }
-}
-
-/**
- * The client's address for logs, and for the limits of token verification. Behind a trusted load
- * balancer it is the last address of X-Forwarded-For: the client that connected to the balancer.
- */
-export function clientAddress(fields: Readonly<Fields>, proxyAddress: string): string {
-  let last = ''
-  for (let i = 0; i < fields.length; i += 2) {
-    if (isField(fields[i] as string, 'x-forwarded-for')) last = fields[i + 1] as string
-  }
-  const client = last.slice(last.lastIndexOf(',') + 1).trim()
-  return client === '' || client.length > ADDRESS_CHARACTERS_MAX ? proxyAddress : client
-}
-
-/**
- * Calls `goOn` with the decision, unless the request is over by then: the connection is closed, or
- * the rest of the request was malformed.
- */
-export async function onceDecided(
-  request: Pick<ClientRequest, 'begin' | 'refuse'>,
-  decision: Promise<Decision>,
-  goOn: (decided: Decision) => void,
-): Promise<void> {
-  let isOver = false
-  request.begin({
-    clientDone: () => {
-      isOver = true
-    },
-    refuse: (errorResponse) => {
-      isOver = true
-      request.refuse(errorResponse)
-    },
-  })
-  const decided = await decision
-  if (isOver) decided.release?.()
-  else goOn(decided)
 }

@@ -1,80 +1,265 @@
+import type { Socket } from 'node:net'
+import { wantsUpgrade } from '../../http/hop-by-hop.ts'
 import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
+import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
-import { type EdgeSettings, readEdgeRequest, refusalOf } from '../edge/edge-request.ts'
+import type { Http1Request } from '../../net/edge/http1-request.ts'
+import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { OriginCheck } from '../../net/http/origin-check.ts'
+import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import {
+  handshakeRefusal,
+  WebSocketAcceptor,
+  type HandshakeRequest,
+} from '../../websocket/accept.ts'
+import { WEBSOCKET_VERSION } from '../../websocket/handshake.ts'
+import { HALF_CLOSE_FIELD } from '../../websocket/tcp-stream.ts'
+import { loopRefusal } from '../edge/request-loop.ts'
+import {
+  readEdgeRequest,
+  refusalOf,
+  type EdgeRequest,
+  type EdgeSettings,
+} from '../edge/edge-request.ts'
 import type { SlowBodies } from '../edge/slow-bodies.ts'
+import { isPlainWithBody, UpgradeBody } from '../edge/upgrade-body.ts'
+import { ConnectionExchange } from '../exchange/connection-exchange.ts'
 import { HttpExchange } from '../exchange/http-exchange.ts'
+import { UpgradeExchange } from '../exchange/upgrade-exchange.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
-import type { AttemptsShared } from '../routing/attempts.ts'
-import { onceDecided, type AccessControl, type Decision } from './access-control.ts'
+import type { AttemptsOptions, AttemptsShared, Route } from '../routing/attempts.ts'
+import type { AccessControl, Client, Decision } from './access-control.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
 
-/** What the dispatch of requests and that of upgrades share. */
-export interface DispatchParts {
+export interface DispatchOptions {
   readonly shared: AttemptsShared
   readonly access: AccessControl
   readonly routes: RequestRoutes
   readonly refused: RefusedRequests
-  readonly edge: () => EdgeSettings
   readonly guard: PortGuard
+  /** Decides which web pages may open TCP connections. */
+  readonly origins: OriginCheck
+  readonly slowBodies: SlowBodies
+  readonly counters: ConnectionCounters
+  /** Gets upgraded, TCP and TLS connections: a shutdown treats them alike. */
+  readonly connections: DisappearedClients<ClientConnection>
+  readonly edge: () => EdgeSettings
   /** The settings that hold now. */
   readonly config: () => ProxyConfig
   /** Whether the node leaves: each response then closes its connection. */
   readonly isLeaving: () => boolean
 }
 
+interface Exchange {
+  start(route: Route): void
+  refuse(errorResponse: ErrorResponse): void
+}
+
 /**
- * Takes each request from the edge to its exchange:
+ * Takes all that clients of the proxy port ask for to its exchange:
  *
- *     readEdgeRequest ─▶ AccessControl ─▶ HttpExchange
- *            └───────────────┴─▶ error response
+ *     request ─▶ edge ─────────▶┐                          ┌▶ HttpExchange
+ *     upgrade ─▶ edge ─▶ body ─▶┼▶ token, policy, filters, ┼▶ UpgradeExchange
+ *     ClientHello ─────────────▶┘  quota (AccessControl)   └▶ ConnectionExchange: TCP, TLS
+ *
+ * The edge refuses at once. All later refusals are sent and counted by the exchange.
  */
-export class RequestDispatch {
-  private readonly parts: DispatchParts
-  private readonly slowBodies: SlowBodies
+export class Dispatch {
+  private readonly options: DispatchOptions
+  private readonly acceptor = new WebSocketAcceptor<HandshakeRequest>()
 
-  constructor(parts: DispatchParts, slowBodies: SlowBodies) {
-    this.parts = parts
-    this.slowBodies = slowBodies
+  constructor(options: DispatchOptions) {
+    this.options = options
   }
 
-  dispatch(client: ClientRequest): void {
-    const { refused, access, routes, edge } = this.parts
-    const { head, socket } = client
-    const request = readEdgeRequest(head, edge())
-    if ('error' in request) {
-      refused.request(head, socket, request)
-      return client.refuse({ ...request, kind: 'request' })
-    }
-    const refusal = refusalOf(request, client.expectation)
-    if (refusal !== undefined) {
-      refused.request(head, socket, refusal)
-      return client.refuse(refusal)
-    }
-    const decision = access.decide(request, socket, routes.trusted)
-    if (!(decision instanceof Promise)) return this.carry(client, decision)
-    void onceDecided(client, decision, (decided) => this.carry(client, decided))
+  request(asked: ClientRequest): void {
+    const request = readEdgeRequest(asked.head, this.options.edge())
+    if ('error' in request) return this.refuse(asked, { ...request, kind: 'request' })
+    const refusal = refusalOf(request, asked.expectation)
+    if (refusal !== undefined) return this.refuse(asked, refusal)
+    this.decide(asked, request, (client, decision) => this.carryRequest(asked, client, decision))
   }
 
-  private carry(client: ClientRequest, decision: Decision): void {
-    const { shared, guard, routes } = this.parts
-    const { timeoutMs, http } = this.parts.config()
-    const { upgrade } = client.head
-    if (guard.cutsOff(client.socket, decision.errorResponse)) return
-    const exchange = new HttpExchange(client, {
-      shared,
-      request: decision.request,
-      clientAddress: routes.clientOf(client.socket, decision.request.fields),
-      timeoutMs: nodeTimeoutMs(timeoutMs, decision.request.fields),
-      routeKey: decision.routeKey,
-      release: decision.release,
-      headBytesMax: http.maxHeaderBytes,
-      slowBodies: this.slowBodies,
-      isUpgrade: upgrade !== undefined,
+  /** An HTTP/1.1 request for another protocol. If its upgrade does not count, it is a request. */
+  upgrade(asked: Http1Request): void {
+    const request = readEdgeRequest(asked.head, this.options.edge())
+    const ordinary = (): void => this.request(asked)
+    if ('error' in request || loopRefusal(request.fields) !== undefined) return ordinary()
+    const upgrade = wantsUpgrade(request.fields)
+    if (upgrade === undefined || isPlainWithBody(request, asked)) return ordinary()
+    const read = (body: Uint8Array): void =>
+      this.decide(asked, request, (client, decision) => {
+        if (request.isTcp) this.carryTcp(asked, client, decision)
+        else this.carryUpgrade(asked, client, decision, { upgrade, body })
+      })
+    if (request.body === 'none') return read(new Uint8Array(0))
+    void new UpgradeBody(asked, {
+      framing: request.body,
+      timeoutMs: this.options.config().http.readTimeoutMs,
+      read,
+      tooLarge: ordinary,
+      refused: (errorResponse) => this.refuse(asked, errorResponse),
     })
-    client.begin(exchange)
-    if (decision.errorResponse !== undefined) exchange.refuse(decision.errorResponse)
-    else exchange.start(routes.of(client.socket, decision, upgrade))
   }
+
+  /**
+   * A TLS connection whose ClientHello is in the socket. If its host leads to no service with a
+   * certificate, it gets `otherwise`; without that, the result is false and the socket untouched.
+   */
+  tls(socket: Socket, request: EdgeRequest, otherwise: ErrorResponse | undefined): boolean {
+    const client = this.options.routes.clientOf(socket, request.fields)
+    const decision =
+      this.options.access.decideTls(request, client) ??
+      (otherwise && { request, errorResponse: otherwise })
+    if (decision === undefined) return false
+    socket.allowHalfOpen = true
+    if (decision instanceof Promise) void this.carryTlsLater(client, decision)
+    else this.carryTls(client, decision)
+    return true
+  }
+
+  private refuse(asked: ClientRequest, errorResponse: ErrorResponse): void {
+    this.options.refused.request(asked.head, asked.socket, errorResponse)
+    asked.refuse(errorResponse)
+  }
+
+  private decide(
+    asked: ClientRequest,
+    request: EdgeRequest,
+    carry: (client: Client, decision: Decision) => void,
+  ): void {
+    const { routes, access, guard } = this.options
+    const client = routes.clientOf(asked.socket, request.fields)
+    const goOn = (decided: Decision): void => {
+      if (!guard.cutsOff(client.socket, decided.errorResponse)) carry(client, decided)
+    }
+    const decision = access.decide(request, client)
+    if (decision instanceof Promise) void onceDecided(asked, decision, goOn)
+    else goOn(decision)
+  }
+
+  private carryRequest(asked: ClientRequest, client: Client, decision: Decision): void {
+    const { timeoutMs, http } = this.options.config()
+    const { upgrade } = asked.head
+    const attempts = this.attemptsOf(
+      client,
+      decision,
+      nodeTimeoutMs(timeoutMs, decision.request.fields),
+    )
+    const exchange = new HttpExchange(asked, attempts, {
+      isUpgrade: upgrade !== undefined,
+      headBytesMax: http.maxHeaderBytes,
+      slowBodies: this.options.slowBodies,
+    })
+    asked.begin(exchange)
+    this.start(exchange, client, decision, upgrade)
+  }
+
+  private carryUpgrade(
+    asked: Http1Request,
+    client: Client,
+    decision: Decision,
+    { upgrade, body }: { upgrade: string; body: Uint8Array },
+  ): void {
+    const { connections, config, isLeaving } = this.options
+    const exchange = new UpgradeExchange(client.socket, this.attemptsOf(client, decision), {
+      upgrade,
+      body,
+      early: asked.detach(),
+      headBytesMax: config().http.maxHeaderBytes,
+      connections,
+      declined: () => void (asked.isUpgradeDeclined = true),
+      mayKeep: () => !isLeaving() && asked.keepsConnection,
+      kept: (early) => asked.reattach(early),
+    })
+    asked.begin(exchange)
+    this.start(exchange, client, decision, upgrade)
+  }
+
+  private carryTcp(asked: Http1Request, client: Client, decision: Decision): void {
+    const { origins, guard, counters, connections } = this.options
+    const { socket } = client
+    const request = asked.nodeHead()
+    const exchange = new ConnectionExchange(socket, this.attemptsOf(client, decision), {
+      early: asked.detach(),
+      counters,
+      connections,
+      webSocket: {
+        halfCloses: request.headers[HALF_CLOSE_FIELD] === 'true',
+        accept: (head, halfCloses, opened) => {
+          const fields = halfCloses ? { [HALF_CLOSE_FIELD]: 'true' } : {}
+          this.acceptor.accept(request, { socket, head, fields }, opened)
+        },
+        flooded: () => guard.flooded(client.address),
+      },
+    })
+    asked.begin(exchange)
+    const foreign = origins.refusal(request)
+    if (foreign !== undefined) {
+      return exchange.refuse({ status: 403, error: foreign, kind: 'request' })
+    }
+    const malformed = decision.errorResponse === undefined ? handshakeRefusal(request) : undefined
+    if (malformed === undefined) return this.start(exchange, client, decision)
+    const fields = { 'Sec-WebSocket-Version': WEBSOCKET_VERSION }
+    exchange.refuse({ ...malformed, kind: 'request', fields })
+  }
+
+  private carryTls(client: Client, decision: Decision): void {
+    const { counters, connections } = this.options
+    const { socket } = client
+    const exchange = new ConnectionExchange(socket, this.attemptsOf(client, decision), {
+      early: socket.read() as Buffer,
+      counters,
+      connections,
+    })
+    socket.once('close', () => exchange.clientDone())
+    this.start(exchange, client, decision)
+  }
+
+  private async carryTlsLater(client: Client, decision: Promise<Decision>): Promise<void> {
+    const { socket } = client
+    socket.on('error', () => socket.destroy())
+    const decided = await decision
+    if (socket.destroyed) decided.release?.()
+    else this.carryTls(client, decided)
+  }
+
+  private attemptsOf(
+    { namedAddress: clientAddress }: Client,
+    { request, routeKey, release }: Decision,
+    timeoutMs = this.options.config().timeoutMs,
+  ): AttemptsOptions {
+    return { shared: this.options.shared, request, routeKey, clientAddress, timeoutMs, release }
+  }
+
+  private start(exchange: Exchange, client: Client, decision: Decision, upgrade?: string): void {
+    if (decision.errorResponse !== undefined) exchange.refuse(decision.errorResponse)
+    else exchange.start(this.options.routes.of(client, decision, upgrade))
+  }
+}
+
+/**
+ * Calls `goOn` with the decision, unless the request is over by then: the connection is closed, or
+ * the rest of the request was malformed.
+ */
+async function onceDecided(
+  asked: ClientRequest,
+  decision: Promise<Decision>,
+  goOn: (decided: Decision) => void,
+): Promise<void> {
+  let isOver = false
+  asked.begin({
+    clientDone: () => {
+      isOver = true
+    },
+    refuse: (errorResponse) => {
+      isOver = true
+      asked.refuse(errorResponse)
+    },
+  })
+  const decided = await decision
+  if (isOver) decided.release?.()
+  else goOn(decided)
 }

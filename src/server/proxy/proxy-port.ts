@@ -7,6 +7,7 @@ import { createSocketServer, type PortSecurity } from '../../net/edge/socket-ser
 import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
 import type { TurnFlush } from '../../net/loop/turn-flush.ts'
+import { type ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { adoptConnection, boundPort, listen } from '../../net/socket/listen.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'
@@ -16,19 +17,18 @@ import { ClientTimeouts } from '../edge/client-timeouts.ts'
 import type { EdgeSettings } from '../edge/edge-request.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
+import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { AttemptsShared, RetryLimit, UpstreamSource } from '../routing/attempts.ts'
 import type { AccessControl } from './access-control.ts'
 import { PinnedConnections } from './pinned-connections.ts'
-import { RequestDispatch, type DispatchParts } from './dispatch.ts'
+import { Dispatch } from './dispatch.ts'
 import { RequestIds } from '../edge/request-ids.ts'
 import { ProxyProtocol } from './proxy-protocol.ts'
 import { RefusedRequests } from './refused-requests.ts'
 import type { RequestTelemetry } from './request-telemetry.ts'
 import { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
-import { TcpRoute } from './tcp-route.ts'
 import { TlsPassthrough } from './tls-passthrough.ts'
-import { UpgradeDispatch } from './upgrade-dispatch.ts'
 
 export interface ProxyPortOptions {
   readonly config: ProxyConfig
@@ -39,6 +39,7 @@ export interface ProxyPortOptions {
   readonly tracer: AttemptsShared['tracer']
   readonly retryAllowance: RetryLimit
   readonly access: AccessControl
+  readonly policies: EndpointPolicies
   /** Decides which web pages may open TCP connections. */
   readonly origins: OriginCheck
   readonly telemetry: RequestTelemetry
@@ -55,8 +56,8 @@ export interface ProxyPortOptions {
  * The port that clients send requests to. It listens, applies the settings, and closes in order.
  * The requests go through its parts:
  *
- *     ClientConnections ─┬─ request ─▶ RequestDispatch ─▶ HttpExchange
- *                        └─ upgrade ─▶ UpgradeDispatch ─▶ UpgradeExchange, TcpRoute
+ *     connection ─▶ ProxyProtocol ─▶ TlsPassthrough ─┬▶ ClientConnections ─┬▶ Dispatch
+ *                                                    └── TLS of a service ─┘
  */
 export class ProxyPort {
   private config: ProxyConfig
@@ -66,9 +67,9 @@ export class ProxyPort {
   private readonly timeouts: ClientTimeouts
   private readonly pins: PinnedConnections
   private readonly routes: RequestRoutes
-  private readonly tcp: TcpRoute
-  private readonly requests: RequestDispatch
-  private readonly upgrades: UpgradeDispatch
+  /** Upgraded, TCP and TLS connections. */
+  private readonly spliced = new DisappearedClients<ClientConnection>()
+  private readonly dispatch: Dispatch
   private readonly passthrough: TlsPassthrough | undefined
   private readonly balancers: ProxyProtocol | undefined
   private readonly stopTicking: () => void
@@ -95,31 +96,23 @@ export class ProxyPort {
       { scheme: security ? 'https' : 'http', pins: this.pins, choices: options.choices },
       config,
     )
-    const parts = this.dispatchParts(refused)
-    this.tcp = new TcpRoute({
-      shared: parts.shared,
-      routes: this.routes,
-      origins: options.origins,
-      counters: options.tcpCounters,
-      flooded: (address) => guard.flooded(address),
-    })
-    this.requests = new RequestDispatch(parts, this.timeouts.slowBodies)
-    this.upgrades = new UpgradeDispatch({
-      ...parts,
-      tcp: this.tcp,
-      ordinary: (request) => this.requests.dispatch(request),
-    })
+    this.dispatch = this.createDispatch(refused)
     this.server = createSocketServer({
       security,
       handshakeMs: config.http.readHeaderTimeoutMs,
       http1: connections.acceptHttp1,
       http2: config.http2.enabled ? connections.acceptHttp2 : undefined,
     })
+    const headerMs = (): number => this.config.http.readHeaderTimeoutMs
     if (config.tls.passthrough !== 'off') {
-      this.passthrough = this.createPassthrough(parts)
+      this.passthrough = new TlsPassthrough({
+        dispatch: this.dispatch,
+        policies: options.policies,
+        hasCertificate: security !== undefined,
+        helloMs: headerMs,
+      })
       this.passthrough.attach(this.server)
     }
-    const headerMs = (): number => this.config.http.readHeaderTimeoutMs
     if (config.proxyProtocol) {
       const { metrics, logger } = options
       const { trustedProxies } = config
@@ -176,7 +169,10 @@ export class ProxyPort {
     this.leave()
     const { guard } = this.options
     const drained = connections.drain(server, () => guard.close())
-    await this.tcp.drain(drained.then(async () => guard.untilEmpty()))
+    this.spliced.start()
+    await drained
+    await guard.untilEmpty()
+    this.spliced.stop()
     this.timeouts.stop()
     this.stopTicking()
   }
@@ -186,19 +182,6 @@ export class ProxyPort {
     this.options.guard.close()
     this.connections.destroy()
     this.passthrough?.destroy()
-  }
-
-  private createPassthrough({ shared, access, routes }: DispatchParts): TlsPassthrough {
-    return new TlsPassthrough({
-      shared,
-      access,
-      routes,
-      hasCertificate: this.options.security !== undefined,
-      counters: this.options.tcpCounters,
-      connections: this.tcp.connections,
-      helloMs: () => this.config.http.readHeaderTimeoutMs,
-      timeoutMs: () => this.config.timeoutMs,
-    })
   }
 
   private edgeSettings(): EdgeSettings {
@@ -213,8 +196,8 @@ export class ProxyPort {
       turn,
       isLeaving: () => this.isLeaving,
       handler: {
-        request: (request) => this.requests.dispatch(request),
-        upgrade: (request) => this.upgrades.dispatch(request),
+        request: (request) => this.dispatch.request(request),
+        upgrade: (request) => this.dispatch.upgrade(request),
         malformed: (request) => refused.malformed(request),
         malformedHttp2: (socket) => refused.malformedHttp2(socket),
         late: (socket) => refused.late(socket),
@@ -225,9 +208,9 @@ export class ProxyPort {
     })
   }
 
-  private dispatchParts(refused: RefusedRequests): DispatchParts {
+  private createDispatch(refused: RefusedRequests): Dispatch {
     const { upstreams, retryAllowance, telemetry, tracer, access, guard } = this.options
-    return {
+    return new Dispatch({
       shared: {
         upstreams,
         retryAllowance,
@@ -241,8 +224,12 @@ export class ProxyPort {
       refused,
       edge: () => this.edge,
       guard,
+      origins: this.options.origins,
+      slowBodies: this.timeouts.slowBodies,
+      counters: this.options.tcpCounters,
+      connections: this.spliced,
       config: () => this.config,
       isLeaving: () => this.isLeaving,
-    }
+    })
   }
 }

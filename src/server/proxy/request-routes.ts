@@ -1,14 +1,13 @@
 import type { Socket } from 'node:net'
-import type { RouteKey } from '../../cluster/route-key.ts'
-import { fieldValue, type Fields } from '../../http/fields.ts'
+import { fieldValue, isField, type Fields } from '../../http/fields.ts'
 import { NetworkSet } from '../../net/limits/network-set.ts'
-import { peerAddress } from '../../net/socket/peer-address.ts'
+import { peerAddress, proxyHeaderFor } from '../../net/socket/peer-address.ts'
 import type { ListenerChoice } from '../balancing/listener-choice.ts'
 import type { ListenerChoices } from '../balancing/listener-choices.ts'
 import { withoutMcpTag } from '../balancing/session-fields.ts'
-import { forwardedHead, type ClientInfo } from '../edge/forwarded-head.ts'
+import { forwardedHead } from '../edge/forwarded-head.ts'
 import type { Route } from '../routing/attempts.ts'
-import { clientAddress, type Allowed } from './access-control.ts'
+import type { Allowed, Client } from './access-control.ts'
 import type { PinnedConnections } from './pinned-connections.ts'
 import type { ProxyConfig } from './settings.ts'
 
@@ -21,19 +20,18 @@ export interface RequestRoutesOptions {
   readonly choices: ListenerChoices
 }
 
-/** Makes the route of each request: its endpoint, and the head that the upstream receives. */
+/** An IPv6 address with a zone and a port. A longer text is no address. */
+const ADDRESS_CHARACTERS_MAX = 64
+
+/** Finds out who sent a request, and makes its route: where it goes, and with which head. */
 export class RequestRoutes {
-  private readonly scheme: 'http' | 'https'
-  private readonly pins: PinnedConnections
-  private readonly choices: ListenerChoices
+  private readonly options: RequestRoutesOptions
   private forwarded: ProxyConfig['forwarded']
   /** The load balancers whose word about a client counts. */
-  trusted: NetworkSet
+  private trusted: NetworkSet
 
-  constructor({ scheme, pins, choices }: RequestRoutesOptions, settings: RouteSettings) {
-    this.scheme = scheme
-    this.pins = pins
-    this.choices = choices
+  constructor(options: RequestRoutesOptions, settings: RouteSettings) {
+    this.options = options
     this.forwarded = settings.forwarded
     this.trusted = new NetworkSet(settings.trustedProxies)
   }
@@ -43,55 +41,60 @@ export class RequestRoutes {
     this.trusted = new NetworkSet(settings.trustedProxies)
   }
 
-  /** The client's address, as a trusted proxy names it. */
-  clientOf(socket: Socket, fields: Readonly<Fields>): string {
-    const peer = peerAddress(socket)
-    return this.trusted.includes(peer) ? clientAddress(fields, peer) : peer
-  }
-
-  /** The choice of the request's listener; undefined when any upstream may have it. */
-  choiceOf(
-    socket: Socket,
-    routeKey: RouteKey,
-    fields: Readonly<Fields>,
-  ): ListenerChoice | undefined {
-    return this.choices.of(routeKey, {
-      fields,
-      clientAddress: () => this.clientOf(socket, fields),
-      isSecure: () => this.isSecure(socket, fields),
-    })
+  clientOf(socket: Socket, fields: Readonly<Fields>): Client {
+    const { scheme } = this.options
+    const address = peerAddress(socket)
+    const isProxy = this.trusted.includes(address)
+    const namedAddress = isProxy ? lastForwardedFor(fields, address) : address
+    const namedScheme = isProxy ? fieldValue(fields, 'x-forwarded-proto') : undefined
+    const isSecure = (namedScheme ?? scheme) === 'https'
+    return { socket, address, scheme, isProxy, forwarded: this.forwarded, namedAddress, isSecure }
   }
 
   /** `upgrade` is the protocol that the request asks for. */
-  of(socket: Socket, { request, routeKey, rate }: Allowed, upgrade?: string): Route {
-    const peer = peerAddress(socket)
-    const client: ClientInfo = {
-      address: peer,
-      scheme: this.scheme,
-      isProxy: this.trusted.includes(peer),
-      forwarded: this.forwarded,
-    }
-    const { fields, protocol } = request
-    const choice = this.choiceOf(socket, routeKey, fields)
-    const isTagged = choice?.isBound === true
-    const forwarded = isTagged ? { ...request, fields: withoutMcpTag(fields) } : request
+  of(client: Client, allowed: Allowed, upgrade: string | undefined): Route {
+    const { pins, choices } = this.options
+    const { request, routeKey, policy, rate } = allowed
+    const { fields, protocol, isTcp } = request
+    const { socket } = client
+    const choice = policy.balancing && choices.of(routeKey, policy.balancing, fields, client)
+    const sent = choice?.isBound === true ? { ...request, fields: withoutMcpTag(fields) } : request
     const mayBind = upgrade === undefined && protocol !== 'HTTP/2.0'
     return {
       routeKey,
-      clientAddress: peer,
-      kind: 'request',
+      clientAddress: client.address,
+      kind: isTcp ? 'connection' : 'request',
+      proxyHeader: isTcp ? proxyHeaderFor(socket) : undefined,
       triedNodes: new Set(),
       healthyOnly: false,
-      pinning: this.pins.of({ socket, mayBind, fields, client, routeKey }),
+      pinning: isTcp ? undefined : pins.of({ socket, mayBind, fields, client, routeKey }),
       choice,
-      head: forwardedHead(forwarded, client, upgrade),
+      head: isTcp ? '' : forwardedHead(sent, client, upgrade),
       rate,
+      responseHook: responseHookOf(allowed, choice),
     }
   }
+}
 
-  /** Whether the client speaks TLS, to this node or to a trusted proxy in front of it. */
-  private isSecure(socket: Socket, fields: Readonly<Fields>): boolean {
-    if (!this.trusted.includes(peerAddress(socket))) return this.scheme === 'https'
-    return (fieldValue(fields, 'x-forwarded-proto') ?? this.scheme) === 'https'
+/** Filters see the response with the cookie or the session id that leads back to its listener. */
+function responseHookOf(
+  { policy, filtered }: Allowed,
+  choice: ListenerChoice | undefined,
+): Route['responseHook'] {
+  if (filtered === undefined) return choice && ((fields) => choice.marked(fields))
+  return (received, status) =>
+    policy.filters.reduce(
+      (fields, filter) => filter.response?.(fields, status, filtered) ?? fields,
+      choice?.marked(received) ?? received,
+    )
+}
+
+/** The last address of X-Forwarded-For: the client that connected to the load balancer. */
+function lastForwardedFor(fields: Readonly<Fields>, proxyAddress: string): string {
+  let last = ''
+  for (let i = 0; i < fields.length; i += 2) {
+    if (isField(fields[i] as string, 'x-forwarded-for')) last = fields[i + 1] as string
   }
+  const client = last.slice(last.lastIndexOf(',') + 1).trim()
+  return client === '' || client.length > ADDRESS_CHARACTERS_MAX ? proxyAddress : client
 }

@@ -1,7 +1,6 @@
 import { NODE_TIMEOUT_MS } from '../../http1/response-timeout.ts'
 import { bytes, duration, flag, integer } from '../../config/schema/number-fields.ts'
-import { section } from '../../config/schema/section.ts'
-import type { ConfigOf } from '../../config/schema/section.ts'
+import { section, type ConfigOf } from '../../config/schema/section.ts'
 import { address, choice, url } from '../../config/schema/text-fields.ts'
 import { FIELDS_MAX } from '../../http1/head/field-lines.ts'
 import { accessLogSection } from '../../log/access-log-settings.ts'

@@ -1,29 +1,18 @@
 import type { Server, Socket } from 'node:net'
 import { type ClientHello, ClientHelloReader } from '../../first-bytes/client-hello.ts'
-import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { addFirstStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
-import { peerAddress, proxyHeaderFor } from '../../net/socket/peer-address.ts'
-import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { type EdgeRequest, endpointOfHost } from '../edge/edge-request.ts'
-import { TlsExchange } from '../exchange/tls-exchange.ts'
-import type { AttemptsShared } from '../routing/attempts.ts'
-import type { AccessControl, Decision } from './access-control.ts'
-import type { RequestRoutes } from './request-routes.ts'
+import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
+import type { Dispatch } from './dispatch.ts'
 
 export interface TlsPassthroughOptions {
-  readonly shared: AttemptsShared
-  readonly access: Pick<AccessControl, 'decideTls' | 'hasTlsEndpoints'>
-  readonly routes: Pick<RequestRoutes, 'choiceOf'>
+  readonly dispatch: Dispatch
+  readonly policies: EndpointPolicies
   /** Whether the port speaks TLS itself; otherwise it speaks HTTP in clear text. */
   readonly hasCertificate: boolean
-  readonly counters: ConnectionCounters
-  /** The TCP connections of the port, for its shutdown. */
-  readonly connections: DisappearedClients<ClientConnection>
   /** How long a ClientHello may take. */
   readonly helloMs: () => number
-  /** How long the search for an upstream may take; 0 is no limit. */
-  readonly timeoutMs: () => number
 }
 
 /** The name is unknown, and this port has no certificate for it. */
@@ -37,7 +26,7 @@ const UNKNOWN_NAME: ErrorResponse = {
  * Carries TLS connections to endpoints whose services have the certificate (`piko agent tls`). The
  * ClientHello names the endpoint; all others go on to the server of the port, with every byte.
  *
- *     connection ─▶ ClientHello ─┬─ shop.example.com ───▶ TlsExchange ─▶ the service
+ *     connection ─▶ ClientHello ─┬─ shop.example.com ───▶ Dispatch ─▶ the service
  *                        │       └─ another name, none ─▶ TLS of this port, or an alert without it
  *                        └─ something else ─────────────▶ the server of this port
  */
@@ -62,8 +51,8 @@ export class TlsPassthrough {
   }
 
   private accept(socket: Socket, next: () => void): void {
-    const { access, hasCertificate, helloMs } = this.options
-    if (hasCertificate && !access.hasTlsEndpoints) return next()
+    const { policies, hasCertificate, helloMs } = this.options
+    if (hasCertificate && !policies.hasTlsEndpoints) return next()
     const reader = new ClientHelloReader()
     let hello: ClientHello
     let isDecided = false
@@ -75,9 +64,7 @@ export class TlsPassthrough {
       },
       done: () => {
         isDecided = true
-        const decision = hello?.kind === 'hello' ? this.decide(hello.serverName) : undefined
-        if (decision === undefined) next()
-        else this.carry(socket, decision)
+        if (hello?.kind !== 'hello' || !this.carry(socket, hello.serverName)) next()
       },
     })
     if (!isDecided) this.watch(socket)
@@ -89,55 +76,15 @@ export class TlsPassthrough {
     socket.once('close', () => this.sockets.delete(socket))
   }
 
-  /** Undefined: the TLS of this port serves the connection. */
-  private decide(host = ''): Decision | undefined {
-    const { access, hasCertificate } = this.options
-    const request = tlsRequest(host)
-    const decision = access.decideTls(request)
-    if (decision !== undefined || hasCertificate) return decision
-    return { request, errorResponse: UNKNOWN_NAME }
-  }
-
-  private carry(socket: Socket, decision: Decision): void {
-    const { shared, routes, counters, connections, timeoutMs } = this.options
-    const clientAddress = peerAddress(socket)
-    socket.allowHalfOpen = true
+  /** False: the TLS of this port serves the connection. */
+  private carry(socket: Socket, host = ''): boolean {
+    const { dispatch, hasCertificate } = this.options
+    const otherwise = hasCertificate ? undefined : UNKNOWN_NAME
+    if (!dispatch.tls(socket, tlsRequest(host), otherwise)) return false
     this.watch(socket)
     this.connectionCount += 1
-    let isOpen = false
-    const exchange = new TlsExchange(socket, {
-      shared,
-      request: decision.request,
-      clientAddress,
-      timeoutMs: timeoutMs(),
-      routeKey: decision.routeKey,
-      release: decision.release,
-      early: socket.read() as Buffer,
-      connected: (connected) => {
-        isOpen = true
-        counters.opened(connected)
-        connections.add(connected)
-      },
-      closed: (closed) => {
-        this.connectionCount -= 1
-        if (!isOpen) return
-        counters.closed(closed)
-        connections.remove(closed)
-      },
-    })
-    if (decision.errorResponse !== undefined) return exchange.refuse(decision.errorResponse)
-    exchange.start({
-      routeKey: decision.routeKey,
-      clientAddress,
-      kind: 'connection',
-      proxyHeader: proxyHeaderFor(socket),
-      triedNodes: new Set(),
-      healthyOnly: false,
-      pinning: undefined,
-      choice: routes.choiceOf(socket, decision.routeKey, []),
-      head: '',
-      rate: decision.rate,
-    })
+    socket.once('close', () => (this.connectionCount -= 1))
+    return true
   }
 }
 

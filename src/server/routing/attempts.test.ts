@@ -14,6 +14,8 @@ import { ByteRate } from '../upstreams/rate-limiter.ts'
 import { Attempts, type Route } from './attempts.ts'
 import type { ClientExchange } from './client-exchange.ts'
 
+const OK = { minorVersion: 1, status: 200, reason: 'OK', fields: [] } as const
+
 const TIMEOUT_MS = 10_000
 const HEAD = 'GET / HTTP/1.1\r\nHost: e\r\n\r\n'
 
@@ -383,7 +385,7 @@ describe('deadline', () => {
 
   test('Attempts: a response that has begun may take for ever', () => {
     const { port, exchange, attempts } = started([fakeUpstream()])
-    attempts.responding()
+    attempts.responding(OK)
     attempts.renewDeadline()
     vi.advanceTimersByTime(100 * TIMEOUT_MS)
     expect(exchange.calls).toEqual([])
@@ -428,7 +430,7 @@ describe('end', () => {
   test('Attempts: a client that leaves behind its whole response is none that broke off', () => {
     const upstream = fakeUpstream()
     const { port, exchange, attempts } = started([upstream])
-    attempts.responding()
+    attempts.responding(OK)
     exchange.status = 200
     attempts.done()
     attempts.close()
@@ -440,7 +442,7 @@ describe('end', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { port, exchange, attempts } = started([first, second])
     attempts.received()
-    attempts.responding()
+    attempts.responding(OK)
     exchange.status = 200
     first.stream.fail('refused')
     expect(exchange.calls).toEqual(['broken off'])
@@ -453,7 +455,7 @@ describe('end', () => {
 
   test('Attempts: another reason to break a response off is named', () => {
     const { port, attempts } = started([fakeUpstream()])
-    attempts.responding()
+    attempts.responding(OK)
     attempts.refuse({ status: 400, error: 'malformed chunk', kind: 'request' })
     attempts.close()
     expect(port.outcomes).toMatchObject([{ reason: 'malformed chunk' }])
@@ -462,7 +464,7 @@ describe('end', () => {
   test('Attempts: a request that is over is neither refused nor sent again', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { exchange, attempts } = started([first, second])
-    attempts.responding()
+    attempts.responding(OK)
     attempts.done()
     attempts.refuse({ status: 502, error: 'late', kind: 'gateway' })
     first.stream.fail('refused')

@@ -1,6 +1,9 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { UNKNOWN_CLIENT } from '../../first-bytes/proxy-header.ts'
+import type { Fields } from '../../http/fields.ts'
+import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { isIdempotent } from '../../http/idempotent.ts'
+import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import {
   CLIENT_CLOSED,
   ERROR_RESPONSES,
@@ -21,7 +24,7 @@ import { PacedUpstream } from '../upstreams/paced-upstream.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import type { ClientExchange, RequestObserver, Outcome } from './client-exchange.ts'
-import { lostStream } from './failure.ts'
+import { lateResponse, lostStream } from './failure.ts'
 import type { BalancedSearch } from './listener-router.ts'
 import type { RequestTrace, RequestTracer } from './request-trace.ts'
 
@@ -57,7 +60,7 @@ export interface AttemptsShared {
   readonly upstreams: UpstreamSource
   readonly retryAllowance: RetryLimit
   readonly telemetry: RequestObserver
-  /** Those that wait for the beginning of a response, and not for ever. */
+  /** The requests that wait for the beginning of a response, and not for ever. */
   readonly waiting: InFlightSet<Attempts>
   /** Whether clients get the reason of a failure, and not its kind only. */
   readonly showsDetail?: () => boolean
@@ -84,6 +87,8 @@ export interface Route extends BalancedSearch {
   readonly head: string
   /** Limits the request's bytes; undefined without a limit. */
   readonly rate: ByteRate | undefined
+  /** Changes the fields of the service's response on their way to the client. */
+  readonly responseHook: ((fields: Fields, status: number) => Fields) | undefined
   /** Of a request that is recorded. */
   trace?: RequestTrace
 }
@@ -182,10 +187,12 @@ export class Attempts implements Timed {
     if (this.state === 'waiting') this.state = 'received'
   }
 
-  /** The response goes out to the client. */
-  responding(): void {
+  /** The response goes out to the client. Returns the fields that the client gets. */
+  responding(head: ResponseHead): Fields {
     this.stopDeadline()
     this.state = 'responding'
+    const fields = withoutHopByHop(head.fields)
+    return this.route?.responseHook?.(fields, head.status) ?? fields
   }
 
   /** The client has its whole response, or its connection. */
@@ -221,7 +228,8 @@ export class Attempts implements Timed {
   /** The stream was reset: tries another upstream if that is allowed. */
   failed(error: YamuxError): void {
     if (this.isOver) return
-    if (this.state === 'waiting' && this.maySendAgain(error) && this.exchange.rewind()) {
+    const mayRetry = this.state === 'waiting' && this.maySendAgain(error)
+    if (mayRetry && this.exchange.rewind?.() !== false) {
       this.stream = undefined
       this.state = 'searching'
       this.trace?.failed(describeError(error))
@@ -235,13 +243,14 @@ export class Attempts implements Timed {
     if (this.isOver) return
     const hasBegun = this.state === 'responding'
     this.done()
-    const { error, detail, cause = 'refused' } = errorResponse
+    const { status, error, detail, cause = 'refused' } = errorResponse
     const isBroken = hasBegun && error === ERROR_RESPONSES.unreachable.error
     const text = isBroken ? UPSTREAM_BROKE_OFF : error
-    this.cause = cause
+    // A filter's redirect or page is no error.
+    this.cause = status < 400 ? undefined : cause
     this.reason = detail === undefined ? text : `${text}: ${detail}`
     this.stream?.reset(this.reason)
-    if (hasBegun) return this.exchange.breakOff()
+    if (hasBegun) return this.exchange.breakOff?.()
     const { shared, request } = this.options
     this.exchange.sendErrorResponse({
       ...errorResponse,
@@ -267,7 +276,7 @@ export class Attempts implements Timed {
       return
     }
     this.options.shared.waiting.remove(this)
-    this.exchange.expired()
+    if (this.exchange.expired?.() !== true) this.refuse(lateResponse(this.options.timeoutMs))
   }
 
   private get trace(): RequestTrace | undefined {

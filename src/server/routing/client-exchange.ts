@@ -14,15 +14,17 @@ export interface ClientExchange extends StreamHandler {
   begin(stream: Stream, head: string, upstream: Upstream): void
   /**
    * The stream is lost. Waits for the next `begin`, which starts with the first byte again; false
-   * when not all of the request is kept.
+   * when not all of the request is kept. Without it, the request is always sent again whole.
    */
-  rewind(): boolean
-  /** No response began in time. */
-  expired(): void
+  rewind?(): boolean
+  /**
+   * No response began in time. True: the client is to blame, and the exchange has dealt with it.
+   */
+  expired?(): boolean
   /** Sends the client a response of Piko's own; no other has begun. */
   sendErrorResponse(errorResponse: ErrorResponse): void
   /** Ends the response that has begun so that the client cannot take it for a whole one. */
-  breakOff(): void
+  breakOff?(): void
 
   /** Of the response that the client was sent; 0 without one. */
   readonly status: number
@@ -52,7 +54,7 @@ export interface Outcome {
   readonly reason: string | undefined
   /** Of a request that is recorded. */
   readonly traceId?: string | undefined
-  /** The same for the metrics. */
+  /** The `reason` as a label of the metrics. */
   readonly cause: ErrorCause | undefined
 }
 

@@ -57,7 +57,7 @@ function search(
     routeKey: E,
     mode,
     keyHash: undefined,
-    isSecure: () => false,
+    isSecure: false,
     tags: TAGS,
     isMeant,
   }

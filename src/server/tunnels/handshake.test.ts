@@ -7,7 +7,7 @@ import type { RefusalReason } from '../../auth/denial.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
-import { BlockedEndpoints } from '../policy/blocked-endpoints.ts'
+import { blockFilter } from '../features/blocks/block-filter.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
 import { AgentAnnouncements } from './agent-announcements.ts'
 import { Handshake, type Authorized, type Registration } from './handshake.ts'
@@ -61,15 +61,14 @@ class World {
       this.exceeded.push(`${tenantId} ${limit}`)
     }
     const tenant = { id: 'acme', limits: TENANT_LIMITS }
-    const blocked = new BlockedEndpoints()
-    blocked.set(asRouteKey('blocked'), Number.POSITIVE_INFINITY)
+    const block = blockFilter(Number.POSITIVE_INFINITY)
     this.handshake = new Handshake({
       gate: this.gate({ grant: undefined, tenantId: '', field: undefined, ...identity }),
       origins: { refusal: () => options.foreignOrigin } as unknown as OriginCheck,
       quotas: new TenantQuotas([tenant as never], exceeded),
       tenantNamespaces: options.tenantNamespaces ?? true,
       tenantHosts: new Map([['acme', ['app.customer.com']]]),
-      blocked,
+      policies: { listenerRefusal: (key) => (key === 'blocked' ? block.listener?.() : undefined) },
       placement: new Placement('n1', () => options.liveNodes ?? 1),
       tunnels: tunnels as unknown as TunnelSet,
       limits: this.limits,
@@ -284,5 +283,5 @@ test('Handshake: a tenant has as many endpoints and tunnels as it may', async ()
 
 test('Handshake: the listener of a blocked endpoint is told to try again', async () => {
   const refusal = await new World().register('/piko/v1/upstream/blocked')
-  expect(refusal).toEqual({ status: 503, error: 'endpoint is blocked' })
+  expect(refusal).toEqual({ status: 503, error: 'endpoint is blocked', kind: 'request' })
 })

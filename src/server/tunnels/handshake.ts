@@ -11,7 +11,7 @@ import { requestViolation } from '../../http/request-rules.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
-import type { BlockedEndpoints } from '../policy/blocked-endpoints.ts'
+import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import { endpointIdError, routeKeyOf } from '../tenants/route-key.ts'
 import { movesFirst, type AgentAnnouncements } from './agent-announcements.ts'
@@ -27,8 +27,6 @@ export const FIELDS_MAX = 1_000
 
 /** The route that listeners register at, and the protocol's first name for it. */
 const LISTENER_ROUTE = /^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\/([^/?]+)(?:\?.*)?$/
-
-const BLOCKED: UpstreamError = { status: 503, error: 'endpoint is blocked' }
 
 /** A listener that may register for the endpoint. */
 export interface Authorized {
@@ -70,8 +68,7 @@ export interface HandshakeOptions {
   readonly tenantNamespaces: boolean
   /** The hosts that the listeners of each tenant may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
-  /** Endpoints that operators took out of service. */
-  readonly blocked: BlockedEndpoints
+  readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
   readonly placement: Placement
   readonly tunnels: TunnelSet
   readonly limits: TunnelLimits
@@ -128,7 +125,7 @@ export class Handshake {
     return whenKnown(this.admit(credentials, endpointId, hosts), (authorized) => {
       if ('error' in authorized) return authorized
       if (authorized.identity.tenantId !== tenantId) return DENIALS['unknown-tenant']
-      return this.options.blocked.has(routeKey) ? BLOCKED : this.tokenOf(authorized.identity)
+      return this.options.policies.listenerRefusal(routeKey) ?? this.tokenOf(authorized.identity)
     })
   }
 
@@ -160,15 +157,15 @@ export class Handshake {
     request: IncomingMessage,
     { endpointId, hosts, identity }: Authorized,
   ): Registration | UpstreamError {
-    const { placement, limits, announcements, quotas, blocked } = this.options
+    const { placement, limits, announcements, quotas, policies } = this.options
     const { tenantId } = identity
     const clientIp = peerAddress(request.socket)
     const about = { 'endpoint-id': endpointId, 'client-ip': clientIp }
     const agent = announcements.read(request.headers, about)
     const routeKey = routeKeyOf(this.namespaceOf(tenantId), endpointId)
     placement.dialled(request.headers)
-    // Its agent goes on trying, so that it is back soon after the block ends.
-    if (blocked.has(routeKey)) return BLOCKED
+    const filtered = policies.listenerRefusal(routeKey)
+    if (filtered !== undefined) return filtered
     const elsewhere = this.whyElsewhere(request, routeKey, agent)
     if (elsewhere !== undefined) {
       const fields = placement.elsewhereFields(this.isLeaving)

@@ -3,7 +3,6 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { RevokedTokens } from '../../auth/revoked-tokens.ts'
-import { BlockedEndpoints } from '../policy/blocked-endpoints.ts'
 import { PortGate } from '../../auth/port-gate.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
@@ -73,7 +72,7 @@ class World {
       registry,
       runtime: new MuxShared(),
       gate,
-      blocked: new BlockedEndpoints(),
+      policies: { listenerRefusal: () => undefined },
       origins: new OriginCheck({
         allowed: [],
         setting: 'upstream.allowed_origins',

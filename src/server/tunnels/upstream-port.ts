@@ -29,7 +29,7 @@ import type { HeldBudget } from '../../yamux/config.ts'
 import type { NewEvent } from '../events/event.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
-import type { BlockedEndpoints } from '../policy/blocked-endpoints.ts'
+import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { AgentAnnouncements, noticeTo } from './agent-announcements.ts'
@@ -64,8 +64,7 @@ export interface UpstreamPortOptions {
   readonly tenantNamespaces: boolean
   /** How long requests may go on after the token of their tunnel has expired. */
   readonly graceMs: number
-  /** Endpoints that operators took out of service. */
-  readonly blocked: BlockedEndpoints
+  readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
   readonly placement: Placement
   readonly caseVariants: CaseVariants
   readonly claimedHosts: ClaimedHosts

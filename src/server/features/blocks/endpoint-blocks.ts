@@ -1,4 +1,4 @@
-import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
+import { asRouteKey } from '../../../cluster/route-key.ts'
 import type {
   BlockDocument,
   BlockedDocument,
@@ -8,7 +8,8 @@ import type {
 } from './block-operations.ts'
 import type { EndpointName } from '../presence/endpoint-operations.ts'
 import { ApiError } from '../../admin/api/operation.ts'
-import type { BlockedEndpoints } from '../../policy/blocked-endpoints.ts'
+import type { EndpointPolicies } from '../../policy/endpoint-policy.ts'
+import { blockFilter } from './block-filter.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { EndpointKeys } from '../../admin/api/endpoint-keys.ts'
 import type { SharedRecord } from '../../records/record.ts'
@@ -17,8 +18,7 @@ import { writeRecord } from '../../admin/api/write-record.ts'
 
 export interface EndpointBlocksOptions {
   readonly records: RecordStore
-  /** The blocks that the ports of this node look at. */
-  readonly blocked: BlockedEndpoints
+  readonly policies: EndpointPolicies
   /** Ends the tunnels of this node whose listeners it would refuse now. */
   readonly endRefused: () => void
   readonly keys: EndpointKeys
@@ -30,8 +30,15 @@ export class EndpointBlocks {
 
   constructor(options: EndpointBlocksOptions) {
     this.options = options
-    options.records.onChange((kind, key) => {
-      if (kind === 'block') this.enforce(asRouteKey(key))
+    const { records, policies, endRefused } = options
+    policies.add((routeKey) => {
+      const block = records.get('block', routeKey)
+      return block && blockFilter(block.expiresAtMs ?? Number.POSITIVE_INFINITY)
+    })
+    records.onChange((kind, key) => {
+      if (kind !== 'block') return
+      policies.changed(asRouteKey(key))
+      endRefused()
     })
   }
 
@@ -61,14 +68,6 @@ export class EndpointBlocks {
     const routeKey = keys.of(name)
     if (records.get('block', routeKey) === undefined) return undefined
     return writeRecord(records, () => records.delete('block', routeKey))
-  }
-
-  private enforce(routeKey: RouteKey): void {
-    const { records, blocked, endRefused } = this.options
-    const block = records.get('block', routeKey)
-    if (block === undefined) return blocked.delete(routeKey)
-    blocked.set(routeKey, block.expiresAtMs ?? Number.POSITIVE_INFINITY)
-    return endRefused()
   }
 }
 

@@ -8,7 +8,7 @@ import {
 } from '../../../test/support/fake-upstream.ts'
 import type { TransportHandler } from '../../mux/transport.ts'
 import type { MessageTransport } from '../../websocket/message-transport.ts'
-import { TcpExchange } from './tcp-exchange.ts'
+import { ConnectionExchange } from './connection-exchange.ts'
 
 const TIMEOUT_MS = 10_000
 
@@ -61,27 +61,34 @@ function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | un
     endpointId: 'e',
     fields: [],
   }
-  const exchange = new TcpExchange(client.asSocket, {
-    shared: port,
-    request: { ...request, isNamedByHost: false, isTcp: true, body: 'none' },
-    timeoutMs: TIMEOUT_MS,
-    release: () => events.push('release'),
-    early: Buffer.from(early),
-    halfCloses: true,
-    accept: ({ early: bytes, halfCloses }, opened) => {
-      events.push(`accept ${bytes.toString()}${halfCloses ? '' : 'without half-close'}`)
-      if (!isGone) opened(transport)
+  const exchange = new ConnectionExchange(
+    client.asSocket,
+    {
+      shared: port,
+      request: { ...request, isNamedByHost: false, isTcp: true, body: 'none' },
+      timeoutMs: TIMEOUT_MS,
+      release: () => events.push('release'),
     },
-    connected: () => events.push('connected'),
-    flooded: () => events.push('flooded'),
-    closed: () => events.push('closed'),
-  })
+    {
+      early: Buffer.from(early),
+      webSocket: {
+        halfCloses: true,
+        accept: (bytes, halfCloses, opened) => {
+          events.push(`accept ${bytes.toString()}${halfCloses ? '' : 'without half-close'}`)
+          if (!isGone) opened(transport)
+        },
+        flooded: () => events.push('flooded'),
+      },
+      counters: { opened: () => events.push('connected'), closed: () => events.push('closed') },
+      connections: { add: () => {}, remove: () => {} },
+    },
+  )
   client.once('close', () => exchange.clientDone())
   exchange.start(routeTo('', { kind: 'connection' }))
   return { port, client, upstream, exchange, transport, events }
 }
 
-test('TcpExchange: the client is connected when an upstream has taken the stream', async () => {
+test('TCP: the client is connected when an upstream has taken the stream', async () => {
   const { upstream, events, exchange, client } = asked({ early: 'first' })
   expect(upstream.stream.calls).toEqual(['open'])
   expect(events).toEqual([])
@@ -93,7 +100,7 @@ test('TcpExchange: the client is connected when an upstream has taken the stream
   expect(client.keepAliveMs).toBeGreaterThan(0)
 })
 
-test('TcpExchange: an upstream that confirms connects the client when it has', () => {
+test('TCP: an upstream that confirms connects the client when it has', () => {
   const { upstream, events } = asked({}, fakeUpstream({ confirms: true }))
   upstream.stream.opened()
   expect(events).toEqual([])
@@ -101,7 +108,7 @@ test('TcpExchange: an upstream that confirms connects the client when it has', (
   expect(events).toEqual(['accept ', 'connected'])
 })
 
-test('TcpExchange: bytes of the service connect the client as well, and are its first', () => {
+test('TCP: bytes of the service connect the client as well, and are its first', () => {
   const { upstream, events, transport, exchange } = asked({}, fakeUpstream({ confirms: true }))
   upstream.stream.send('220 ready')
   expect(events).toEqual(['accept ', 'connected'])
@@ -112,7 +119,7 @@ test('TcpExchange: bytes of the service connect the client as well, and are its 
   expect(events).toHaveLength(2)
 })
 
-test('TcpExchange: bytes pass both ways, and the account has their numbers', async () => {
+test('TCP: bytes pass both ways, and the account has their numbers', async () => {
   const { port, upstream, transport, exchange, events, client } = asked()
   upstream.stream.opened()
   transport.handler?.bytes(Buffer.from('hello'))
@@ -128,7 +135,7 @@ test('TcpExchange: bytes pass both ways, and the account has their numbers', asy
   ])
 })
 
-test('TcpExchange: the end of one direction leaves the other open', () => {
+test('TCP: the end of one direction leaves the other open', () => {
   const { upstream, transport, exchange } = asked()
   upstream.stream.opened()
   upstream.stream.sendEnd()
@@ -143,7 +150,7 @@ test('TcpExchange: the end of one direction leaves the other open', () => {
   expect(transport.closeCode).toBe(1_000)
 })
 
-test('TcpExchange: an upstream without half-close ends both directions', () => {
+test('TCP: an upstream without half-close ends both directions', () => {
   const { upstream, transport, events } = asked({}, fakeUpstream({ halfCloses: false }))
   upstream.stream.opened()
   expect(events).toEqual(['accept without half-close', 'connected'])
@@ -151,14 +158,14 @@ test('TcpExchange: an upstream without half-close ends both directions', () => {
   expect(transport.closeCode).toBe(1_000)
 })
 
-test('TcpExchange: a stream that is lost is a reset of the client', () => {
+test('TCP: a stream that is lost is a reset of the client', () => {
   const { upstream, transport } = asked()
   upstream.stream.opened()
   upstream.stream.fail('reset')
   expect(transport.closeCode).toBe(4_001)
 })
 
-test('TcpExchange: an upstream that does not reach its service gives way to another', () => {
+test('TCP: an upstream that does not reach its service gives way to another', () => {
   const [first, second] = [fakeUpstream({ confirms: true }), fakeUpstream()]
   const { port, events } = asked({}, first, second)
   first.stream.opened()
@@ -169,7 +176,7 @@ test('TcpExchange: an upstream that does not reach its service gives way to anot
   expect(events).toEqual(['accept ', 'connected'])
 })
 
-test('TcpExchange: a connection that no upstream takes is a 502', async () => {
+test('TCP: a connection that no upstream takes is a 502', async () => {
   const { port, client, upstream, events } = asked({}, fakeUpstream(), undefined)
   upstream.stream.fail('declined')
   await settled()
@@ -183,7 +190,7 @@ test('TcpExchange: a connection that no upstream takes is a 502', async () => {
   ])
 })
 
-test('TcpExchange: no connection in time is a 504; one that stands has no limit', async () => {
+test('TCP: no connection in time is a 504; one that stands has no limit', async () => {
   const late = asked()
   vi.advanceTimersByTime(TIMEOUT_MS + 200)
   await settled()
@@ -195,7 +202,7 @@ test('TcpExchange: no connection in time is a 504; one that stands has no limit'
   expect(connected.transport.closeCode).toBeUndefined()
 })
 
-test('TcpExchange: a client that leaves before its connection resets the stream', async () => {
+test('TCP: a client that leaves before its connection resets the stream', async () => {
   const { port, client, upstream } = asked()
   client.receiveEnd()
   await settled()
@@ -203,7 +210,7 @@ test('TcpExchange: a client that leaves before its connection resets the stream'
   expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
 })
 
-test('TcpExchange: a client that left as its service was reached counts as gone', async () => {
+test('TCP: a client that left as its service was reached counts as gone', async () => {
   const { port, client, upstream, events } = asked({ isGone: true })
   upstream.stream.opened()
   expect(upstream.stream.calls).toEqual(['open', 'reset'])
@@ -213,7 +220,7 @@ test('TcpExchange: a client that left as its service was reached counts as gone'
   expect(port.outcomes).toMatchObject([{ status: 499, reason: 'client closed' }])
 })
 
-test('TcpExchange: a stop breaks the connection off, and the service gets what was sent', () => {
+test('TCP: a stop breaks the connection off, and the service gets what was sent', () => {
   const { upstream, transport, exchange } = asked()
   upstream.stream.opened()
   exchange.disappear()
@@ -221,7 +228,7 @@ test('TcpExchange: a stop breaks the connection off, and the service gets what w
   expect(transport.closeCode).toBe(4_001)
 })
 
-test('TcpExchange: a connection that is refused before its search is closed', async () => {
+test('TCP: a connection that is refused before its search is closed', async () => {
   const { client, exchange, upstream } = asked({}, fakeUpstream({ confirms: true }))
   exchange.refuse({ status: 400, error: 'malformed', kind: 'request' })
   upstream.stream.confirmed()

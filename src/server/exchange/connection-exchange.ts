@@ -1,0 +1,201 @@
+import type { Socket } from 'node:net'
+import type { ConnectionCounters, CountedConnection } from '../../metrics/connection-metrics.ts'
+import { spliceStreams } from '../../mux/stream-splice.ts'
+import type { InFlight } from '../../net/edge/client-request.ts'
+import { type ErrorResponse, errorResponseBytes } from '../../net/http/error-response.ts'
+import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import { Splice } from '../../net/socket/socket-splice.ts'
+import type { MessageTransport } from '../../websocket/message-transport.ts'
+import { WebSocketStream } from '../../websocket/tcp-stream.ts'
+import type { YamuxError } from '../../yamux/errors.ts'
+import type { Stream, StreamHandler } from '../../yamux/session.ts'
+import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
+import type { ClientExchange } from '../routing/client-exchange.ts'
+import type { Upstream } from '../upstreams/upstream.ts'
+import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
+
+/** The WebSocket that a TCP client has asked for. */
+interface AskedWebSocket {
+  /** Whether the client knows half-close. */
+  readonly halfCloses: boolean
+  /** Completes the handshake and calls `opened`, unless the client is gone. */
+  accept(early: Buffer, halfCloses: boolean, opened: (transport: MessageTransport) => void): void
+  /** The client sends too many frames that carry nothing; its connection ends. */
+  readonly flooded: () => void
+}
+
+export interface ConnectionExchangeOptions {
+  /** Bytes that came right behind the request, or the ClientHello. */
+  readonly early: Buffer
+  /** Without it, the client speaks TLS with the service. */
+  readonly webSocket?: AskedWebSocket
+  /** Both have the connection while it is spliced. */
+  readonly counters: Pick<ConnectionCounters, 'opened' | 'closed'>
+  readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
+}
+
+/** The alert for each status; the others are internal_error (RFC 8446 §6). */
+const ALERTS = new Map([
+  [403, 49], // access_denied
+  [421, 112], // unrecognized_name
+])
+const INTERNAL_ERROR = 80
+
+/**
+ * A connection whose bytes Piko does not read: TCP in the messages of a WebSocket, or TLS to a
+ * service that has the certificate. The client waits until an upstream has reached its service, or
+ * has taken the stream if it cannot say so. Until then another upstream may be tried.
+ *
+ *     searching ─▶ begun ─reached─▶ spliced (101 for a WebSocket)
+ *       ▲    │       │
+ *       └────┼─failed┘
+ *            └─ no upstream: error response, or TLS alert ─▶ closed
+ */
+export class ConnectionExchange
+  implements ClientExchange, InFlight, ClientConnection, CountedConnection
+{
+  private readonly socket: Socket
+  private readonly options: ConnectionExchangeOptions
+  private readonly waiting: WaitingSocket
+  private readonly attempts: Attempts
+  private upstream: Upstream | undefined
+  /** The client's side of the splice: a WebSocket, or the bare socket. */
+  private client: WebSocketStream | undefined
+  private splice: Splice | undefined
+  /** Takes what the stream brings, once it is spliced. */
+  private fromTunnel: StreamHandler | undefined
+  status = 0
+  readonly responseFields = []
+
+  constructor(socket: Socket, attempts: AttemptsOptions, options: ConnectionExchangeOptions) {
+    this.socket = socket
+    this.options = options
+    this.waiting = new WaitingSocket(socket, options.early)
+    this.attempts = new Attempts(this, attempts)
+  }
+
+  get fromClientBytes(): number {
+    return this.isTls ? this.socket.bytesRead : (this.client?.receivedBytes ?? 0)
+  }
+
+  get toClientBytes(): number {
+    return this.isTls ? this.socket.bytesWritten : (this.client?.sentBytes ?? 0)
+  }
+
+  get requestBytes(): number {
+    return this.fromClientBytes
+  }
+
+  get responseBytes(): number {
+    return this.toClientBytes
+  }
+
+  get hasClientEnded(): boolean {
+    return this.client?.peerEnded ?? this.socket.readableEnded
+  }
+
+  get progress(): number {
+    return this.splice?.progress ?? this.toClientBytes - (this.attempts.stream?.queuedBytes ?? 0)
+  }
+
+  start(route: Route): void {
+    this.attempts.start(route)
+  }
+
+  refuse(errorResponse: ErrorResponse): void {
+    this.attempts.refuse(errorResponse)
+  }
+
+  disappear(): void {
+    if (this.splice !== undefined) return this.splice.disappear()
+    this.attempts.stream?.finish()
+    this.client?.reset()
+  }
+
+  /** The client's socket is gone. */
+  clientDone(): void {
+    this.options.counters.closed(this)
+    this.options.connections.remove(this)
+    this.attempts.close()
+  }
+
+  // Called by Attempts.
+
+  begin(stream: Stream, _head: string, upstream: Upstream): void {
+    this.upstream = upstream
+    stream.flushOpen()
+  }
+
+  sendErrorResponse(errorResponse: ErrorResponse): void {
+    const { status } = errorResponse
+    this.status = status
+    // A fatal alert is the only response that a TLS client can read.
+    const alert = Buffer.of(21, 3, 3, 0, 2, 2, ALERTS.get(status) ?? INTERNAL_ERROR)
+    this.socket.write(this.isTls ? alert : errorResponseBytes(errorResponse))
+    this.waiting.close()
+  }
+
+  // Called by the stream, until it is spliced.
+
+  opened(): void {
+    if (this.upstream?.confirms !== true) this.connect()
+  }
+
+  confirmed(): void {
+    this.connect()
+  }
+
+  data(bytes: Uint8Array): void {
+    this.connect()
+    this.fromTunnel?.data(bytes)
+  }
+
+  end(): void {
+    this.connect()
+    this.fromTunnel?.end()
+  }
+
+  drain(): void {
+    // Nothing is written before the splice.
+  }
+
+  reset(error: YamuxError): void {
+    this.attempts.failed(error)
+  }
+
+  private get isTls(): boolean {
+    return this.options.webSocket === undefined
+  }
+
+  /** Joins the client with the stream, which first gets what the client has sent. */
+  private connect(): void {
+    const { socket } = this
+    const { webSocket } = this.options
+    const { stream, isOver } = this.attempts
+    if (isOver || stream === undefined) return
+    const early = this.waiting.stopWaiting()
+    const halfCloses = this.upstream?.halfCloses !== false && webSocket?.halfCloses !== false
+    if (webSocket === undefined) {
+      this.connected()
+      this.fromTunnel = this.splice = new Splice(stream, socket, undefined, halfCloses)
+      if (stream.write(early)) socket.resume()
+      else socket.pause()
+      return
+    }
+    webSocket.accept(early, halfCloses, (transport) => {
+      this.connected()
+      this.client = new WebSocketStream(transport, { halfCloses, flooded: webSocket.flooded })
+      this.fromTunnel = spliceStreams(this.client, stream).fromB
+    })
+    // The client left a moment ago, and its socket is about to say so.
+    if (this.client === undefined) stream.reset()
+  }
+
+  private connected(): void {
+    this.status = 101
+    this.attempts.done()
+    this.socket.setKeepAlive(true, CLIENT_PROBE_MS)
+    this.options.counters.opened(this)
+    this.options.connections.add(this)
+  }
+}

@@ -1,0 +1,87 @@
+import type { ClusterTable } from '../../cluster/cluster-table.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import type { BalancingRules, EndpointBalancing } from '../balancing/balancing-rules.ts'
+import type { RequestFilter, Verdict } from './request-filter.ts'
+
+/** All that holds for the traffic of an endpoint. */
+export interface EndpointPolicy {
+  /** In the order of their sources; empty when no feature concerns the endpoint. */
+  readonly filters: readonly RequestFilter[]
+  /** Its service has the certificate: TLS connections pass through. */
+  readonly passesTls: boolean
+  /** Undefined: any upstream may have any request. Otherwise ListenerChoices decides. */
+  readonly balancing: EndpointBalancing | undefined
+}
+
+/**
+ * The filter of a feature for an endpoint. It is asked anew for each request of an endpoint without
+ * upstreams, so it is cheap and the feature keeps any state.
+ */
+export type FilterSource = (routeKey: RouteKey) => RequestFilter | undefined
+
+export interface EndpointPoliciesOptions {
+  readonly table: Pick<ClusterTable, 'tlsEndpoints' | 'listeners'>
+  readonly rules: BalancingRules
+  /** Whether the endpoint has upstreams, here or on another node. */
+  readonly isServed: (routeKey: RouteKey) => boolean
+}
+
+export const REMEMBERED_MAX = 10_000
+
+/**
+ * Gives the policy of an endpoint in one look-up. Clients can name any endpoint, so only those with
+ * upstreams are remembered: made-up names neither fill the memory nor push others out.
+ */
+export class EndpointPolicies {
+  private readonly options: EndpointPoliciesOptions
+  private readonly sources: FilterSource[] = []
+  private readonly known = new Map<RouteKey, EndpointPolicy>()
+
+  constructor(options: EndpointPoliciesOptions) {
+    this.options = options
+  }
+
+  /** Filters run in the order in which their sources were added. */
+  add(source: FilterSource): void {
+    this.sources.push(source)
+    this.changed()
+  }
+
+  /** A source or a table has another answer for the endpoint; without one, for any endpoint. */
+  changed(routeKey?: RouteKey): void {
+    if (routeKey === undefined) this.known.clear()
+    else this.known.delete(routeKey)
+  }
+
+  of(routeKey: RouteKey): EndpointPolicy {
+    return this.known.get(routeKey) ?? this.gather(routeKey)
+  }
+
+  /** Whether any endpoint `passesTls`. */
+  get hasTlsEndpoints(): boolean {
+    return this.options.table.tlsEndpoints.size > 0
+  }
+
+  /** The refusal of the first filter that takes no listener for the endpoint. */
+  listenerRefusal(routeKey: RouteKey): Verdict {
+    let refusal: Verdict
+    for (const filter of this.of(routeKey).filters) refusal ??= filter.listener?.()
+    return refusal
+  }
+
+  private gather(routeKey: RouteKey): EndpointPolicy {
+    const { table, rules, isServed } = this.options
+    const affinity = rules.affinityOf(routeKey)
+    const routes = rules.routesOf(routeKey)
+    const isBalanced = affinity !== undefined || routes.length > 0 || table.listeners.has(routeKey)
+    const policy = {
+      filters: this.sources.flatMap((source) => source(routeKey) ?? []),
+      passesTls: table.tlsEndpoints.has(routeKey),
+      balancing: isBalanced ? { affinity, routes } : undefined,
+    }
+    if (!isServed(routeKey)) return policy
+    if (this.known.size >= REMEMBERED_MAX) this.known.clear()
+    this.known.set(routeKey, policy)
+    return policy
+  }
+}
