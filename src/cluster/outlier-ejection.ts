@@ -1,3 +1,5 @@
+import { growingMs } from '../std/backoff.ts'
+
 export interface EjectionTimes {
   /** The ejection after the first failure. */
   readonly ejectMs: number
@@ -32,7 +34,7 @@ export class OutlierEjection<Key> {
     // A key that is used during its ejection, because no other is left, keeps its record.
     if (nowMs < until) return
     const { ejectMs, ejectMaxMs } = this.times
-    const durationMs = Math.min(ejectMaxMs, ejectMs * 2 ** failures)
+    const durationMs = growingMs(failures, { minMs: ejectMs, maxMs: ejectMaxMs })
     this.records.set(key, { until: nowMs + durationMs, failures: failures + 1 })
   }
 

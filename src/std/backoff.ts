@@ -1,5 +1,11 @@
 import type { Random } from './prng.ts'
 
+interface Growth {
+  readonly minMs: number
+  readonly maxMs?: number
+  readonly factor?: number
+}
+
 export interface BackoffOptions {
   readonly minMs: number
   readonly maxMs: number
@@ -16,6 +22,14 @@ export interface BackoffOptions {
  */
 export const RECONNECT_BACKOFF: BackoffOptions = { minMs: 100, maxMs: 8_000, jitter: 0.1 }
 
+/** The delay after so many earlier failures: `minMs`, times `factor` for each, `maxMs` at most. */
+export function growingMs(
+  failures: number,
+  { minMs, maxMs = Infinity, factor = 2 }: Growth,
+): number {
+  return Math.min(maxMs, minMs * factor ** failures)
+}
+
 /** Growing delays between attempts: min, ×2, ×2, … up to max, each with jitter on top. */
 export class Backoff {
   private readonly options: BackoffOptions
@@ -29,10 +43,9 @@ export class Backoff {
 
   /** The delay before the next attempt, in milliseconds. */
   nextMs(): number {
-    const { minMs, maxMs, jitter } = this.options
-    const delayMs = Math.min(maxMs, minMs * 2 ** Math.min(this.attempts, 30))
+    const delayMs = growingMs(this.attempts, this.options)
     this.attempts += 1
-    return Math.round(delayMs * (1 + jitter * this.random()))
+    return Math.round(delayMs * (1 + this.options.jitter * this.random()))
   }
 
   /** After a success: the next failure starts from the smallest delay again. */

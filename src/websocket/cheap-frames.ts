@@ -1,7 +1,6 @@
 import { FloodGuard } from '../yamux/flood-guard.ts'
 import type { FloodKind } from '../yamux/flood-guard.ts'
-
-const WINDOW_MS = 1_000
+import { WindowCounter } from '../std/window-counter.ts'
 
 /**
  * Counts frames of a WebSocket that cost their sender almost nothing, per second. The clock is read
@@ -10,20 +9,19 @@ const WINDOW_MS = 1_000
 export class CheapFrames {
   private readonly guard = new FloodGuard()
   private readonly now: () => number
-  private sinceMs: number
+  /** How often a limit was reached; the first time in a window renews the limits. */
+  private readonly reached = new WindowCounter()
 
   /** `now` is a monotonic clock in milliseconds. */
   constructor(now: () => number = () => performance.now()) {
     this.now = now
-    this.sinceMs = now()
+    this.reached.add(now())
   }
 
   /** Counts one frame. Returns false if it exceeds the limit. */
   admits(kind: FloodKind): boolean {
     if (this.guard.admits(kind)) return true
-    const nowMs = this.now()
-    if (nowMs - this.sinceMs < WINDOW_MS) return false
-    this.sinceMs = nowMs
+    if (this.reached.add(this.now()) > 1) return false
     this.guard.tick()
     return this.guard.admits(kind)
   }

@@ -1,3 +1,5 @@
+import { growingMs } from '../std/backoff.ts'
+
 /** So many deaths within the window end the node: another start of a worker would not help. */
 const DEATHS_MAX = 5
 const WINDOW_MS = 60_000
@@ -13,6 +15,6 @@ export class WorkerDeaths {
   delayAfter(nowMs: number): number | undefined {
     this.times = [...this.times.filter((timeMs) => timeMs > nowMs - WINDOW_MS), nowMs]
     const count = this.times.length
-    return count >= DEATHS_MAX ? undefined : FIRST_DELAY_MS * 2 ** (count - 1)
+    return count >= DEATHS_MAX ? undefined : growingMs(count - 1, { minMs: FIRST_DELAY_MS })
   }
 }

@@ -1,4 +1,4 @@
-import { Backoff, RECONNECT_BACKOFF } from '../../std/backoff.ts'
+import { Backoff, growingMs, RECONNECT_BACKOFF } from '../../std/backoff.ts'
 import type { BackoffOptions } from '../../std/backoff.ts'
 import type { Random } from '../../std/prng.ts'
 
@@ -64,9 +64,7 @@ export class Redial {
 
   /** The delay after a node sent the tunnel to another node. */
   elsewhereMs(): number {
-    const { minMs, maxMs, factor } = SEARCH
-    const growingMs = Math.min(maxMs, minMs * factor ** this.searches)
-    const delayMs = this.searches < SEARCHES_MAX ? growingMs : RARE_MS
+    const delayMs = this.searches < SEARCHES_MAX ? growingMs(this.searches, SEARCH) : RARE_MS
     this.searches += 1
     const isSecondNext = this.searches % 2 === 1
     if (isSecondNext) return 0

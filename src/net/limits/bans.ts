@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { NetworkSet } from './network-set.ts'
 import { Tarpit } from './tarpit.ts'
+import { WindowCounter } from '../../std/window-counter.ts'
 
 /** Malformed heads that an address may send in a second, and the same for an address on record. */
 const BROKEN_HEADS_MAX = 20
@@ -197,19 +198,14 @@ export class BanList {
   }
 }
 
-const WINDOW_MS = 1_000
-
 /** Counts the violations of each address, within windows of a second. */
 export class Strikes {
   private readonly counts = new Map<string, number>()
-  private sinceMs = 0
+  private readonly all = new WindowCounter()
 
   /** Counts a violation and returns how many there were in this window. */
   note(address: string, nowMs: number): number {
-    if (nowMs - this.sinceMs >= WINDOW_MS) {
-      this.counts.clear()
-      this.sinceMs = nowMs
-    }
+    if (this.all.add(nowMs) === 1) this.counts.clear()
     const count = (this.counts.get(address) ?? 0) + 1
     this.counts.set(address, count)
     return count

@@ -9,6 +9,7 @@ import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { ClientTlsFiles, type ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
 import { inPlace, TlsError } from '../../net/tls/tls-error.ts'
 import { describeError } from '../../std/errors.ts'
+import { WindowCounter } from '../../std/window-counter.ts'
 
 /** The ports that can have TLS of their own. */
 const PORTS = ['proxy', 'upstream', 'admin'] as const
@@ -51,7 +52,7 @@ export class PortTls {
   private readonly logger: Logger
   private readonly failures: Family<Counter>
   private readonly ticketSecret: string
-  private logged = { secondOf: 0, count: 0 }
+  private readonly logged = new WindowCounter()
 
   /** Throws a TlsError that names the port when a file cannot be used. */
   constructor(config: PortTlsSettings, { logger, metrics, ticketSecret }: PortTlsOptions) {
@@ -146,10 +147,7 @@ export class PortTls {
   }
 
   private mayLog(): boolean {
-    const second = Math.floor(performance.now() / 1e3)
-    if (second !== this.logged.secondOf) this.logged = { secondOf: second, count: 0 }
-    this.logged.count += 1
-    return this.logged.count <= FAILURES_LOGGED_PER_SECOND
+    return this.logged.add(performance.now()) <= FAILURES_LOGGED_PER_SECOND
   }
 }
 

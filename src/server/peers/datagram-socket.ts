@@ -2,6 +2,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { isIPv6 } from 'node:net'
 import { ListenError } from '../../net/socket/listen.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import { WindowCounter } from '../../std/window-counter.ts'
 import { parseNodeAddress } from './node-address.ts'
 
 export interface DatagramSocketHandler {
@@ -17,9 +18,6 @@ const LANES_MAX = 256
 
 /** After so long without a flood the connected sockets are closed. */
 const CALM_MS = 10_000
-
-/** How long datagrams are counted before the count begins anew. */
-const WINDOW_MS = 1_000
 
 /**
  * A port for datagrams from any sender. In a flood from unknown addresses each known node gets a
@@ -100,7 +98,7 @@ export class DatagramSocket {
     if (this.isClosed) return
     this.open?.close()
     this.open = undefined
-    this.wakeAfter(this.gate.windowEndsMs - performance.now())
+    this.wakeAfter(this.gate.window.endsMs - performance.now())
   }
 
   private wakeAfter(delayMs: number): void {
@@ -173,9 +171,7 @@ export class DatagramSocket {
 export class DatagramGate {
   private readonly strangersPerSecond: number
   private readonly knownAddresses: () => Iterable<string>
-  /** When the count begins anew. */
-  windowEndsMs = 0
-  private count = 0
+  readonly window = new WindowCounter()
   private knownNow: ReadonlySet<string> | undefined
 
   constructor(strangersPerSecond: number, knownAddresses: () => Iterable<string>) {
@@ -184,14 +180,9 @@ export class DatagramGate {
   }
 
   admits(from: string, nowMs: number): boolean {
-    if (nowMs >= this.windowEndsMs) {
-      this.windowEndsMs = nowMs + WINDOW_MS
-      this.count = 0
-      this.knownNow = undefined
-    }
-    this.count += 1
-    if (this.count <= this.strangersPerSecond) return true
-    return this.known.has(from)
+    const count = this.window.add(nowMs)
+    if (count === 1) this.knownNow = undefined
+    return count <= this.strangersPerSecond || this.known.has(from)
   }
 
   /** Read once a window, when the first datagram above the limit comes. */

@@ -10,8 +10,8 @@ import type { InFlight } from '../../../net/edge/client-request.ts'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
 import type { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { errorCode } from '../../../std/errors.ts'
+import { WindowCounter } from '../../../std/window-counter.ts'
 import { queuedBytesOf } from '../../../net/socket/queued-bytes.ts'
-import { FloodMeter } from './flood-meter.ts'
 import { PacedSocket } from './paced-socket.ts'
 import { receiveStream, type ReceivedStream } from './received-stream.ts'
 import { SessionKeeper } from './session-keeper.ts'
@@ -132,15 +132,17 @@ export class Http2Connection implements Ticking {
   private readonly keeper: SessionKeeper
   private readonly shutdown: SessionShutdown
   private readonly watch: SessionWatch
-  private readonly resets: FloodMeter
-  private readonly controlFrames = new FloodMeter(CONTROL_FRAMES_MAX)
+  /** As at the start, when nghttp2 got it: a reload does not change it. */
+  private readonly maxResets: number
+  private readonly resets = new WindowCounter()
+  private readonly controlFrames = new WindowCounter()
   private idleSinceMs = performance.now()
 
   constructor(socket: Socket, limits: Http2Limits, { turn, handler }: Http2ConnectionOptions) {
     this.socket = socket
     this.limits = limits
     this.handler = handler
-    this.resets = new FloodMeter(limits.maxResets)
+    this.maxResets = limits.maxResets
     this.paced = new PacedSocket(socket, turn, {
       cancelled: () => this.countReset(),
       controlFrames: (count) => this.countControlFrames(count),
@@ -311,12 +313,13 @@ export class Http2Connection implements Ticking {
   }
 
   private countReset(): void {
-    if (this.resets.isFlood(performance.now())) this.flooded()
+    if (this.resets.add(performance.now()) > this.maxResets) this.flooded()
   }
 
   private countControlFrames(count: number): void {
     const isBurst = count > CONTROL_FRAMES_AT_ONCE_MAX
-    if (isBurst || this.controlFrames.isFlood(performance.now(), count)) this.flooded()
+    if (isBurst || this.controlFrames.add(performance.now(), count) > CONTROL_FRAMES_MAX)
+      this.flooded()
   }
 
   private failed(error: Error & { readonly errno?: number }): void {

@@ -1,6 +1,7 @@
 import type { RequestDocument, RequestFilter } from './request-operations.ts'
 import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
+import { WindowCounter } from '../../../std/window-counter.ts'
 import { RequestDocuments } from './request-documents.ts'
 
 /** Requests that a viewer gets in a second. */
@@ -39,9 +40,7 @@ interface Viewer {
   askedMs: number
   requests: RequestDocument[]
   skipped: number
-  /** The second in which `count` requests were taken. */
-  second: number
-  count: number
+  readonly matched: WindowCounter
 }
 
 /**
@@ -64,8 +63,8 @@ export class RequestTap implements RequestWatcher {
     if (viewer === undefined) {
       const [first] = this.viewers.keys()
       if (this.viewers.size >= VIEWERS_MAX && first !== undefined) this.viewers.delete(first)
-      const none = { requests: [], skipped: 0, second: 0, count: 0 }
-      this.viewers.set(viewerId, { filter, askedMs: nowMs, ...none })
+      const none = { requests: [], skipped: 0 }
+      this.viewers.set(viewerId, { filter, askedMs: nowMs, matched: new WindowCounter(), ...none })
       this.isActive = true
       return none
     }
@@ -76,13 +75,12 @@ export class RequestTap implements RequestWatcher {
 
   finished(outcome: Outcome, { durationMs }: RequestUse, nowMs: number): void {
     this.dropOld(nowMs)
-    const second = Math.floor(nowMs / 1_000)
+    // Whole seconds, so that the windows of all viewers begin together.
+    const secondMs = Math.floor(nowMs / 1_000) * 1_000
     let document: RequestDocument | undefined
     for (const viewer of this.viewers.values()) {
       if (!matches(viewer.filter, outcome)) continue
-      if (viewer.second !== second) Object.assign(viewer, { second, count: 0 })
-      viewer.count += 1
-      if (viewer.count > SHOWN_PER_SECOND) viewer.skipped += 1
+      if (viewer.matched.add(secondMs) > SHOWN_PER_SECOND) viewer.skipped += 1
       else viewer.requests.push((document ??= this.documents.of(outcome, durationMs)))
     }
   }
