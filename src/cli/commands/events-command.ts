@@ -4,17 +4,13 @@ import { followEvents } from '../../client/admin/events.ts'
 import { flag, integer } from '../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { inPlace } from '../../net/tls/tls-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { defineCommand, type CommandContext } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { callApi } from '../status/api-client.ts'
+import { adminTargetOf, callApi } from '../status/admin-client.ts'
 import { eventsDocument, eventsHead, eventText } from '../status/event-output.ts'
 import { type ApiConfig, apiConfig } from '../status/settings.ts'
 import { renderStatus } from '../status/status-output.ts'
-
-const TIMEOUT_MS = 15_000
 
 const eventFlags = section({
   follow: flag({ help: 'Go on with new events as they happen.' }),
@@ -71,19 +67,12 @@ async function lastEvents(
 
 /** Prints events until the program ends, or its reader does: `… --follow | head`. */
 async function follow(
-  { server, token, tls, output }: ApiConfig,
+  config: ApiConfig,
   { types, tenant, subject, last }: EventFlags,
   context: CommandContext,
 ): Promise<void> {
-  const port = new AdminPort({
-    url: new URL(server.url),
-    token: token.reveal(),
-    tls: inPlace('tls', () => loadClientTls(tls)),
-    proxyUrl: undefined,
-    timeoutMs: TIMEOUT_MS,
-    signal: undefined,
-  })
-  const events = followEvents(port, {
+  const { output } = config
+  const events = followEvents(new AdminPort(adminTargetOf(config)), {
     types,
     tenantId: tenant === '' ? undefined : tenant,
     subject: subject === '' ? undefined : subject,

@@ -1,18 +1,21 @@
+import { AdminPort, type AdminResponse, type AdminTarget } from '../../client/admin/admin-port.ts'
 import { orFile } from '../../config/schema/file-fields.ts'
 import { duration, flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import type { ConfigOf } from '../../config/schema/section.ts'
 import { secret, url } from '../../config/schema/text-fields.ts'
 import { ClientTls } from '../../net/tls/client-tls.ts'
-import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { inPlace } from '../../net/tls/tls-error.ts'
 import { clientTlsSection } from '../../net/tls/settings.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { CodedError, toError } from '../../std/errors.ts'
-import { requestAdmin, type AdminResponse } from '../status/admin-request.ts'
 import { defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { explainFailure, explainWrongPort, failureCode } from '../status/status-client.ts'
+import {
+  adminTargetOf,
+  explainFailure,
+  explainWrongPort,
+  failureCode,
+} from '../status/admin-client.ts'
 
 /** The default URLs of the health checks on this machine: first a node, then an agent. */
 const LOCAL_URLS = ['http://localhost:8002', 'http://localhost:5000'] as const
@@ -91,16 +94,16 @@ async function askAt(
   config: HealthConfig,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const page = config.ready ? 'ready' : 'health'
-  const tls = inPlace('tls', () => loadClientTls(config.tls))
-  const asked = new URL(`${base.replace(/\/$/, '')}/${page}`)
+  const path = config.ready ? 'ready' : 'health'
   // A health check tests the program itself, so it never goes through an HTTP proxy.
-  const request = { token: config.token.reveal(), proxyUrl: 'none', signal } as const
+  const target = {
+    ...adminTargetOf({ ...config, server: { url: base } }),
+    proxyUrl: 'none',
+  } as const
+  const ask = async (other?: Partial<AdminTarget>): Promise<AdminResponse> =>
+    new AdminPort({ ...target, ...other }).exchange({ path }, signal)
   try {
-    const response =
-      config.server.url === ''
-        ? await requestLocal(asked, { ...request, tls })
-        : await requestAdmin(asked, { ...request, tls })
+    const response = await (config.server.url === '' ? askLocal(base, ask, signal) : ask())
     const { status } = response
     if (status === 200) return `${base} is ${config.ready ? 'ready' : 'healthy'}`
     const wrongPort = explainWrongPort(response, base)
@@ -113,7 +116,7 @@ async function askAt(
     if (failureCode(error) === 'ECONNREFUSED') return undefined
     const reason = signal.aborted
       ? `${base} did not respond within ${formatDuration(config.timeoutMs)}`
-      : explainFailure(base, error, tls.hasCertificate)
+      : explainFailure(base, error, target.tls.hasCertificate)
     throw new HealthError(reason)
   }
 }
@@ -122,18 +125,16 @@ async function askAt(
  * Tries a local port without TLS, then with TLS. The certificate is not verified, because it need
  * not name localhost and the request contains no secret.
  */
-async function requestLocal(
-  asked: URL,
-  options: { token: string; tls: ClientTls; signal: AbortSignal },
+async function askLocal(
+  base: string,
+  ask: (target: Partial<AdminTarget>) => Promise<AdminResponse>,
+  signal: AbortSignal,
 ): Promise<AdminResponse> {
-  const { signal } = options
   try {
-    return await requestAdmin(asked, { ...options, token: '' })
+    return await ask({ token: '' })
   } catch (error) {
     if (failureCode(error) === 'ECONNREFUSED' || signal.aborted) throw error
-    const secure = new URL(asked)
-    secure.protocol = 'https:'
-    const tls = new ClientTls({ insecureSkipVerify: true })
-    return requestAdmin(secure, { token: '', tls, signal })
+    const secure = new URL(base.replace('http:', 'https:'))
+    return ask({ url: secure, token: '', tls: new ClientTls({ insecureSkipVerify: true }) })
   }
 }

@@ -13,7 +13,7 @@ import type {
 } from '../../server/features/presence/tunnel-operations.ts'
 import { type Command, defineCommand, type Invocation } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { callApi } from '../status/api-client.ts'
+import { callApi } from '../status/admin-client.ts'
 import { type ApiConfig, apiConfig } from '../status/settings.ts'
 import { renderStatus } from '../status/status-output.ts'
 import type { TableRow } from '../status/text-table.ts'

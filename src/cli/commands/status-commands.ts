@@ -3,7 +3,7 @@ import { section } from '../../config/schema/section.ts'
 import { defineCommand } from '../command.ts'
 import type { Command, Invocation } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { StatusError, askStatus } from '../status/status-client.ts'
+import { StatusError, askStatus } from '../status/admin-client.ts'
 import { endpointDetail, nodeFilter, statusConfig } from '../status/settings.ts'
 import type { StatusConfig } from '../status/settings.ts'
 import {

@@ -1,6 +1,6 @@
 import type { NodeReport } from '../../server/admin/status-source.ts'
-import type { AdminTarget } from '../status/settings.ts'
-import { askStatus } from '../status/status-client.ts'
+import type { AdminConfig, StatusTarget } from '../status/settings.ts'
+import { askStatus } from '../status/admin-client.ts'
 import type { ClusterNodeStatus } from '../status/status-documents.ts'
 import { CheckError, CheckList, type Check } from './check.ts'
 
@@ -18,7 +18,7 @@ export type ClockedReport = NodeReport & { readonly aheadMs: number }
 
 /** Asks a node, and through it every other node that it sees; `checks` says which responded. */
 export async function askCluster(
-  target: Omit<AdminTarget, 'forward'>,
+  target: AdminConfig,
 ): Promise<{ checks: readonly Check[]; answers: readonly NodeAnswer[] }> {
   const answers: NodeAnswer[] = []
   const ask = async (id: string): Promise<readonly Check[]> => {
@@ -43,7 +43,7 @@ export async function askCluster(
   }
 }
 
-async function askNode(target: AdminTarget): Promise<NodeAnswer> {
+async function askNode(target: StatusTarget): Promise<NodeAnswer> {
   const what = target.forward === '' ? 'the status' : `the status of ${target.forward}`
   const local = await askStatus(target, { what, path: 'cluster/nodes/local' })
   const nodes = await askStatus(target, { what, path: 'cluster/nodes' })

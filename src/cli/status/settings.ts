@@ -62,6 +62,8 @@ export const endpointDetail = section({
 
 export type StatusConfig = ConfigOf<typeof statusConfig>
 /** The node to query, and how to connect to it. */
-export type AdminTarget = Omit<StatusConfig, 'output'>
+export type AdminConfig = Omit<ApiConfig, 'output'>
+/** The node to query, and the node that it forwards to. */
+export type StatusTarget = Omit<StatusConfig, 'output'>
 export type ApiConfig = ConfigOf<typeof apiConfig>
 export type OutputFormat = StatusConfig['output']

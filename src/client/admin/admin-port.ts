@@ -1,8 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { portOfError, portWithDefault } from '../../net/http/port-routes.ts'
-import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { toError } from '../../std/errors.ts'
-import { networkError } from '../../net/outbound/route.ts'
+import { networkError, type RouteTarget } from '../../net/outbound/route.ts'
 import { DialError, refusal } from '../../net/outbound/dial-error.ts'
 import { readText, sendRequest } from '../../net/outbound/http-request.ts'
 import { onAbort } from '../connect/abort-hooks.ts'
@@ -13,28 +12,40 @@ import { abortedBy } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
 /** How to reach an admin port. */
-export interface AdminTarget {
-  /** http or https; the API is below its path. */
+export interface AdminTarget extends RouteTarget {
+  /** http or https; paths are below its path. */
   readonly url: URL
-  readonly token: TokenSource | undefined
-  readonly tls: ClientTls | undefined
-  readonly proxyUrl: URL | 'none' | undefined
+  readonly token?: TokenSource | undefined
   /** How long a response may take to begin. */
   readonly timeoutMs: number
-  /** Ends all requests. */
-  readonly signal: AbortSignal | undefined
+  /** Ends all requests of `read` and `open`. */
+  readonly signal?: AbortSignal | undefined
 }
 
-/** What is asked for: a path below `/api/v1`, its query, and further header fields. */
-export interface AdminQuestion {
+/** A request to an admin port. */
+export interface AdminRequest {
+  /** GET by default. */
+  readonly method?: string
+  /** For example `api/v1/endpoints`; names in it are percent-encoded. */
   readonly path: string
   readonly query?: Readonly<Record<string, string | number | undefined>>
   readonly headers?: Readonly<Record<string, string>>
+  /** Sent as JSON. */
+  readonly body?: unknown
   /** The part of the time that the node itself was asked to wait. */
   readonly waitMs?: number
 }
 
-/** Reads from the API of a node. Everything that fails rejects with a PikoError. */
+/** The whole response of an admin port. */
+export interface AdminResponse {
+  readonly status: number
+  readonly text: string
+}
+
+/**
+ * The client of a node's admin port. The SDK uses `read` and `open`, whose failures are PikoErrors.
+ * Commands use `exchange`, and explain a failure by their flags.
+ */
 export class AdminPort {
   readonly signal: AbortSignal | undefined
   private readonly target: AdminTarget
@@ -44,9 +55,15 @@ export class AdminPort {
     this.signal = target.signal
   }
 
+  /** The response, whatever its status. Rejects when it is not complete before `signal` aborts. */
+  async exchange(request: AdminRequest, signal: AbortSignal): Promise<AdminResponse> {
+    const response = await this.send(request, signal)
+    return { status: response.statusCode as number, text: await readText(response) }
+  }
+
   /** The JSON document that a node responds with. */
-  async read(question: AdminQuestion): Promise<unknown> {
-    const response = await this.open(question)
+  async read(request: AdminRequest): Promise<unknown> {
+    const response = await this.open(request)
     try {
       return JSON.parse(await readText(response)) as unknown
     } catch (cause) {
@@ -57,27 +74,15 @@ export class AdminPort {
   }
 
   /** Resolves with the head of a response whose status is 200. */
-  async open({ path, query = {}, headers, waitMs = 0 }: AdminQuestion): Promise<IncomingMessage> {
-    const { url: base, token, tls, proxyUrl, signal } = this.target
-    const url = new URL(`${base.href.replace(/\/$/, '')}/api/v1/${path}`)
-    for (const [name, value] of Object.entries(query)) {
-      if (value !== undefined) url.searchParams.set(name, String(value))
-    }
-    const timeoutMs = this.target.timeoutMs + waitMs
+  async open(request: AdminRequest): Promise<IncomingMessage> {
+    const { url, signal } = this.target
+    const timeoutMs = this.target.timeoutMs + (request.waitMs ?? 0)
     const attempt = new AbortController()
     const forget = onAbort(signal, () => attempt.abort())
-    const late = new DialError('network', `no response from ${base.origin} in ${timeoutMs} ms`)
+    const late = new DialError('network', `no response from ${url.origin} in ${timeoutMs} ms`)
     const timer = setTimeout(() => attempt.abort(late), timeoutMs)
     try {
-      const fields = await authorizationFields(token, { timeoutMs, signal: attempt.signal })
-      const sent = { ...headers, ...fields }
-      const response = await sendRequest({
-        url,
-        headers: sent,
-        tls,
-        proxyUrl,
-        signal: attempt.signal,
-      })
+      const response = await this.send(request, attempt.signal)
       if (response.statusCode !== 200) throw await refusal(response)
       response.once('close', forget)
       return response
@@ -88,6 +93,22 @@ export class AdminPort {
     } finally {
       clearTimeout(timer)
     }
+  }
+
+  private async send(request: AdminRequest, signal: AbortSignal): Promise<IncomingMessage> {
+    const { method, path, query = {}, waitMs = 0 } = request
+    const { url: base, token, timeoutMs } = this.target
+    const url = new URL(`${base.href.replace(/\/$/, '')}/${path}`)
+    for (const [name, value] of Object.entries(query)) {
+      if (value !== undefined) url.searchParams.set(name, String(value))
+    }
+    const body = request.body === undefined ? undefined : JSON.stringify(request.body)
+    const headers = {
+      ...request.headers,
+      ...(await authorizationFields(token, { timeoutMs: timeoutMs + waitMs, signal })),
+      ...(body !== undefined && { 'content-type': 'application/json' }),
+    }
+    return sendRequest({ ...this.target, url, method, headers, body, signal })
   }
 }
 

@@ -69,7 +69,7 @@ export async function* followEvents(
     let reason = new PikoError('connection-lost')
     try {
       const headers = lastId === undefined ? {} : { 'last-event-id': lastId }
-      const response = await port.open({ path: 'events', query, headers })
+      const response = await port.open({ path: 'api/v1/events', query, headers })
       for await (const { id, type, data } of sentEvents(response)) {
         backoff.reset()
         lastId = id ?? lastId

@@ -29,7 +29,7 @@ export async function presence(
   const wait = waitMs > 0 && { wait: 'online', timeout: `${Math.ceil(waitMs)}ms` }
   try {
     return (await new AdminPort(adminTarget(options)).read({
-      path: `endpoints/${encodeURIComponent(endpoint)}`,
+      path: `api/v1/endpoints/${encodeURIComponent(endpoint)}`,
       query: { tenant: tenantId, ...wait },
       waitMs,
     })) as EndpointDetail
@@ -71,7 +71,7 @@ export async function* endpoints(
   let cursor: string | undefined
   do {
     const query = { state, q, tenant, node, cursor, limit: PAGE }
-    const page = (await port.read({ path: 'endpoints', query })) as EndpointPage
+    const page = (await port.read({ path: 'api/v1/endpoints', query })) as EndpointPage
     yield* page.endpoints
     cursor = page.next
   } while (cursor !== undefined)

@@ -66,7 +66,8 @@ export async function refusal(response: IncomingMessage): Promise<DialError> {
   return new DialError('status', `${status}: ${error ?? response.statusMessage}`, answer)
 }
 
-function errorText(body: string): string | undefined {
+/** The member `error` of a JSON body, by which Piko says why it refuses. */
+export function errorText(body: string): string | undefined {
   try {
     const parsed: unknown = JSON.parse(body)
     if (typeof parsed !== 'object' || parsed === null || !('error' in parsed)) return undefined

@@ -1,19 +1,22 @@
+import { AdminPort, type AdminRequest, type AdminResponse } from '../../client/admin/admin-port.ts'
 import { CodedError, describeError, errorCode, toError } from '../../std/errors.ts'
 import { portOfError, portWithDefault } from '../../net/http/port-routes.ts'
+import { errorText } from '../../net/outbound/dial-error.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
 import { inPlace } from '../../net/tls/tls-error.ts'
 import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
-import { requestAdmin } from './admin-request.ts'
-import type { AdminRequestOptions, AdminResponse } from './admin-request.ts'
-import type { AdminTarget } from './settings.ts'
+import type { AdminConfig, StatusTarget } from './settings.ts'
 
 const TIMEOUT_MS = 15_000
 
-/** The status could not be read; the message names the setting to check. */
-export class StatusError extends CodedError<'request'> {
-  override readonly name = 'StatusError'
+/** An admin port refused a request, or did not respond; the message names the setting to check. */
+class AdminError extends CodedError<'request'> {
+  override readonly name = 'AdminError'
+}
 
+/** The status could not be read. */
+export class StatusError extends AdminError {
   constructor(what: string, reason: string, options?: ErrorOptions) {
     super('request', `failed to get ${what}: request: ${reason}`, options)
   }
@@ -32,12 +35,11 @@ export interface StatusQuestion {
 }
 
 /** Requests a status page from a node's admin port. Rejects with a StatusError. */
-export async function askStatus(config: AdminTarget, question: StatusQuestion): Promise<unknown> {
-  const { what } = question
-  const response = await send(config, question)
+export async function askStatus(config: StatusTarget, question: StatusQuestion): Promise<unknown> {
+  const { what, path } = question
+  const request = { path: `status/${path}`, query: { forward: config.forward || undefined } }
+  const response = await exchange(config, request, (reason) => new StatusError(what, reason))
   if (response.status !== 200) {
-    const wrongPort = explainWrongPort(response, config.server.url)
-    if (wrongPort !== undefined) throw new StatusError(what, wrongPort)
     if (response.status === 404 && question.isNew === true) return undefined
     const hint = explainStatus(response, config, question)
     throw new StatusError(what, `bad status: ${response.status}${hint}`)
@@ -50,44 +52,63 @@ export async function askStatus(config: AdminTarget, question: StatusQuestion): 
   }
 }
 
-async function send(
-  { forward, ...target }: AdminTarget,
-  { what, path }: StatusQuestion,
-): Promise<AdminResponse> {
-  const url = adminUrl(target, `status/${path}`)
-  if (forward !== '') url.searchParams.set('forward', forward)
-  return exchange(target, { url, failed: (reason) => new StatusError(what, reason) })
+/** A call to the API of the admin port (docs/reference/api.md). */
+export interface ApiCall {
+  /** Its purpose, for errors: `drain node "n2"`. */
+  readonly what: string
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  /** Below `/api/v1/`; names in it are percent-encoded. */
+  readonly path: string
+  /** Empty values are left out. */
+  readonly query?: Readonly<Record<string, string | undefined>>
+  readonly body?: Readonly<Record<string, unknown>>
 }
 
-/** The URL of a path on the admin port. */
-export function adminUrl({ server }: Pick<AdminTarget, 'server'>, path: string): URL {
-  return new URL(`${server.url.replace(/\/$/, '')}/${path}`)
+/** The JSON of the response. Rejects with an AdminError. */
+export async function callApi(config: AdminConfig, call: ApiCall): Promise<unknown> {
+  const { what, method, body = {} } = call
+  const query = Object.fromEntries(Object.entries(call.query ?? {}).filter(([, v]) => v !== ''))
+  const request = { method, path: `api/v1/${call.path}`, query, ...(method !== 'GET' && { body }) }
+  const failed = (reason: string) => new AdminError('request', `failed to ${what}: ${reason}`)
+  const response = await exchange(config, request, failed)
+  const parsed = parseJson(response.text)
+  if (response.status === 200 && parsed !== undefined) return parsed
+  const reason = explainRefusal(response, config)
+  if (reason !== '') throw failed(reason)
+  const advice = 'it is an older node, or not an admin port'
+  throw failed(`${config.server.url} has no API (status ${response.status}): ${advice}`)
 }
 
-interface AdminExchange extends Pick<AdminRequestOptions, 'method' | 'body'> {
-  readonly url: URL
-  /** The error for an exchange without a response; `reason` is for users. */
-  readonly failed: (reason: string) => Error
-}
-
-/** Sends a request to an admin port. Rejects with the error of `failed`. */
-export async function exchange(
-  { server, token, tls }: Omit<AdminTarget, 'forward'>,
-  { url, failed, ...message }: AdminExchange,
-): Promise<AdminResponse> {
-  const clientTls = inPlace('tls', () => loadClientTls(tls))
-  const signal = AbortSignal.timeout(TIMEOUT_MS)
-  try {
-    const options = { token: token.reveal(), tls: clientTls, signal }
-    return await requestAdmin(url, { ...options, ...message })
-  } catch (thrown) {
-    const error = toError(thrown)
-    const reason = signal.aborted
-      ? `${server.url} did not respond within ${formatDuration(TIMEOUT_MS)}`
-      : explainFailure(server.url, error, clientTls.hasCertificate)
-    // Without a cause: `reason` contains its text already.
-    throw failed(reason)
+/** The target that the flags of a command name. Throws a TlsError when its files are unusable. */
+export function adminTargetOf({ server, token, tls }: AdminConfig) {
+  return {
+    url: new URL(server.url),
+    token: token.reveal(),
+    tls: inPlace('tls', () => loadClientTls(tls)),
+    timeoutMs: TIMEOUT_MS,
   }
+}
+
+/** Rejects with the error of `failed` without a response, or with that of another port. */
+async function exchange(
+  config: AdminConfig,
+  request: AdminRequest,
+  failed: (reason: string) => Error,
+): Promise<AdminResponse> {
+  const { url } = config.server
+  const target = adminTargetOf(config)
+  const signal = AbortSignal.timeout(TIMEOUT_MS)
+  const response = await new AdminPort(target).exchange(request, signal).catch((error: unknown) => {
+    // Without a cause: the reason contains its text already.
+    throw failed(
+      signal.aborted
+        ? `${url} did not respond within ${formatDuration(TIMEOUT_MS)}`
+        : explainFailure(url, toError(error), target.tls.hasCertificate),
+    )
+  })
+  const wrongPort = response.status === 200 ? undefined : explainWrongPort(response, url)
+  if (wrongPort !== undefined) throw failed(wrongPort)
+  return response
 }
 
 /** Explains why a request to an admin port failed. */
@@ -123,7 +144,7 @@ export function explainWrongPort({ text }: AdminResponse, url: string): string |
 
 function explainStatus(
   response: AdminResponse,
-  config: AdminTarget,
+  config: StatusTarget,
   question: StatusQuestion,
 ): string {
   if (response.status === 404) return explain404(config, question)
@@ -132,10 +153,7 @@ function explainStatus(
 }
 
 /** The reason that the port gives, and what to do about a missing token; '' without either. */
-export function explainRefusal(
-  { status, text }: AdminResponse,
-  { token }: Pick<AdminTarget, 'token'>,
-): string {
+function explainRefusal({ status, text }: AdminResponse, { token }: AdminConfig): string {
   const reason = reasonOf(text)
   const wantsToken = status === 401 && !token.isSet
   const advice = wantsToken ? 'give a token with --token or --token-file' : ''
@@ -147,18 +165,19 @@ const ERROR_CHARACTERS_MAX = 1_000
 
 /** The reason that an error response of the port gives, a JSON object with `error`, else ''. */
 function reasonOf(text: string): string {
+  const error = errorText(text) ?? ''
+  return error.length <= ERROR_CHARACTERS_MAX ? error.replaceAll(/\p{Cc}/gu, '') : ''
+}
+
+function parseJson(text: string): unknown {
   try {
-    const parsed: unknown = JSON.parse(text)
-    if (typeof parsed !== 'object' || parsed === null || !('error' in parsed)) return ''
-    const { error } = parsed
-    const isReason = typeof error === 'string' && error.length <= ERROR_CHARACTERS_MAX
-    return isReason ? error.replaceAll(/\p{Cc}/gu, '') : ''
+    return JSON.parse(text) as unknown
   } catch {
-    return ''
+    return undefined
   }
 }
 
-function explain404({ forward }: AdminTarget, { notFound }: StatusQuestion): string {
+function explain404({ forward }: StatusTarget, { notFound }: StatusQuestion): string {
   const reasons = [
     ...(forward === '' ? [] : [`no node ${JSON.stringify(forward)} to forward to`]),
     ...(notFound === undefined ? [] : [notFound]),
