@@ -5,7 +5,7 @@ import type { IncomingMessage, Server } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { closeServer, listen } from '../../src/net/socket/listen.ts'
+import { listen } from '../../src/net/socket/listen.ts'
 import { DemoTraffic } from './demo-traffic.ts'
 import type { DemoOptions } from './options.ts'
 import { briefly, type LogLine } from '../../src/cli/test-cluster/log-line.ts'
@@ -93,7 +93,7 @@ export class Demo {
     this.stopping = true
     this.traffic?.stop()
     for (const running of this.processes.toReversed()) await running.stop()
-    if (this.service.listening) await closeServer(this.service)
+    if (this.service.listening) await once(this.service.close(), 'close')
   }
 
   private async startService(): Promise<number> {

@@ -1,8 +1,8 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
 import { FieldSelection } from '../log/field-selection.ts'
-import { sendErrorResponse } from '../net/http/error-response.ts'
-import { isLocalRequest, isOfForeignPage } from '../net/http/local-request.ts'
-import { StaticPages, type StaticFile } from '../net/http/static-pages.ts'
+import type { LocalRequest, Reply } from '../net/edge/local-request.ts'
+import { jsonReply, localReply, requestError } from '../net/http/error-response.ts'
+import { isLocalRequest, isOfForeignPage } from '../net/http/request-origin.ts'
+import { PAGES_PATH, StaticPages, TO_PAGES, type StaticFile } from '../net/http/static-pages.ts'
 import { VERSION } from '../std/version.ts'
 import { accessOf, serviceText } from './agent-summary.ts'
 import type { MeasuredListener } from './listener-set.ts'
@@ -17,9 +17,12 @@ import {
 import { processOf, type PastRequest, type RequestHistory } from './request-history.ts'
 import { repeatObstacle, repeatRequest } from './request-repeat.ts'
 
-const FOLDER = '/ui/'
-
 const REPEAT = /^requests\/(\d{1,15})\/repeat$/
+
+const NOT_LOCAL = requestError(
+  403,
+  'this page is for programs on the same machine: open it at localhost',
+)
 
 export interface AgentPageOptions {
   readonly files: Readonly<Record<string, StaticFile>>
@@ -44,36 +47,25 @@ export class AgentPage {
     this.pages = new StaticPages(options.files)
   }
 
-  /** Responds to a request for the page; false if it is for something else. */
-  respond(request: IncomingMessage, response: ServerResponse): boolean {
-    const [path = ''] = (request.url ?? '').split('?')
-    if (path === '/' || path === '/ui') {
-      response.writeHead(302, { location: 'ui/', 'content-length': 0 }).end()
-      return true
-    }
-    if (!path.startsWith(FOLDER)) return false
-    const name = path.slice(FOLDER.length)
-    const id = REPEAT.exec(name)?.[1]
-    if (!isLocalRequest(request) || isOfForeignPage(request)) {
-      refuse(response, 403, 'this page is for programs on the same machine: open it at localhost')
-    } else if (name === 'state') void this.sendState(response)
-    else if (id !== undefined && request.method === 'POST')
-      void this.sendRepeated(Number(id), response)
-    else this.pages.respond(request, response, name)
-    return true
-  }
-
-  private async sendState(response: ServerResponse): Promise<void> {
-    const others = (await this.options.others?.documents()) ?? []
-    sendJson(response, mergedAgents([this.document(), ...others]))
-  }
-
-  private async sendRepeated(id: number, response: ServerResponse): Promise<void> {
+  async respond(request: LocalRequest): Promise<Reply> {
+    const [path = ''] = request.url.split('?')
+    if (path === '/' || path === '/ui') return TO_PAGES
+    if (!path.startsWith(PAGES_PATH)) return localReply(404)
+    if (!isLocalRequest(request) || isOfForeignPage(request)) return NOT_LOCAL
     const { others } = this.options
+    const name = path.slice(PAGES_PATH.length)
+    if (name === 'state') {
+      const documents = (await others?.documents()) ?? []
+      return jsonReply(mergedAgents([this.document(), ...documents]))
+    }
+    const digits = request.method === 'POST' ? REPEAT.exec(name)?.[1] : undefined
+    if (digits === undefined) return this.pages.respond(request, name)
+    const id = Number(digits)
     const isOther = others !== undefined && processOf(id) > 0
     const outcome = isOther ? await others.repeat(id) : await this.repeat(id)
-    if ('error' in outcome) refuse(response, outcome.status, outcome.error)
-    else sendJson(response, outcome.request)
+    return 'error' in outcome
+      ? requestError(outcome.status, outcome.error)
+      : jsonReply(outcome.request)
   }
 
   /** Sends a past request to the service again. */
@@ -88,7 +80,7 @@ export class AgentPage {
     return { request: this.requestDocument(history.add(await repeatRequest(past))) }
   }
 
-  /** What this process has. */
+  /** The listeners and the past requests of this process. */
   document(): AgentDocument {
     const { listeners, history, connectUrl } = this.options
     return {
@@ -132,18 +124,4 @@ function listenerDocument(
     ...(service.isUp !== undefined && { service_up: service.isUp }),
     access: accessOf({ config, publicUrl: tunnels.publicUrl }, connectUrl),
   }
-}
-
-function sendJson(response: ServerResponse, document: object): void {
-  const body = JSON.stringify(document)
-  response.writeHead(200, {
-    'content-type': 'application/json; charset=utf-8',
-    'content-length': Buffer.byteLength(body),
-    'cache-control': 'no-store',
-  })
-  response.end(body)
-}
-
-function refuse(response: ServerResponse, status: number, error: string): void {
-  sendErrorResponse(response, { status, error, kind: 'request' })
 }

@@ -8,8 +8,9 @@ import { DrainProgress } from '../log/drain-progress.ts'
 import type { Logger } from '../log/logger.ts'
 import { ConnectionMetrics } from '../metrics/connection-metrics.ts'
 import { Metrics } from '../metrics/metrics.ts'
-import { MetricsServer } from '../metrics/metrics-server.ts'
+import { metricsServer } from '../metrics/metrics-server.ts'
 import { RequestMetrics } from '../metrics/request-metrics.ts'
+import type { LocalServer } from '../net/edge/local-server.ts'
 import { adviceField } from '../client/connect/connect-advice.ts'
 import { DialQueue } from '../client/tunnels/dial-queue.ts'
 import { listenerAnnouncement } from '../client/tunnels/listener-announcement.ts'
@@ -78,7 +79,7 @@ export class Agent implements Reloadable<AgentConfig> {
   /** Undefined if the port of the metrics has none. */
   readonly page: AgentPage | undefined
   private readonly isFirst: boolean
-  private readonly metricsServer: MetricsServer
+  private readonly metricsServer: LocalServer
   /** TLS of the connection to Piko. */
   private readonly tls: ClientTlsFiles
   private readonly tracing: AgentTracing | undefined
@@ -111,7 +112,7 @@ export class Agent implements Reloadable<AgentConfig> {
     this.history =
       enabled && ui && isLoopback(bindAddr.host) ? new RequestHistory(workerIndex) : undefined
     this.page = this.history && this.createPage(this.history, others)
-    this.metricsServer = new MetricsServer(this.metrics, () => this.isReady, this.page)
+    this.metricsServer = metricsServer(this.metrics, () => this.isReady, this.page)
   }
 
   /** Whether every listener has a tunnel, and the agent is not shutting down. */

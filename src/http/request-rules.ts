@@ -1,5 +1,4 @@
 import { isField } from './fields.ts'
-import type { Fields } from './fields.ts'
 
 /** Why a request is refused before it is processed. Its connection closes after the response. */
 export interface RequestViolation {
@@ -8,22 +7,6 @@ export interface RequestViolation {
 }
 
 export const TOO_MANY_FIELDS: RequestViolation = { status: 431, error: 'too many header fields' }
-
-/**
- * Checks rules for requests that node:http does not check, for ports without rules of their own.
- */
-export function requestViolation(
-  fields: Readonly<Fields>,
-  minorVersion: number,
-  fieldsMax: number,
-): RequestViolation | undefined {
-  if (fields.length > 2 * fieldsMax) return TOO_MANY_FIELDS
-  const found = new DecidingFields()
-  for (let i = 0; i < fields.length; i += 2)
-    found.note(fields[i] as string, fields[i + 1] as string)
-  const error = found.error(minorVersion)
-  return error === undefined ? undefined : { status: 400, error }
-}
 
 /** The fields that determine a request's framing and host, as received. */
 export class DecidingFields {
@@ -90,4 +73,19 @@ export class DecidingFields {
 
 export function isHost(host: string): boolean {
   return /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._~!$&'()*+;=%-]+)(?::\d{0,5})?$/.test(host)
+}
+
+/** Turns a target in absolute-form into origin-form and a host (RFC 9112 §3.2.2). */
+export function originForm(
+  method: string,
+  url: string,
+  host: string,
+): { target: string; host: string } | undefined {
+  if (!/^[\x21-\x7e\x80-\xff]+$/.test(url)) return undefined
+  if (url.startsWith('/')) return { target: url, host }
+  if (url === '*') return method === 'OPTIONS' ? { target: url, host } : undefined
+  const match = /^https?:\/\/([^/?#]+)([/?][^#]*)?$/i.exec(url)
+  if (match === null || !isHost(match[1] as string)) return undefined
+  const path = match[2] ?? '/'
+  return { target: path.startsWith('/') ? path : `/${path}`, host: match[1] as string }
 }

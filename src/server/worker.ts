@@ -133,7 +133,6 @@ export class Worker {
     })
     await parts.authentication.start()
     await parts.tracing?.start()
-    parts.upstream.serveAccepted()
     const workers = createServer((socket) => parts.relays.acceptWorker(new TcpTransport(socket)))
     await new Promise<void>((resolve, reject) => {
       workers.once('error', reject)

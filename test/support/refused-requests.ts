@@ -27,6 +27,7 @@ const MALFORMED: readonly (readonly [name: string, bytes: string])[] = [
   ['an invalid Host', get('Host: my-endpoint.a,b\r\n')],
   ['no Host', get(`x-piko-endpoint: ${ENDPOINT}\r\n`)],
   ['an empty Content-Length', get(`${TO}Content-Length:\r\n`)],
+  ['gzip before chunked', post('Transfer-Encoding: gzip, chunked\r\n', '0\r\n\r\n')],
   ['identity before chunked', post('Transfer-Encoding: identity, chunked\r\n', '0\r\n\r\n')],
   [
     'two Transfer-Encodings',
@@ -40,20 +41,12 @@ const MALFORMED: readonly (readonly [name: string, bytes: string])[] = [
   ['no HTTP', '\x16\x03\x01\x02\x00\r\n\r\n'],
   ['a malformed chunk', chunked('2\r\nhi\r\nx\r\n')],
   ['an endless chunk', chunked('2\r\nhi!\r\n')],
-  ['no endpoint', get('Host: localhost\r\n')],
-  ['a malformed TCP endpoint', get(TO, '/_piko/v1/tcp/%zz')],
-  ['a malformed TCP endpoint in a handshake', get(`${TO}${UPGRADE}${KEY}`, '/_piko/v1/tcp/%zz')],
-  [
-    'a TCP endpoint with control characters',
-    get(`${TO}${UPGRADE}${KEY}Sec-WebSocket-Version: 13\r\n`, '/_piko/v1/tcp/a%01b'),
-  ],
-  ['a TCP handshake without a key', get(`${TO}${UPGRADE}Sec-WebSocket-Version: 13\r\n`, TCP_ROUTE)],
   ['a malformed upgrade', get(`Host: a,b\r\n${UPGRADE}`)],
   ['CONNECT', 'CONNECT a.example:443 HTTP/1.1\r\nHost: a.example:443\r\n\r\n'],
 ]
 
-/** A request for each rule by which the edge refuses requests. None reaches a service. */
-export const REFUSED_MESSAGES: readonly LastMessage[] = [
+/** A request for each rule by which every port refuses requests. */
+export const REFUSED_ANYWHERE: readonly LastMessage[] = [
   ...MALFORMED.map(([name, bytes]) => ({ name, bytes, status: 400 })),
   { name: 'too many fields', bytes: get(`${TO}${MANY_FIELDS}`), status: 431 },
   { name: 'too large a head', bytes: get(`${TO}X: ${'x'.repeat(70_000)}\r\n`), status: 431 },
@@ -63,6 +56,24 @@ export const REFUSED_MESSAGES: readonly LastMessage[] = [
     status: 413,
   },
   { name: 'an unknown expectation', bytes: get(`${TO}Expect: 200-maybe\r\n`), status: 417 },
+]
+
+/** Requests in which the proxy port finds no route. */
+const UNROUTABLE: typeof MALFORMED = [
+  ['no endpoint', get('Host: localhost\r\n')],
+  ['a malformed TCP endpoint', get(TO, '/_piko/v1/tcp/%zz')],
+  ['a malformed TCP endpoint in a handshake', get(`${TO}${UPGRADE}${KEY}`, '/_piko/v1/tcp/%zz')],
+  [
+    'a TCP endpoint with control characters',
+    get(`${TO}${UPGRADE}${KEY}Sec-WebSocket-Version: 13\r\n`, '/_piko/v1/tcp/a%01b'),
+  ],
+  ['a TCP handshake without a key', get(`${TO}${UPGRADE}Sec-WebSocket-Version: 13\r\n`, TCP_ROUTE)],
+]
+
+/** A request for each rule by which the proxy port refuses requests. None reaches a service. */
+export const REFUSED_MESSAGES: readonly LastMessage[] = [
+  ...REFUSED_ANYWHERE,
+  ...UNROUTABLE.map(([name, bytes]) => ({ name, bytes, status: 400 })),
   { name: 'a plain request on the TCP route', bytes: get(TO, TCP_ROUTE), status: 426 },
   {
     name: 'a TCP handshake of another version',

@@ -5,7 +5,7 @@ import type { ClusterMember } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { dialPort, startAgent, startServer } from '../support/piko.ts'
-import { LAST_MESSAGES, TO } from '../support/refused-requests.ts'
+import { LAST_MESSAGES, REFUSED_ANYWHERE, TO } from '../support/refused-requests.ts'
 import type { LastMessage } from '../support/refused-requests.ts'
 import { dial } from '../support/wire.ts'
 import { repetitions } from '../support/repetitions.ts'
@@ -48,8 +48,8 @@ async function startService() {
 }
 
 /** What one connection saw of it. */
-async function responsesTo(proxy: HostPort, bytes: string): Promise<string> {
-  const client = await dial(proxy)
+async function responsesTo(port: HostPort, bytes: string): Promise<string> {
+  const client = await dial(port)
   client.send(bytes)
   const text = await client.rest()
   client.socket.destroy()
@@ -57,7 +57,7 @@ async function responsesTo(proxy: HostPort, bytes: string): Promise<string> {
 }
 
 async function tryCell(
-  proxy: HostPort,
+  port: HostPort,
   last: LastMessage,
   { front, behind }: { front: string; behind: string },
 ) {
@@ -65,7 +65,7 @@ async function tryCell(
   let left = REPETITIONS
   const worker = async (): Promise<void> => {
     while (left-- > 0) {
-      const responses = await responsesTo(proxy, front + last.bytes + behind)
+      const responses = await responsesTo(port, front + last.bytes + behind)
       seen.set(responses, (seen.get(responses) ?? 0) + 1)
     }
   }
@@ -114,17 +114,6 @@ test('the same where another node has the endpoint', LONG, async () => {
   expect(await tryTable(relayed, counts)).toEqual([])
 })
 
-/** Refused by every port that speaks HTTP. */
-const REFUSED_ANYWHERE: readonly (readonly [name: string, bytes: string, status: number])[] = [
-  ['two Hosts', 'GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n', 400],
-  ['no Host', 'GET / HTTP/1.1\r\nX: y\r\n\r\n', 400],
-  ['two codings', `POST / HTTP/1.1\r\n${TO}Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n`, 400],
-  ['a malformed field', `GET / HTTP/1.1\r\n${TO}X\r\n\r\n`, 400],
-  ['CONNECT', 'CONNECT a:1 HTTP/1.1\r\nHost: a:1\r\n\r\n', 400],
-  ['an unknown expectation', `GET / HTTP/1.1\r\n${TO}Expect: 200-maybe\r\n\r\n`, 417],
-  ['too large a head', `GET / HTTP/1.1\r\n${TO}X: ${'x'.repeat(70_000)}\r\n\r\n`, 431],
-]
-
 const statusesOf = (text: string) =>
   [...text.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => Number(status))
 
@@ -133,47 +122,64 @@ const HANDSHAKE =
   'Sec-WebSocket-Key: MDEyMzQ1Njc4OWFiY2RlZg==\r\n'
 const REGISTER = `GET /piko/v1/upstream/behind HTTP/1.1\r\n${HANDSHAKE}\r\n`
 
-const REFUSED_HANDSHAKES: typeof REFUSED_ANYWHERE = [
+const REFUSED_HANDSHAKES: readonly LastMessage[] = [
   ...REFUSED_ANYWHERE,
-  ['a plain request', 'GET /piko/v1/upstream/e HTTP/1.1\r\nHost: h\r\n\r\n', 426],
-  ['another path', `GET /other HTTP/1.1\r\n${HANDSHAKE}\r\n`, 404],
-  [
-    'no WebSocket',
-    `GET /piko/v1/upstream/e HTTP/1.1\r\n${TO}Connection: upgrade\r\nUpgrade: x\r\n\r\n`,
-    400,
-  ],
+  {
+    name: 'a plain request',
+    bytes: 'GET /piko/v1/upstream/e HTTP/1.1\r\nHost: h\r\n\r\n',
+    status: 426,
+  },
+  {
+    name: 'a handshake with a body',
+    bytes: `GET /piko/v1/upstream/e HTTP/1.1\r\n${HANDSHAKE}Content-Length: 2\r\n\r\nhi`,
+    status: 426,
+  },
+  { name: 'another path', bytes: `GET /other HTTP/1.1\r\n${HANDSHAKE}\r\n`, status: 404 },
+  {
+    name: 'no WebSocket',
+    bytes: `GET /piko/v1/upstream/e HTTP/1.1\r\n${TO}Connection: upgrade\r\nUpgrade: x\r\n\r\n`,
+    status: 400,
+  },
 ]
 
-test.each(REFUSED_HANDSHAKES)(
-  'upstream port: behind %s no listener registers',
-  async (_name, bytes, status) => {
+test('upstream port: behind a refused request no listener registers', LONG, async () => {
+  const node = await startServer()
+  for (const last of REFUSED_HANDSHAKES) {
+    const seen = await tryCell(node.addresses.upstream, last, { front: '', behind: REGISTER })
+    expect([last.name, seen]).toEqual([last.name, { [last.status]: REPETITIONS }])
+  }
+  const last = await dialPort(node.addresses.upstream)
+  last.send(REGISTER.replace('behind', 'last'))
+  await node.log.logged('upstream connected')
+  expect(JSON.stringify(node.log.everything())).not.toContain('behind')
+})
+
+test(
+  'admin port: a refusal follows the responses in front of it, and is the last',
+  LONG,
+  async () => {
     const node = await startServer()
-    for (let i = 0; i < REPETITIONS; i++) {
-      const wire = await dialPort(node.addresses.upstream)
-      wire.send(bytes + REGISTER)
-      expect(statusesOf(await wire.rest())).toEqual([status])
+    const page = 'GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n'
+    for (const last of REFUSED_ANYWHERE) {
+      const seen = await tryCell(node.addresses.admin, last, { front: page, behind: page })
+      expect([last.name, seen]).toEqual([last.name, { [`200 ${last.status}`]: REPETITIONS }])
     }
-    const last = await dialPort(node.addresses.upstream)
-    last.send(REGISTER.replace('behind', 'last'))
-    await node.log.logged('upstream connected')
-    expect(JSON.stringify(node.log.everything())).not.toContain('behind')
   },
 )
 
-test.each(REFUSED_ANYWHERE)(
-  'admin port: %s is refused behind the responses in front of it, and ends the connection',
-  async (_name, bytes, status) => {
-    const node = await startServer()
-    const page = 'GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n'
-    for (let i = 0; i < REPETITIONS; i++) {
-      const wire = await dialPort(node.addresses.admin)
-      wire.send(page + bytes + page)
-      expect((await wire.message()).body.toString()).toContain('piko_')
-      expect((await wire.message()).status).toBe(status)
-      expect(await wire.rest()).toBe('')
+test('the three ports of a node refuse a request in the same words', async () => {
+  const { proxy, upstream, admin } = (await startServer()).addresses
+  await startAgent(upstream, (await startService()).service)
+  for (const { name, bytes } of REFUSED_ANYWHERE) {
+    const bodies = new Set<string>()
+    for (const port of [proxy, upstream, admin]) {
+      const wire = await dialPort(port)
+      wire.send(bytes)
+      bodies.add((await wire.message()).body.toString())
     }
-  },
-)
+    expect([name, ...bodies]).toEqual([name, expect.stringContaining('"error"')])
+  }
+})
 
 test.each(['/metrics', '/status/cluster/nodes', '/metrics?forward=n1'])(
   'admin port: a malformed body of a request for %s is refused, and the port serves on',

@@ -9,9 +9,10 @@ import { decodeLatin1 } from '../http/latin1.ts'
 import type { InFlightSet, Timed } from '../loop/in-flight-set.ts'
 import type { TurnFlush } from '../loop/turn-flush.ts'
 import { closeGently } from '../socket/close-gently.ts'
+import { assert } from '../../std/assert.ts'
 import { Http1Request } from './http1-request.ts'
 
-/** What the connections of a port share. */
+/** The limits and the handler that the connections of a port share. */
 export interface Http1Port {
   readonly headBytesMax: number
   /** How long a head may take, in milliseconds; 0 is no limit. */
@@ -29,7 +30,7 @@ export interface Http1Port {
 export interface Http1Handler {
   /** A request has arrived; its body may still be on its way. */
   request(request: Http1Request): void
-  /** The same for a request that asks for another protocol. */
+  /** A request that asks for another protocol has arrived. */
   upgrade(request: Http1Request): void
   /** The response to a malformed request; undefined to close the connection without one. */
   malformed(refused: MalformedRequest): ErrorResponse | undefined
@@ -184,6 +185,13 @@ export class Http1Connection implements RequestHandler, Timed {
     this.socket.off('data', this.onData).off('end', this.onEnd).off('drain', this.onDrain)
     this.socket.resume()
     return this.takeAhead()
+  }
+
+  /** Detaches the socket for good: nothing of the connection stays in memory. */
+  handOver(): Buffer {
+    assert(this.state.kind === 'inFlight', 'a request has asked for the other protocol')
+    this.socket.off('close', this.onClose)
+    return this.detach(this.state.request)
   }
 
   /** Takes the socket back when the other protocol was not granted. `early` is read first. */

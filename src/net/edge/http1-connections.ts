@@ -5,7 +5,7 @@ import { Http1Connection, type Http1Port } from './http1-connection.ts'
 /** How long a connection of a leaving node may still send a request. */
 const IDLE_MS = 500
 
-/** The open HTTP/1.1 connections of the proxy port. */
+/** The open HTTP/1.1 connections of a port. */
 export class Http1Connections implements Ticking {
   private readonly port: Http1Port
   private readonly connections = new Map<Socket, Http1Connection>()
@@ -18,6 +18,13 @@ export class Http1Connections implements Ticking {
   accept(socket: Socket): void {
     this.connections.set(socket, new Http1Connection(socket, this.port))
     socket.once('close', () => this.connections.delete(socket))
+  }
+
+  /** Forgets a connection whose request is in flight. Returns the bytes behind the request. */
+  handOver(socket: Socket): Buffer {
+    const connection = this.connections.get(socket) as Http1Connection
+    this.connections.delete(socket)
+    return connection.handOver()
   }
 
   /** Requests and upgraded connections in flight. */

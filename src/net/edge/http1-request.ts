@@ -24,6 +24,7 @@ export class Http1Request implements ClientRequest {
   private inFlight: InFlight | undefined
   readonly head: ReceivedHead
   readonly expectation: Expectation
+  readonly hasBody: boolean
   readonly body: Http1RequestBody
   readonly response: Http1ResponseWriter
   /** Whether the whole response was sent. */
@@ -36,7 +37,8 @@ export class Http1Request implements ClientRequest {
     this.connectionField = readConnection(head.fields)
     this.head = receivedHead(head)
     this.expectation = expectationOf(head)
-    this.body = new Http1RequestBody(connection.socket, framing.kind === 'none')
+    this.hasBody = framing.kind !== 'none'
+    this.body = new Http1RequestBody(connection.socket, !this.hasBody)
     this.response = new Http1ResponseWriter(connection, this)
   }
 
@@ -93,10 +95,10 @@ export class Http1Request implements ClientRequest {
     this.inFlight?.clientDone()
   }
 
-  /** The head as node:http has it, for the WebSocket handshake. */
+  /** The head as node:http has it, for requests that Piko responds to itself. */
   nodeHead() {
     const { method, fields } = this.head
-    const headers: IncomingHttpHeaders = {}
+    const headers = Object.create(null) as IncomingHttpHeaders
     for (let i = 0; i < fields.length; i += 2) {
       const name = (fields[i] as string).toLowerCase()
       const before = headers[name]

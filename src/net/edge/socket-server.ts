@@ -59,7 +59,7 @@ export function createSocketServer(options: SocketServerOptions): Server {
  * Keeps the certificate of a TLS server up to date, handles failed handshakes, and allows half-open
  * connections after the handshake.
  */
-export function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void {
+function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void {
   server.prependListener('secureConnection', (socket) => {
     inheritPeer(socket)
     socket.allowHalfOpen = true

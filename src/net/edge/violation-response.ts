@@ -1,13 +1,13 @@
 import type { HttpViolationCode } from '../../http1/head/violation.ts'
-import { badRequest, type ErrorResponse } from '../http/error-response.ts'
+import { badRequest, requestError, type ErrorResponse } from '../http/error-response.ts'
 
 const MALFORMED = badRequest('malformed request')
 const INVALID_FIELD = badRequest('invalid header field')
 
 /** The response to each violation of a request. Those of responses cannot occur here. */
 const RESPONSES = {
-  'head-too-large': tooLarge(431, 'request head too large'),
-  'too-many-fields': tooLarge(431, 'too many header fields'),
+  'head-too-large': requestError(431, 'request head too large'),
+  'too-many-fields': requestError(431, 'too many header fields'),
   'bare-line-feed': badRequest('a line ends without a carriage return'),
   'control-character': INVALID_FIELD,
   'bad-request-line': badRequest('invalid request line'),
@@ -21,8 +21,8 @@ const RESPONSES = {
   'two-framings': badRequest('transfer-encoding and content-length exclude each other'),
   'connect-body': badRequest('CONNECT is not supported'),
   'bad-chunk': badRequest('malformed chunk'),
-  'chunk-line-too-long': tooLarge(413, 'chunk extensions too large'),
-  'trailers-too-large': tooLarge(431, 'trailers too large'),
+  'chunk-line-too-long': requestError(413, 'chunk extensions too large'),
+  'trailers-too-large': requestError(431, 'trailers too large'),
   'too-many-informational': MALFORMED,
   'no-switch': MALFORMED,
   'unasked-switch': MALFORMED,
@@ -30,8 +30,4 @@ const RESPONSES = {
 
 export function violationResponse(code: HttpViolationCode): ErrorResponse {
   return RESPONSES[code]
-}
-
-function tooLarge(status: 413 | 431, error: string): ErrorResponse {
-  return { status, error, kind: 'request' }
 }

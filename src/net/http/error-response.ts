@@ -1,4 +1,4 @@
-import { STATUS_CODES, type ServerResponse } from 'node:http'
+import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import { closeGently } from '../socket/close-gently.ts'
 
@@ -104,8 +104,19 @@ export function localReply(
   return { status, error: 'local reply', kind: 'empty', fields, body }
 }
 
+/** A 200 with a JSON document that is not to be cached. */
+export function jsonReply(document: unknown): ErrorResponse {
+  const fields = { 'content-type': 'application/json; charset=utf-8', 'cache-control': 'no-store' }
+  return localReply(200, fields, JSON.stringify(document))
+}
+
+/** The refusal of a request, with the reason as JSON. */
+export function requestError(status: number, error: string): ErrorResponse {
+  return { status, error, kind: 'request' }
+}
+
 export function badRequest(error: string): ErrorResponse {
-  return { status: 400, error, kind: 'request' }
+  return requestError(400, error)
 }
 
 /**
@@ -164,15 +175,7 @@ export function errorResponseBytes(answer: ErrorResponse): Buffer {
   return Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), body])
 }
 
-/** Sends the whole response through node:http. */
-export function sendErrorResponse(response: ServerResponse, answer: ErrorResponse): void {
-  const { fields, body } = renderErrorResponse(answer)
-  response.writeHead(answer.status, fields)
-  // node:http drops the body in a response to HEAD.
-  response.end(body)
-}
-
-/** Writes the response to a socket that node:http has handed over, and closes the connection. */
+/** Writes the response to a socket that the edge has handed over, and closes the connection. */
 export function writeErrorResponse(socket: Socket, answer: ErrorResponse): void {
   // The peer may have closed already, and then the response is not needed.
   socket.on('error', () => socket.destroy())

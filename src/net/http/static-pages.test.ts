@@ -1,7 +1,6 @@
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { gzipSync } from 'node:zlib'
 import { expect, onTestFinished, test } from 'vitest'
+import { LocalServer } from '../edge/local-server.ts'
 import { StaticPages } from './static-pages.ts'
 
 const file = (text: string, hash: string) => ({
@@ -15,12 +14,13 @@ const FILES = { 'index.html': file('the page', 'h1'), 'app-NEW1.js': file('the p
 /** Serves the files; returns a client whose path is the name of a file. */
 async function serve(files: ConstructorParameters<typeof StaticPages>[0]) {
   const pages = new StaticPages(files)
-  const server = createServer((request, response) => {
-    pages.respond(request, response, request.url?.slice(1) ?? '')
+  const server = new LocalServer({
+    name: 'test',
+    timeoutMs: 10_000,
+    handler: { respond: (request) => pages.respond(request, request.url.slice(1)) },
   })
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  onTestFinished(() => void server.close())
-  const { port } = server.address() as AddressInfo
+  const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
+  onTestFinished(async () => server.close())
   return async (name: string, init: RequestInit = {}) =>
     fetch(`http://127.0.0.1:${port}/${name}`, init)
 }

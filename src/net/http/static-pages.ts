@@ -1,6 +1,6 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingHttpHeaders } from 'node:http'
 import { gunzipSync } from 'node:zlib'
-import { sendErrorResponse } from './error-response.ts'
+import { localReply, requestError, type ErrorResponse } from './error-response.ts'
 
 /** A file as it is served. */
 export interface StaticFile {
@@ -38,6 +38,19 @@ const A_YEAR = 'public, max-age=31536000, immutable'
 /** `app-4F2K.js`: the name changes with the content. */
 const HASHED_NAME = /^([a-z]+)-[A-Z0-9]+(\.[a-z]+)$/
 
+const TAKES_GZIP = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/
+
+/** The folder of a port's pages. */
+export const PAGES_PATH = '/ui/'
+
+/** Leads a browser to the pages. The location is relative, for proxies that add a path. */
+export const TO_PAGES = localReply(302, { location: 'ui/' })
+
+interface FileRequest {
+  readonly method: string
+  readonly headers: IncomingHttpHeaders
+}
+
 /**
  * Serves the files of a web page: compressed, with an ETag, and with a policy under which a browser
  * loads nothing from elsewhere. Names that contain a hash are cached for good.
@@ -47,7 +60,7 @@ const HASHED_NAME = /^([a-z]+)-[A-Z0-9]+(\.[a-z]+)$/
  */
 export class StaticPages {
   private readonly files: ReadonlyMap<string, StaticFile>
-  /** The same by the name without its hash. */
+  /** The files by their names without the hash. */
   private readonly current: ReadonlyMap<string, StaticFile>
 
   constructor(files: Readonly<Record<string, StaticFile>>) {
@@ -57,58 +70,27 @@ export class StaticPages {
     )
   }
 
-  /** Responds to a request for the file `name`; '' is the page itself. */
-  respond(request: IncomingMessage, response: ServerResponse, name: string): void {
-    if (request.method !== 'GET' && request.method !== 'HEAD') {
-      const fields = { Allow: 'GET, HEAD' }
-      return refuse(response, { status: 405, error: 'this path has GET only', fields })
+  /** The response to a request for the file `name`; '' is the page itself. */
+  respond({ method, headers }: FileRequest, name: string): ErrorResponse {
+    if (method !== 'GET' && method !== 'HEAD') {
+      return { ...requestError(405, 'this path has GET only'), fields: { Allow: 'GET, HEAD' } }
     }
+    if (this.files.size === 0) return requestError(404, 'this build has no pages: npm run build')
     const exact = this.files.get(name === '' ? 'index.html' : name)
     const file = exact ?? this.current.get(name.replace(HASHED_NAME, '$1$2'))
-    if (file === undefined) return refuse(response, this.missing(name))
+    if (file === undefined) return requestError(404, `no file ${name.slice(0, 100)}`)
     const isLasting = exact !== undefined && HASHED_NAME.test(name)
-    send(request, response, { file, cache: isLasting ? A_YEAR : 'no-cache' })
-  }
-
-  private missing(name: string): { status: number; error: string } {
-    const isBuilt = this.files.size > 0
-    return {
-      status: 404,
-      error: isBuilt ? `no file ${name.slice(0, 100)}` : 'this build has no pages: npm run build',
-    }
+    return fileReply(file, headers, isLasting ? A_YEAR : 'no-cache')
   }
 }
 
-function refuse(
-  response: ServerResponse,
-  refusal: { status: number; error: string; fields?: Readonly<Record<string, string>> },
-): void {
-  sendErrorResponse(response, { ...refusal, kind: 'request' })
-}
-
-function send(
-  { headers }: IncomingMessage,
-  response: ServerResponse,
-  { file, cache }: { readonly file: StaticFile; readonly cache: string },
-): void {
+function fileReply(file: StaticFile, headers: IncomingHttpHeaders, cache: string): ErrorResponse {
   const etag = `"${file.hash}"`
   const fields = { ...SECURITY_FIELDS, etag, 'cache-control': cache, vary: 'accept-encoding' }
-  if (headers['if-none-match']?.includes(etag) === true) {
-    response.writeHead(304, fields)
-    response.end()
-    return
-  }
+  if (headers['if-none-match']?.includes(etag) === true) return localReply(304, fields)
+  const typed = { ...fields, 'content-type': file.contentType }
   const compressed = Buffer.from(file.gzip, 'base64')
-  const takesGzip = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/.test(
-    headers['accept-encoding'] ?? '',
-  )
-  const body = takesGzip ? compressed : gunzipSync(compressed)
-  response.writeHead(200, {
-    ...fields,
-    ...(takesGzip && { 'content-encoding': 'gzip' }),
-    'content-type': file.contentType,
-    'content-length': body.length,
-  })
-  // node:http drops the body in a response to HEAD.
-  response.end(body)
+  return TAKES_GZIP.test(headers['accept-encoding'] ?? '')
+    ? localReply(200, { ...typed, 'content-encoding': 'gzip' }, compressed)
+    : localReply(200, typed, gunzipSync(compressed))
 }

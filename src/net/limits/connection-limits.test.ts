@@ -72,15 +72,6 @@ test('a connection above the limit per address is refused; a closed one makes ro
   expect(await third.heard).toBe('welcome')
 })
 
-test('a socket that is emitted twice is counted once', async () => {
-  const { server, exceeded } = await guarded({ max: 0, maxPerAddress: 1 })
-  const { socket, heard } = await come(server)
-  server.emit('connection', socket)
-  socket.end('welcome')
-  expect(await heard).toBe('welcome')
-  expect(exceeded).toEqual([])
-})
-
 test('exempt addresses are not counted', async () => {
   const { server, exceeded } = await guarded({ max: 0, maxPerAddress: 1, exempt: ['127.0.0.0/8'] })
   const both = [await come(server), await come(server)]

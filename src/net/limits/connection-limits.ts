@@ -72,7 +72,6 @@ export class ConnectionLimits {
   private server: Server | undefined
   private silent: SilentConnections | undefined
   private readonly countByAddress = new Map<string, number>()
-  private readonly counted = new WeakSet<Socket>()
   private openCount = 0
   private emptySinceMs = performance.now()
   private emptied: (() => void) | undefined
@@ -136,8 +135,6 @@ export class ConnectionLimits {
     this.silent = silent
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket) => {
-      // node:http emits the same socket again when it resumes reading from it.
-      if (this.counted.has(socket)) return read(socket)
       if (this.options.reserve?.isTakenBy(socket) === true) return this.closeForReserve(socket)
       this.count(socket)
       if (!this.isWithinLimits(socket, refusal)) return
@@ -175,7 +172,6 @@ export class ConnectionLimits {
   }
 
   private count(socket: Socket): void {
-    this.counted.add(socket)
     this.openCount += 1
     socket.once('close', () => {
       this.openCount -= 1

@@ -17,7 +17,6 @@ export function closeGently(socket: Socket, lingerMs = LINGER_MS): void {
     if (socket.destroyed) return
     const { bytesRead } = socket
     const untilMs = performance.now() + lingerMs
-    // node:http reads many connections without a `data` event, so the count is polled.
     const timer = setInterval(() => {
       const isOver = performance.now() >= untilMs
       if (isOver || socket.bytesRead - bytesRead > LINGER_BYTES_MAX) socket.destroy()
@@ -25,12 +24,4 @@ export function closeGently(socket: Socket, lingerMs = LINGER_MS): void {
     socket.once('close', () => clearInterval(timer))
   })
   socket.resume()
-}
-
-/**
- * Makes the close after the last response a gentle one. node:http calls `destroySoon`, also on a
- * client that is in the middle of its upload.
- */
-export function closeGentlyBehindResponse(socket: Socket): void {
-  socket.destroySoon = () => closeGently(socket)
 }

@@ -1,4 +1,3 @@
-import type { Server as HttpServer } from 'node:http'
 import type { Server, Socket } from 'node:net'
 import { CodedError, errorCode } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
@@ -45,14 +44,6 @@ export function boundPort(server: Server): number {
   return bound === null || typeof bound === 'string' ? 0 : bound.port
 }
 
-/**
- * Prepares a server that does not listen: `adoptConnection` hands it the connections. `node:http`
- * begins to watch the time of heads when a server listens.
- */
-export function serveAccepted(server: Server): void {
-  server.emit('listening')
-}
-
 /** Gives a server a connection that another process has accepted. */
 export function adoptConnection(server: Server, socket: Socket): void {
   const { allowHalfOpen } = server as Server & { readonly allowHalfOpen?: boolean }
@@ -72,12 +63,4 @@ function explain(address: HostPort, what: string, cause: Error): string {
     default:
       return `${place}: failed`
   }
-}
-
-/** Stops listening, drops idle connections, and resolves when the last connection is gone. */
-export async function closeServer(server: HttpServer): Promise<void> {
-  await new Promise<void>((resolve) => {
-    server.close(() => resolve())
-    server.closeIdleConnections()
-  })
 }

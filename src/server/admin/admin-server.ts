@@ -1,31 +1,24 @@
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
-import { DENIALS, type RefusalReason } from '../../auth/denial.ts'
-import { requestViolation } from '../../http/request-rules.ts'
+import { DENIALS } from '../../auth/denial.ts'
 import type { Logger } from '../../log/logger.ts'
+import { probeReply } from '../../metrics/metrics-server.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
+import type { LocalRequest, Reply } from '../../net/edge/local-request.ts'
+import { LocalServer, type ConnectionGuard } from '../../net/edge/local-server.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
-import {
-  ERROR_RESPONSES,
-  sendErrorResponse,
-  type ErrorResponse,
-} from '../../net/http/error-response.ts'
-import type { ClientTls } from '../../net/tls/client-tls.ts'
-import { ServerConnections, type ServerConnection } from '../../net/edge/server-connection.ts'
-import { createPortServer } from '../../net/edge/http-server.ts'
-import { parserErrorResponse } from '../../net/edge/parser-error.ts'
-import { closeServer, listen } from '../../net/socket/listen.ts'
+import { localReply, requestError } from '../../net/http/error-response.ts'
+import { wrongPortResponse } from '../../net/http/port-routes.ts'
+import { PAGES_PATH, TO_PAGES, type StaticPages } from '../../net/http/static-pages.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
+import type { ClientTls } from '../../net/tls/client-tls.ts'
 import type { HostPort } from '../../std/host-port.ts'
-import { AdminForwarder } from './admin-forward.ts'
+import { forwardToNode } from './admin-forward.ts'
 import { Api } from './api/api.ts'
 import type { BoundOperation } from './api/operation.ts'
-import { DashboardPages } from './dashboard-pages.ts'
 import { statusPage } from './status-routes.ts'
 import { statusJson, type StatusSource } from './status-source.ts'
-import { wrongPortResponse } from '../../net/http/port-routes.ts'
 
 export interface AdminServerOptions {
   readonly status: StatusSource
@@ -43,33 +36,21 @@ export interface AdminServerOptions {
   readonly isLoopbackPort: boolean
   /** Whether /metrics needs no token. */
   readonly openMetrics: boolean
-  /** Undefined where the port has no dashboard. */
-  readonly dashboard: DashboardPages | undefined
+  /** The files of the dashboard; undefined where the port has none. */
+  readonly dashboard: StaticPages | undefined
   /** Applies the limits of the port to its connections. */
   readonly guard: Guard
 }
 
-interface Guard {
+interface Guard extends ConnectionGuard {
   /** Closes the connection if its address has sent too many bad tokens; whether it did. */
   cutsOff(socket: Socket, errorResponse: object): boolean
-  attach(server: Server, silenceMs: () => number): void
-  close(): void
 }
 
-/** The response of a route: a status, and a body if there is one. */
-interface Reply {
-  readonly status: number
-  readonly contentType?: string
-  readonly body?: string
-}
+const NOT_FOUND = localReply(404)
+const NOT_ALLOWED = localReply(405)
 
-const OK: Reply = { status: 200 }
-const NOT_FOUND: Reply = { status: 404 }
-const NOT_ALLOWED: Reply = { status: 405 }
-const NOT_READY: Reply = { status: 503 }
-/** Fields of a request. */
-const FIELDS_MAX = 1_000
-/** How long a request may take to arrive. */
+/** How long a head, and a body, may take to arrive. */
 const REQUEST_MS = 10_000
 
 /** Characters of a refused name that the response repeats. */
@@ -77,40 +58,33 @@ const HOST_SHOWN_MAX = 100
 
 /** Completes a path to a URL that can be parsed. */
 const BASE = 'http://admin'
-const JSON_TYPE = { contentType: 'application/json; charset=utf-8' }
 
-/** The admin port: health, readiness, metrics, status, the API and the dashboard. */
+/**
+ * The admin port: health, readiness, metrics, status, the API and the dashboard.
+ *
+ *     request ─▶ own host? ─▶ dashboard ─▶ token? ─▶ API ─▶ ?forward ─▶ probes, status
+ *        └─ /health, /ready, and /metrics if it is open ────────────────▶┘
+ */
 export class AdminServer {
-  private readonly status: StatusSource
-  private readonly metrics: Metrics
+  private readonly options: AdminServerOptions
   private readonly api: Api
-  private readonly dashboard: DashboardPages | undefined
-  private readonly forwarder: AdminForwarder
-  private readonly http: Server
-  private readonly guard: Guard
-  private readonly gate: AdminGate
-  private readonly isOwnHost: (host: string) => boolean
+  private readonly server: LocalServer
   /** Paths that need no token. */
   private readonly openPaths: ReadonlySet<string>
   private state: 'starting' | 'ready' | 'draining' = 'starting'
 
   constructor(options: AdminServerOptions) {
-    const { status, metrics, gate, openMetrics, logger, security, forwardTls, guard } = options
-    this.status = status
-    this.metrics = metrics
-    this.gate = gate
-    this.guard = guard
-    this.isOwnHost = options.isOwnHost
-    this.openPaths = new Set(['/health', '/ready', ...(openMetrics ? ['/metrics'] : [])])
-    this.api = new Api({
-      operations: options.operations,
-      rules: { isOpen: gate.isOpen, isLoopbackPort: options.isLoopbackPort },
-      logger,
+    const { operations, metrics, gate, isLoopbackPort, logger, security, guard } = options
+    this.options = options
+    this.openPaths = new Set(['/health', '/ready', ...(options.openMetrics ? ['/metrics'] : [])])
+    this.api = new Api({ operations, rules: { isOpen: gate.isOpen, isLoopbackPort }, logger })
+    this.server = new LocalServer({
+      name: 'admin',
+      timeoutMs: REQUEST_MS,
+      security,
+      guard,
+      handler: { respond: async (request) => this.respond(request) },
     })
-    this.dashboard = options.dashboard
-    this.forwarder = new AdminForwarder(logger, forwardTls)
-    this.http = this.createHttpServer(security)
-    guard.attach(this.http, () => this.http.headersTimeout)
     metrics.gauge('piko_node_ready', 'Whether the node takes requests: 1, else 0.', () =>
       Number(this.state === 'ready'),
     )
@@ -120,7 +94,7 @@ export class AdminServer {
   }
 
   async listen(address: HostPort): Promise<HostPort> {
-    return listen(this.http, address, 'admin')
+    return this.server.listen(address)
   }
 
   /** The node takes requests: load balancers may send some. */
@@ -134,129 +108,76 @@ export class AdminServer {
   }
 
   async close(): Promise<void> {
-    const closed = closeServer(this.http)
-    this.http.closeAllConnections()
-    this.guard.close()
-    await closed
+    await this.server.close()
   }
 
-  private createHttpServer(security: PortSecurity | undefined): Server {
-    return createPortServer({
-      limits: { headMs: REQUEST_MS, requestMs: REQUEST_MS, fieldsMax: FIELDS_MAX },
-      connections: new ServerConnections(),
-      security,
-      handler: {
-        request: (connection, request, response, expectation) => {
-          if (expectation === 'unknown')
-            connection.refuse(response, ERROR_RESPONSES.unknownExpectation)
-          else this.begin(connection, request, response)
-        },
-        malformed: parserErrorResponse,
-      },
-    })
-  }
-
-  private begin(
-    connection: ServerConnection,
-    request: IncomingMessage,
-    response: ServerResponse,
-  ): void {
-    const { rawHeaders, httpVersionMinor } = request
-    const violation = requestViolation(rawHeaders, httpVersionMinor, FIELDS_MAX)
-    if (violation !== undefined) {
-      return connection.refuse(response, { ...violation, kind: 'request' })
-    }
-    if (!response.shouldKeepAlive) connection.last()
-    connection.begin(request, {
-      clientDone: () => {},
-      // The response itself stays open, since the page that is being created still writes to it.
-      refuse: (errorResponse) => {
-        if (response.headersSent) response.destroy()
-        else connection.refuseBare(errorResponse)
-      },
-    })
-    response.once('close', () => connection.done())
-    void this.handle(request, response)
-  }
-
-  private async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { url: target = '/' } = request
-    if (!URL.canParse(target, BASE)) return this.send(request, response, NOT_FOUND)
-    const url = new URL(target, BASE)
+  private async respond(request: LocalRequest): Promise<Reply | undefined> {
+    const { gate, guard, isOwnHost } = this.options
+    if (!URL.canParse(request.url, BASE)) return NOT_FOUND
+    const url = new URL(request.url, BASE)
     const wrongPort = wrongPortResponse('admin', url.pathname)
-    if (wrongPort !== undefined) return sendErrorResponse(response, wrongPort)
+    if (wrongPort !== undefined) return wrongPort
     const nodeId = url.searchParams.get('forward')
     // A probe never asks for another node, so that a forwarded request needs a token.
-    if (nodeId !== null || !this.openPaths.has(url.pathname)) {
-      const host = this.foreignHost(request)
-      if (host !== undefined) return sendErrorResponse(response, foreignHostResponse(host))
-      if (this.dashboard !== undefined && DashboardPages.owns(request, url.pathname)) {
-        return this.dashboard.respond(request, response, url.pathname)
-      }
-      const scope = isRead(request.method) ? 'read' : 'write'
-      const credentials = findCredentials(request.rawHeaders, peerAddress(request.socket))
-      const identity = await this.gate.admit(credentials, scope)
-      if ('refused' in identity) return this.refuse(request, response, identity.refused)
-      // Before `forward`: each node answers for the whole cluster.
-      if (Api.owns(url.pathname)) {
-        return this.api.handle({ request, response, url, identity })
-      }
+    if (nodeId === null && this.openPaths.has(url.pathname)) return this.page(request, url)
+    const { host = '' } = request.headers
+    if (gate.isOpen && !isOwnHost(host)) return foreignHostResponse(host)
+    const file = this.dashboardFile(request, url.pathname)
+    if (file !== undefined) return file
+    const credentials = findCredentials(request.rawHeaders, peerAddress(request.socket))
+    const identity = await gate.admit(credentials, isRead(request) ? 'read' : 'write')
+    if ('refused' in identity) {
+      const denial = DENIALS[identity.refused]
+      return guard.cutsOff(request.socket, denial) ? undefined : denial
     }
-    if (nodeId !== null) {
-      url.searchParams.delete('forward')
-      const port = this.status.cluster.adminPort(nodeId)
-      const path = `${url.pathname}${url.search}`
-      if (port !== undefined) return this.forwarder.forward(request, response, { ...port, path })
-      return this.send(request, response, NOT_FOUND)
-    }
-    this.send(request, response, await this.reply(request, url))
+    // Before `forward`: each node answers for the whole cluster.
+    if (Api.owns(url.pathname)) return this.api.handle({ request, url, identity })
+    return nodeId === null ? this.page(request, url) : this.forward(request, url, nodeId)
   }
 
-  private refuse(request: IncomingMessage, response: ServerResponse, reason: RefusalReason): void {
-    const errorResponse = DENIALS[reason]
-    if (this.guard.cutsOff(request.socket, errorResponse)) return
-    sendErrorResponse(response, errorResponse)
+  /**
+   * The files of the dashboard are the same on every node and need no token: the page gets its data
+   * from the API, with the token that the operator gives it. `/` leads there in browsers only.
+   */
+  private dashboardFile(request: LocalRequest, path: string): Reply | undefined {
+    const { dashboard } = this.options
+    if (dashboard === undefined) return undefined
+    if (path.startsWith(PAGES_PATH))
+      return dashboard.respond(request, path.slice(PAGES_PATH.length))
+    const isBrowser = request.headers.accept?.includes('text/html') === true
+    return path === '/ui' || (path === '/' && isBrowser) ? TO_PAGES : undefined
   }
 
-  /** The host of a request without keys, if it is not a name of this port. */
-  private foreignHost({ headers: { host = '' } }: IncomingMessage): string | undefined {
-    return !this.gate.isOpen || this.isOwnHost(host) ? undefined : host
+  private async forward(request: LocalRequest, url: URL, nodeId: string): Promise<Reply> {
+    const { status, forwardTls, logger } = this.options
+    const port = status.cluster.adminPort(nodeId)
+    if (port === undefined) return NOT_FOUND
+    // The other node responds itself, so that no request travels in a circle.
+    url.searchParams.delete('forward')
+    const tls = port.tls ? forwardTls() : undefined
+    const path = `${url.pathname}${url.search}`
+    return forwardToNode(request, { address: port.address, tls, path }, logger)
   }
 
-  private send(request: IncomingMessage, response: ServerResponse, reply: Reply): void {
-    response.writeHead(reply.status, {
-      ...(reply.contentType !== undefined && { 'content-type': reply.contentType }),
-      'content-length': Buffer.byteLength(reply.body ?? ''),
-    })
-    response.end(request.method === 'HEAD' ? undefined : reply.body)
-  }
-
-  private async reply({ method, headers }: IncomingMessage, url: URL): Promise<Reply> {
-    if (!isRead(method)) return NOT_ALLOWED
-    switch (url.pathname) {
-      case '/health':
-        return OK
-      case '/ready':
-        return this.state === 'ready' ? OK : NOT_READY
-      case '/metrics': {
-        const { contentType, text } = await this.metrics.exposition(headers.accept)
-        return { ...OK, contentType, body: text }
-      }
-      default: {
-        const page = await statusPage(this.status, url)
-        return page === undefined ? NOT_FOUND : { ...OK, ...JSON_TYPE, body: statusJson(page) }
-      }
-    }
+  private async page(request: LocalRequest, url: URL): Promise<Reply> {
+    const { metrics, status } = this.options
+    if (!isRead(request)) return NOT_ALLOWED
+    const isReady = this.state === 'ready'
+    const probe = await probeReply(request, url.pathname, { metrics, isReady })
+    if (probe !== undefined) return probe
+    const page = await statusPage(status, url)
+    if (page === undefined) return NOT_FOUND
+    return localReply(200, { 'content-type': 'application/json; charset=utf-8' }, statusJson(page))
   }
 }
 
-function foreignHostResponse(host: string): ErrorResponse {
+function foreignHostResponse(host: string): Reply {
   const error =
     `host ${JSON.stringify(host.slice(0, HOST_SHOWN_MAX))} is not a name of this port: ` +
     'list it in admin.hosts, or set admin.auth'
-  return { status: 403, error, kind: 'request' }
+  return requestError(403, error)
 }
 
-function isRead(method: string | undefined): boolean {
+function isRead({ method }: LocalRequest): boolean {
   return method === 'GET' || method === 'HEAD'
 }

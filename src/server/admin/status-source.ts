@@ -4,7 +4,7 @@ export interface StatusSource {
   nodeReport(): NodeReport
   /** Upstreams connected to this node, by endpoint. */
   upstreamEndpoints(): ReadonlyMap<string, number>
-  /** The same, with the details of each upstream. */
+  /** Upstreams by endpoint, with the details of each upstream. */
   upstreamDetails(): Promise<ReadonlyMap<string, readonly UpstreamDetail[]>>
   readonly cluster: {
     nodes(): readonly object[]
@@ -17,7 +17,7 @@ export interface StatusSource {
   }
 }
 
-/** What `piko server doctor` compares between nodes. Nothing in it is secret. */
+/** The facts that `piko server doctor` compares between nodes. None is secret. */
 export interface NodeReport {
   readonly version: string
   /** The node's clock (RFC 3339). */

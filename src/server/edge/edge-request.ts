@@ -1,7 +1,7 @@
 import { fieldValue, isField, type Fields } from '../../http/fields.ts'
 import {
   DecidingFields,
-  isHost,
+  originForm,
   TOO_MANY_FIELDS,
   type RequestViolation,
 } from '../../http/request-rules.ts'
@@ -143,22 +143,6 @@ function isEndpointField(name: string): boolean {
 /** Decodes an endpoint id: field values arrive as latin1, and endpoint ids are UTF-8. */
 function utf8Of(value: string): string {
   return /[\x80-\xff]/.test(value) ? Buffer.from(value, 'latin1').toString('utf8') : value
-}
-
-/** Turns a target in absolute-form into origin-form and a host (RFC 9112 §3.2.2). */
-function originForm(
-  method: string,
-  url: string,
-  host: string,
-): { target: string; host: string } | undefined {
-  // node:http accepts tabs and form feeds.
-  if (!/^[\x21-\x7e\x80-\xff]+$/.test(url)) return undefined
-  if (url.startsWith('/')) return { target: url, host }
-  if (url === '*') return method === 'OPTIONS' ? { target: url, host } : undefined
-  const match = /^https?:\/\/([^/?#]+)([/?][^#]*)?$/i.exec(url)
-  if (match === null || !isHost(match[1] as string)) return undefined
-  const path = match[2] ?? '/'
-  return { target: path.startsWith('/') ? path : `/${path}`, host: match[1] as string }
 }
 
 /** The first label of a host name: `My-Endpoint.piko.example.com:8000` → `My-Endpoint`. */

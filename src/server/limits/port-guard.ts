@@ -2,7 +2,6 @@ import type { Server, Socket } from 'node:net'
 import { refusesBadToken } from '../../auth/denial.ts'
 import { DescriptorReserve } from '../../net/limits/descriptor-reserve.ts'
 import { errorResponseBytes } from '../../net/http/error-response.ts'
-import { parserErrorKind } from '../../net/edge/parser-error.ts'
 import { Bans, type BannedAddress } from '../../net/limits/bans.ts'
 import {
   ConnectionLimits,
@@ -34,8 +33,6 @@ export interface PortGuard {
   /** Counts and bans an address whose connection sent too many frames without bytes. */
   flooded(address: string): void
   /** Whether the address has sent so many malformed heads that it gets no response any more. */
-  isFlooding(error: Error, socket: Socket): boolean
-  /** The same for a head that is known to be malformed. */
   sentMalformed(socket: Socket): boolean
   /** Closes the connection if its address has sent too many bad tokens; whether it did. */
   cutsOff(socket: Socket, errorResponse: object | undefined): boolean
@@ -130,7 +127,6 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
       socket.destroy()
       return true
     },
-    isFlooding: (error, socket) => isBrokenHead(error) && bans.sentBrokenHead(peerAddress(socket)),
     sentMalformed: (socket) => bans.sentBrokenHead(peerAddress(socket)),
     untilEmpty: async () => connections.untilEmpty(),
     close: () => {
@@ -147,10 +143,4 @@ function connectionLimits({ maxConnections: max, maxConnectionsPerAddress }: Por
 function banLimits({ maxConnections, floodBanMs }: PortLimits) {
   const share = maxConnections === 0 ? HELD_MAX : maxConnections / HELD_SHARE
   return { banMs: floodBanMs, heldMax: Math.min(HELD_MAX, share) }
-}
-
-/** Whether the head was too large or not HTTP, rather than late or incomplete. */
-function isBrokenHead(error: Error): boolean {
-  const kind = parserErrorKind(error)
-  return kind !== 'late' && kind !== 'broken-off'
 }

@@ -6,7 +6,7 @@ import { builtPages } from '../../built-pages.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { AdminServer } from '../admin/admin-server.ts'
 import { type ApiSource, OPERATIONS } from './operations.ts'
-import { DashboardPages } from '../admin/dashboard-pages.ts'
+import { StaticPages } from '../../net/http/static-pages.ts'
 import { clientAddresses } from './client-addresses.ts'
 import type { BalancingRules } from '../balancing/balancing-rules.ts'
 import {
@@ -107,7 +107,7 @@ export function buildAdmin(parts: AdminParts): AdminServer {
     isOwnHost: webPages.isAdminHost,
     isLoopbackPort: isLoopback(config.admin.bindAddr.host),
     openMetrics: config.admin.openMetrics,
-    dashboard: config.admin.ui ? new DashboardPages(builtPages().dashboard) : undefined,
+    dashboard: config.admin.ui ? new StaticPages(builtPages().dashboard) : undefined,
   })
 }
 

@@ -16,7 +16,7 @@ const CLIENT_HEADER = 'x-piko-client'
 
 const NOTHING = {}
 
-/** What agents and this node announce of themselves in the handshake of a tunnel. */
+/** The announcements of agents and of this node in the handshake of a tunnel. */
 export class AgentAnnouncements {
   private readonly logger: Logger
   private readonly ignored: Counter
@@ -30,7 +30,7 @@ export class AgentAnnouncements {
   }
 
   /**
-   * What the agent announces. A malformed field is ignored, and the listener is treated as one that
+   * The agent's announcement. A malformed field is ignored, and the listener is treated as one that
    * announced nothing: it works as it did before the field existed.
    */
   read(headers: IncomingHttpHeaders, about: Readonly<Record<string, string>>): AgentAnnouncement {

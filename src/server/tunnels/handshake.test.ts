@@ -1,11 +1,10 @@
-import { asRouteKey } from '../../cluster/route-key.ts'
-import type { IncomingMessage } from 'node:http'
 import { expect, test } from 'vitest'
 import type { Grant } from '../../auth/grant.ts'
 import type { Identity, PortGate } from '../../auth/port-gate.ts'
 import type { RefusalReason } from '../../auth/denial.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
+import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { blockFilter } from '../features/blocks/block-filter.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
@@ -100,16 +99,15 @@ class World {
   }
 }
 
-/** What the handshake reads of a request. */
-function request(url: string, fields: Readonly<Record<string, string>> = {}): IncomingMessage {
+/** The parts of a request that the handshake reads. */
+function request(url: string, fields: Readonly<Record<string, string>> = {}): LocalRequest {
   const headers = { host: 'node', ...fields }
   return {
     url,
     headers,
     rawHeaders: Object.entries(headers).flat(),
-    httpVersionMinor: 1,
     socket: { remoteAddress: '::ffff:192.0.2.1', remotePort: 50_000 },
-  } as unknown as IncomingMessage
+  } as unknown as LocalRequest
 }
 
 test.each([
@@ -129,10 +127,6 @@ test.each([
   [`/piko/v1/upstream/${'a'.repeat(256)}`, 400, 'endpoint id is longer than 255 bytes'],
 ])('Handshake: %s is refused with %i %s', async (url, status, error) => {
   expect(await new World().authorize(url)).toEqual({ status, error })
-})
-
-test('Handshake: a malformed request is refused before its endpoint is looked at', async () => {
-  expect(await new World().authorize('/', { host: 'a b' })).toMatchObject({ status: 400 })
 })
 
 test('Handshake: a page of another site is refused', async () => {

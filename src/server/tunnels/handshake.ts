@@ -1,4 +1,3 @@
-import type { IncomingMessage } from 'node:http'
 import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
 import { HOSTS_FIELD, parseHosts } from '../../announcement/claimed-hosts.ts'
 import { findCredentials, type Credentials } from '../../auth/credentials.ts'
@@ -7,7 +6,7 @@ import { allows } from '../../auth/grant.ts'
 import { ANY_HOST, covers } from '../../auth/host-grant.ts'
 import { whenKnown, type Identity, type PortGate } from '../../auth/port-gate.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { requestViolation } from '../../http/request-rules.ts'
+import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
@@ -21,9 +20,6 @@ import type { TunnelLimits } from './tunnel-limits.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { AdmittedToken } from './tunnel-token.ts'
 import type { UpstreamError } from './upstream-errors.ts'
-
-/** Fields of a request; node:http drops the rest without an error. */
-export const FIELDS_MAX = 1_000
 
 /** The route that listeners register at, and the protocol's first name for it. */
 const LISTENER_ROUTE = /^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\/([^/?]+)(?:\?.*)?$/
@@ -78,7 +74,7 @@ export interface HandshakeOptions {
 /**
  * Decides about a request for a tunnel, in this order:
  *
- *     authorize   well-formed? ─▶ endpoint? ─▶ web page? ─▶ token, tenant ─▶ may listen there?
+ *     authorize   endpoint? ─▶ web page? ─▶ token, tenant ─▶ may listen there?
  *     register    node stays? ─▶ another node? ─▶ limits of tunnels ─▶ limits of the tenant
  *
  * A listener takes no place under a limit before it is authorized.
@@ -103,16 +99,13 @@ export class Handshake {
 
   /** The endpoint that the listener may register for, or the reason why it may not. */
   authorize(
-    request: IncomingMessage,
+    request: LocalRequest,
   ): Authorized | UpstreamError | Promise<Authorized | UpstreamError> {
-    const { rawHeaders } = request
-    const violation = requestViolation(rawHeaders, request.httpVersionMinor, FIELDS_MAX)
-    if (violation !== undefined) return violation
-    const endpointId = endpointOf(request.url as string)
+    const endpointId = endpointOf(request.url)
     if (typeof endpointId !== 'string') return endpointId
     const foreignOrigin = this.options.origins.refusal(request)
     if (foreignOrigin !== undefined) return { status: 403, error: foreignOrigin }
-    const credentials = findCredentials(rawHeaders, peerAddress(request.socket))
+    const credentials = findCredentials(request.rawHeaders, peerAddress(request.socket))
     return this.admit(credentials, endpointId, parseHosts(request.headers[HOSTS_FIELD]))
   }
 
@@ -143,7 +136,7 @@ export class Handshake {
         return DENIALS[gate.refuse({ refused: 'endpoint-not-permitted' }).refused]
       }
       const error = endpointIdError(endpointId, this.namespaceOf(tenantId))
-      if (error !== undefined) return { status: 400, error: error }
+      if (error !== undefined) return { status: 400, error }
       if (hosts === undefined) return { status: 400, error: `invalid ${HOSTS_FIELD}` }
       return this.refusalOfHosts(hosts, identity) ?? { endpointId, hosts, identity }
     })
@@ -154,7 +147,7 @@ export class Handshake {
    * take it now. `release` of the registration ends the count.
    */
   register(
-    request: IncomingMessage,
+    request: LocalRequest,
     { endpointId, hosts, identity }: Authorized,
   ): Registration | UpstreamError {
     const { placement, limits, announcements, quotas, policies } = this.options
@@ -216,7 +209,7 @@ export class Handshake {
   }
 
   private whyElsewhere(
-    { headers }: IncomingMessage,
+    { headers }: LocalRequest,
     routeKey: RouteKey,
     { listenerId }: AgentAnnouncement,
   ): string | undefined {
@@ -239,7 +232,7 @@ function endpointOf(url: string): string | UpstreamError {
   try {
     const endpointId = decodeURIComponent(segment)
     const error = endpointIdError(endpointId, '')
-    return error === undefined ? endpointId : { status: 400, error: error }
+    return error === undefined ? endpointId : { status: 400, error }
   } catch {
     return { status: 400, error: 'endpoint id is not valid percent-encoding' }
   }

@@ -122,7 +122,6 @@ class World {
       configure: () => {},
       unban: () => false,
       flooded: () => {},
-      isFlooding: () => false,
       sentMalformed: () => false,
       cutsOff: () => false,
       untilEmpty: async () => {},

@@ -1,4 +1,3 @@
-import type { IncomingMessage, Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { RENEW_IN_FIELD } from '../../announcement/token-renewal.ts'
 import { whenKnown, type PortGate } from '../../auth/port-gate.ts'
@@ -6,24 +5,12 @@ import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { MuxShared } from '../../mux/mux-connection.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
-import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
-import {
-  CONNECTION_CHECK_MS,
-  createPortServer,
-  type RequestHandler,
-} from '../../net/edge/http-server.ts'
+import type { LocalRequest } from '../../net/edge/local-request.ts'
+import { LocalServer } from '../../net/edge/local-server.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
-import { parserErrorKind, parserErrorResponse } from '../../net/edge/parser-error.ts'
-import { ServerConnections, type ServerConnection } from '../../net/edge/server-connection.ts'
-import {
-  adoptConnection,
-  boundPort,
-  closeServer,
-  listen,
-  serveAccepted,
-} from '../../net/socket/listen.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'
+import { RepeatFilter } from '../../std/repeat-filter.ts'
 import { WebSocketAcceptor } from '../../websocket/accept.ts'
 import type { HeldBudget } from '../../yamux/config.ts'
 import type { NewEvent } from '../events/event.ts'
@@ -36,20 +23,19 @@ import { AgentAnnouncements, noticeTo } from './agent-announcements.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
 import { DialShedding, SHED } from './dial-shedding.ts'
 import { EndpointNameAdvice, type CaseVariants } from './endpoint-name-advice.ts'
-import { FIELDS_MAX, Handshake, type Authorized } from './handshake.ts'
+import { Handshake, type Authorized } from './handshake.ts'
 import type { Placement } from './placement.ts'
 import { renewInMs } from './token-expiry.ts'
 import { timeoutAdvice } from './timeout-advice.ts'
 import { TunnelEvents } from './tunnel-events.ts'
 import { TunnelHost, type TunnelUsage } from './tunnel-host.ts'
 import type { PublicUrls } from './public-urls.ts'
-import { RefusedListeners } from './refused-listeners.ts'
 import { EndpointMachines } from './endpoint-machines.ts'
 import type { UpstreamLimits } from './settings.ts'
 import { TunnelLimits } from './tunnel-limits.ts'
 import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import { tunnelSessionConfig } from './tunnel-session-config.ts'
-import { errorResponseOf, writeUpgradeError, type UpstreamError } from './upstream-errors.ts'
+import { errorResponseOf, type UpstreamError } from './upstream-errors.ts'
 
 export interface UpstreamPortOptions {
   /** The port speaks TLS. */
@@ -91,6 +77,15 @@ export interface UpstreamPortOptions {
 
 const PASSES_NO_TLS = 'clients of this node get no TLS connections: proxy.tls.passthrough is off'
 
+const NEEDS_WEBSOCKET: UpstreamError = { status: 426, error: 'listeners connect with a WebSocket' }
+
+/** An agent dials again and again: each address is logged with each reason once in this time. */
+const REPEAT_MS = 60_000
+/** The most addresses and reasons that are remembered. */
+const REMEMBERED_MAX = 1_000
+/** Texts of clients are logged up to this length. */
+const SHOWN_MAX = 100
+
 /**
  * The upstream port: listeners open a WebSocket and name their endpoint; each becomes an upstream
  * in the registry for as long as its tunnel lives.
@@ -110,12 +105,13 @@ export class UpstreamPort {
   /** `proxy.timeout` as it holds now. */
   proxyTimeoutMs: number
   private readonly endpointMachines: EndpointMachines
-  private readonly refusedListeners: RefusedListeners
+  private readonly logger: Logger
+  private readonly loggedRefusals = new RepeatFilter(REPEAT_MS, REMEMBERED_MAX)
   private readonly shedding: DialShedding
   private readonly handshake: Handshake
   private readonly host: TunnelHost
-  private readonly acceptor: WebSocketAcceptor
-  private readonly http: Server
+  private readonly acceptor: WebSocketAcceptor<LocalRequest>
+  private readonly server: LocalServer
 
   constructor(options: UpstreamPortOptions) {
     const { placement, logger, metrics, limits, exceeded, guard } = options
@@ -129,7 +125,7 @@ export class UpstreamPort {
     this.passesTls = options.passesTls
     this.proxyTimeoutMs = options.proxyTimeoutMs
     this.endpointMachines = new EndpointMachines(logger)
-    this.refusedListeners = new RefusedListeners(logger)
+    this.logger = logger
     this.shedding = options.shedding ?? new DialShedding()
     const announcements = new AgentAnnouncements(logger, metrics)
     const tunnelLimits = new TunnelLimits({
@@ -152,25 +148,20 @@ export class UpstreamPort {
       ({ headers }) => ({ ...placement.fields(), ...announcements.responseFields(headers) }),
       limits.maxMessageBytes,
     )
-    this.http = this.createHttpServer(limits.handshakeTimeoutMs, options.security)
-    guard.attach(this.http, () => this.http.headersTimeout)
+    this.server = this.createServer(options)
   }
 
   async listen(address: HostPort): Promise<HostPort> {
-    return listen(this.http, address, 'upstream')
+    return this.server.listen(address)
   }
 
   get port(): number {
-    return boundPort(this.http)
+    return this.server.port
   }
 
-  /** Takes connections that another process accepts, by `adopt`, in place of `listen`. */
-  serveAccepted(): void {
-    serveAccepted(this.http)
-  }
-
+  /** Takes a connection that another process has accepted, in place of `listen`. */
   adopt(socket: Socket): void {
-    adoptConnection(this.http, socket)
+    this.server.adopt(socket)
   }
 
   /** Listeners that dial are refused with 503 from now on; those that have a tunnel keep it. */
@@ -195,58 +186,50 @@ export class UpstreamPort {
   async close(): Promise<void> {
     this.leave()
     this.tunnels.end()
-    const closed = closeServer(this.http)
-    // Not the tunnels, which node:http no longer knows, but requests for a tunnel.
-    this.http.closeAllConnections()
-    this.guard.close()
-    await closed
+    await this.server.close()
   }
 
-  private createHttpServer(handshakeTimeoutMs: number, security?: PortSecurity): Server {
-    return createPortServer({
-      limits: {
-        headMs: handshakeTimeoutMs,
-        requestMs: handshakeTimeoutMs,
-        fieldsMax: FIELDS_MAX,
-        checkMs: CONNECTION_CHECK_MS,
-      },
-      connections: new ServerConnections(),
+  private createServer({ limits, security, guard, exceeded }: UpstreamPortOptions): LocalServer {
+    return new LocalServer({
+      name: 'upstream',
+      timeoutMs: limits.handshakeTimeoutMs,
       security,
+      guard,
       handler: {
-        request: this.refuseRequest,
-        upgrade: (connection, request, head) => this.upgrade(connection, request, head),
-        malformed: (error, socket) => this.onMalformed(error, socket),
-        endless: (socket) => this.guard.ban(peerAddress(socket)),
+        respond: (request) => this.dialled(request),
+        refusalFields: () => this.placement.fields(),
+        malformed: (socket) => guard.sentMalformed(socket),
+        late: (socket) => exceeded.note('upstream.limits.handshake_timeout', peerAddress(socket)),
+        endless: (socket) => guard.ban(peerAddress(socket)),
       },
     })
   }
 
-  private upgrade(connection: ServerConnection, request: IncomingMessage, head: Buffer): void {
-    const { socket } = connection
-    connection.last()
-    const isFurther = this.placement.isFurther(request.headers)
+  private dialled(request: LocalRequest): undefined {
+    const { socket, signal, asksForUpgrade } = request
+    const isFurther = asksForUpgrade && this.placement.isFurther(request.headers)
     if (isFurther && this.shedding.isOn(performance.now())) {
       this.exceeded.note('dials', peerAddress(socket))
-      return this.refuseUpgrade(request, SHED)
+      this.refuse(request, SHED)
+      return
     }
     // The end of a dial that was given up while it waited is read one turn after its request.
     afterNextPoll(() => {
       void whenKnown(this.handshake.authorize(request), (authorized) => {
-        if (socket.destroyed || this.guard.cutsOff(socket, authorized)) return
-        if ('error' in authorized) return this.refuseUpgrade(request, authorized)
+        if (socket.destroyed || signal.aborted || this.guard.cutsOff(socket, authorized)) return
+        if ('error' in authorized) return this.refuse(request, authorized)
+        if (!asksForUpgrade) return this.refuse(request, NEEDS_WEBSOCKET)
         if (!isFurther) this.shedding.firstDialled(performance.now())
         if (socket.readableEnded) socket.destroy()
-        else this.open(request, { socket, head, authorized })
+        else this.open(request, authorized)
       })
     })
   }
 
-  private open(
-    request: IncomingMessage,
-    { socket, head, authorized }: { socket: Socket; head: Buffer; authorized: Authorized },
-  ): void {
+  private open(request: LocalRequest, authorized: Authorized): void {
+    const { socket } = request
     const registration = this.handshake.register(request, authorized)
-    if ('error' in registration) return this.refuseUpgrade(request, registration)
+    if ('error' in registration) return this.refuse(request, registration)
     const { agent, routeKey, endpointId, hosts, release } = registration
     socket.once('close', release)
     if (hosts.length > 0) socket.once('close', this.claimedHosts.open(hosts, routeKey))
@@ -262,41 +245,31 @@ export class UpstreamPort {
       ...this.endpointMachines.fieldFor(routeKey, agent),
       ...(registration.renewsToken && { [RENEW_IN_FIELD]: String(renewInMs(registration)) }),
     }
+    const head = this.server.handOver(request)
     this.acceptor.accept(request, { socket, head, fields }, (transport) =>
       this.host.open(transport, registration),
     )
   }
 
   /** Listeners take a refusal for final only when its response names the node. */
-  private refuseUpgrade(request: IncomingMessage, refusal: UpstreamError): void {
-    this.refusedListeners.refused(request, refusal)
-    writeUpgradeError(request.socket, refusal, this.placement.fields())
+  private refuse(request: LocalRequest, refusal: UpstreamError): void {
+    if (request.asksForUpgrade) this.logRefusal(request, refusal)
+    request.refuse(errorResponseOf(refusal, this.placement.fields()))
   }
 
-  /** The head was malformed, too large or late. */
-  private onMalformed(error: Error, socket: Socket): ErrorResponse | undefined {
-    if (parserErrorKind(error) === 'late') {
-      this.exceeded.note('upstream.limits.handshake_timeout', peerAddress(socket))
-    }
-    if (this.guard.isFlooding(error, socket)) return undefined
-    return { ...parserErrorResponse(error), fields: this.placement.fields() }
-  }
-
-  /** A request without an upgrade: the response says what the port is for. */
-  private readonly refuseRequest: RequestHandler['request'] = (
-    connection,
-    request,
-    response,
-    expectation,
-  ) => {
-    if (expectation === 'unknown')
-      return connection.refuse(response, ERROR_RESPONSES.unknownExpectation)
-    connection.last()
-    void whenKnown(this.handshake.authorize(request), (authorized) => {
-      if (this.guard.cutsOff(request.socket, authorized)) return
-      const error = { status: 426, error: 'listeners connect with a WebSocket' }
-      const refusal = 'error' in authorized ? authorized : error
-      connection.refuse(response, errorResponseOf(refusal, this.placement.fields()))
+  /** Lets the operator of the node help that of the agent. The line never has the token. */
+  private logRefusal({ url, headers, socket }: LocalRequest, { status, error }: UpstreamError) {
+    const address = peerAddress(socket)
+    if (!this.loggedRefusals.isNew(`${address} ${error}`, performance.now())) return
+    const tenantId = headers['x-piko-tenant-id']
+    const [path = ''] = url.split('?')
+    // A 503 sends the listener to another node, which is a part of normal operation.
+    this.logger[status === 503 ? 'debug' : 'warn']('listener refused', {
+      'endpoint-id': path.slice(path.lastIndexOf('/') + 1).slice(0, SHOWN_MAX),
+      ...(typeof tenantId === 'string' && { 'tenant-id': tenantId.slice(0, SHOWN_MAX) }),
+      'client-ip': address,
+      status,
+      reason: error,
     })
   }
 }

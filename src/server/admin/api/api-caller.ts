@@ -3,7 +3,7 @@ import {
   isLocalRequest,
   isOfForeignPage,
   type OriginRequest,
-} from '../../../net/http/local-request.ts'
+} from '../../../net/http/request-origin.ts'
 import { ApiError, type Scope } from './operation.ts'
 
 export interface CallerRules {

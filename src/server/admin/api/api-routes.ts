@@ -1,6 +1,6 @@
 import type { BoundOperation } from './operation.ts'
 
-/** What every path of the API begins with. */
+/** The start of every path of the API. */
 export const API_PREFIX = '/api/v1'
 
 /** An operation and the names in the path that was asked for. */

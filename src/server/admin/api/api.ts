@@ -1,12 +1,13 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { PassThrough } from 'node:stream'
 import type { Identity } from '../../../auth/port-gate.ts'
 import type { Logger } from '../../../log/logger.ts'
-import { sendErrorResponse } from '../../../net/http/error-response.ts'
+import type { LocalRequest, Reply } from '../../../net/edge/local-request.ts'
+import { ERROR_RESPONSES, jsonReply, requestError } from '../../../net/http/error-response.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import { describeError } from '../../../std/errors.ts'
 import { callerFields, callerError, type CallerRules } from './api-caller.ts'
 import { API_PREFIX, ApiRoutes, type FoundOperation } from './api-routes.ts'
-import { EventStream } from './event-stream.ts'
+import { EVENT_FIELDS, EventStream } from './event-stream.ts'
 import {
   ApiError,
   type ApiRequest,
@@ -14,7 +15,6 @@ import {
   type DescribedOperation,
 } from './operation.ts'
 import { readParameters } from './parameters.ts'
-import { readJsonBody } from './request-body.ts'
 import { valueError } from './value-error.ts'
 
 export interface ApiOptions {
@@ -23,12 +23,14 @@ export interface ApiOptions {
   readonly logger: Logger
 }
 
+/** A shared record of 64 KiB fits, with every character escaped. */
+const BODY_BYTES_MAX = 512 * 1024
+
 type AuditFields = Readonly<Record<string, string>>
 
 /** A request to the API whose token was accepted. */
 export interface AdmittedRequest {
-  readonly request: IncomingMessage
-  readonly response: ServerResponse
+  readonly request: LocalRequest
   readonly url: URL
   readonly identity: Identity
 }
@@ -54,42 +56,36 @@ export class Api {
     return pathname === API_PREFIX || pathname.startsWith(`${API_PREFIX}/`)
   }
 
-  async handle(admitted: AdmittedRequest): Promise<void> {
-    const { request, response, url } = admitted
-    const method = request.method === 'HEAD' ? 'GET' : (request.method ?? '')
+  async handle(admitted: AdmittedRequest): Promise<Reply> {
+    const { request, url } = admitted
+    const method = request.method === 'HEAD' ? 'GET' : request.method
     const found = this.routes.find(method, url.pathname)
-    if ('methods' in found) return refuseRoute(response, `${method} ${url.pathname}`, found.methods)
+    if ('methods' in found) return routeRefusal(`${method} ${url.pathname}`, found.methods)
     let about: AuditFields = {}
     const result = await this.perform(found, admitted, (fields) => (about = fields))
     if (found.operation.scope === 'write') this.audit(found, admitted, { result, about })
-    if (result instanceof ApiError) {
-      const { status, error } = result
-      sendErrorResponse(response, { status, error, kind: 'request' })
-    } else if (!found.operation.isStream && !response.destroyed) {
-      sendJson(response, result)
-    }
+    return result instanceof ApiError ? requestError(result.status, result.error) : result
   }
 
   private async perform(
     { operation, names }: FoundOperation,
-    { request, response, url }: AdmittedRequest,
+    { request, url }: AdmittedRequest,
     tellAudit: (about: AuditFields) => void,
-  ): Promise<unknown> {
+  ): Promise<Reply | ApiError> {
     const refusal = callerError(request, operation.scope, this.options.rules)
     if (refusal !== undefined) return refusal
     const params = readParameters(operation.params ?? {}, names, 'the path')
     if (params instanceof ApiError) return params
     const query = readParameters(operation.query ?? {}, url.searchParams, 'the query')
     if (query instanceof ApiError) return query
-    const body = await bodyOf(operation, request, response)
+    const body = await bodyOf(operation, request)
     if (body instanceof ApiError) return body
     tellAudit({ ...targetFields(query), ...operation.auditFields?.(body) })
-    const gone = new AbortController()
-    response.once('close', () => gone.abort())
-    const asked: ApiRequest = { params, query, body, signal: gone.signal }
+    const asked: ApiRequest = { params, query, body, signal: request.signal }
     try {
-      if (operation.isStream) return this.stream(operation, asked, { request, response })
-      return await operation.respond(asked)
+      if (operation.isStream) return eventsOf(operation, asked, request)
+      const result = await operation.respond(asked)
+      return result instanceof ApiError ? result : jsonReply(result)
     } catch (error) {
       this.options.logger.error('api request failed', {
         operation: operation.id,
@@ -97,19 +93,6 @@ export class Api {
       })
       return new ApiError(500, 'internal error; the log of the node has the reason')
     }
-  }
-
-  private stream(
-    { stream }: BoundOperation,
-    asked: ApiRequest,
-    { request, response }: Pick<AdmittedRequest, 'request' | 'response'>,
-  ): ApiError | undefined {
-    const last = request.headers['last-event-id']
-    const events = new EventStream<unknown>(response, typeof last === 'string' ? last : undefined)
-    const refusal = stream(asked, events)
-    if (refusal === undefined) events.start()
-    else events.cancel()
-    return refusal
   }
 
   /** Who did what, from where, and with which outcome. */
@@ -131,47 +114,59 @@ export class Api {
   }
 }
 
-/** What an action was about. */
+/** The parameters of an action, as the audit log names them. */
 function targetFields(values: Readonly<Record<string, unknown>>): AuditFields {
   const named = Object.entries(values).filter(([, value]) => value !== undefined && value !== '')
   return Object.fromEntries(named.map(([name, value]) => [`target-${name}`, String(value)]))
 }
 
+function eventsOf(
+  operation: BoundOperation,
+  asked: ApiRequest,
+  { headers }: LocalRequest,
+): Reply | ApiError {
+  const stream = new PassThrough()
+  const close = (): void => void stream.destroy()
+  if (asked.signal.aborted) close()
+  else asked.signal.addEventListener('abort', close)
+  const events = new EventStream<unknown>(stream, headers['last-event-id'] as string | undefined)
+  return operation.stream(asked, events) ?? { status: 200, fields: EVENT_FIELDS, stream }
+}
+
 /** Writes have a JSON body, if only `{}`; reads have none. */
 async function bodyOf(
   { scope, body }: DescribedOperation,
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: LocalRequest,
 ): Promise<unknown> {
   if (scope !== 'write' && body === undefined) return undefined
-  const value = await readJsonBody(request, response)
+  const value = await readJson(request)
   if (value instanceof ApiError || body === undefined) return value
   const error = valueError(body.json, value, 'the body')
   return error === undefined ? value : new ApiError(400, error)
 }
 
-function refuseRoute(response: ServerResponse, asked: string, methods: readonly string[]): void {
-  const known = `GET ${API_PREFIX}/openapi.json lists all operations`
-  if (methods.length === 0) {
-    const error = `no operation ${asked.slice(0, 200)}; ${known}`
-    return sendErrorResponse(response, { status: 404, error, kind: 'request' })
+/** Reads the JSON of a request. The type is required: other sites' forms cannot send it. */
+async function readJson(request: LocalRequest): Promise<unknown> {
+  if (!/^application\/json\s*(?:;|$)/i.test(request.headers['content-type'] ?? '')) {
+    return new ApiError(415, 'send JSON with content-type: application/json')
   }
-  const allow = methods.join(', ')
-  sendErrorResponse(response, {
-    status: 405,
-    error: `this path has ${allow} only; ${known}`,
-    kind: 'request',
-    fields: { Allow: allow },
-  })
+  const body = await request.readBody(BODY_BYTES_MAX)
+  if (body === 'cut') return new ApiError(400, ERROR_RESPONSES.cutBody.error)
+  if (body === 'too-large') {
+    return new ApiError(413, `the body is longer than ${BODY_BYTES_MAX} bytes`)
+  }
+  const text = body.toString()
+  try {
+    return text.trim() === '' ? {} : (JSON.parse(text) as unknown)
+  } catch {
+    return new ApiError(400, 'the body is not valid JSON')
+  }
 }
 
-function sendJson(response: ServerResponse, value: unknown): void {
-  const body = JSON.stringify(value)
-  response.writeHead(200, {
-    'content-type': 'application/json; charset=utf-8',
-    'cache-control': 'no-store',
-    'content-length': Buffer.byteLength(body),
-  })
-  // node:http drops the body in a response to HEAD.
-  response.end(body)
+function routeRefusal(asked: string, methods: readonly string[]): Reply {
+  const known = `GET ${API_PREFIX}/openapi.json lists all operations`
+  if (methods.length === 0)
+    return requestError(404, `no operation ${asked.slice(0, 200)}; ${known}`)
+  const allow = methods.join(', ')
+  return { ...requestError(405, `this path has ${allow} only; ${known}`), fields: { Allow: allow } }
 }

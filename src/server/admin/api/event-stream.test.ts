@@ -1,18 +1,13 @@
 import { EventEmitter } from 'node:events'
-import type { ServerResponse } from 'node:http'
+import type { Writable } from 'node:stream'
 import { expect, test, vi } from 'vitest'
 import { EventStream } from './event-stream.ts'
 
 /** A response whose client reads nothing until `writableLength` is set to 0. */
 class FakeResponse extends EventEmitter {
-  headersSent = false
   writableLength = 0
   text = ''
   isEnded = false
-
-  writeHead(): void {
-    this.headersSent = true
-  }
 
   write(text: string): void {
     this.text += text
@@ -31,7 +26,7 @@ class FakeResponse extends EventEmitter {
 
 function opened() {
   const response = new FakeResponse()
-  const events = new EventStream<unknown>(response as unknown as ServerResponse, undefined)
+  const events = new EventStream<unknown>(response as unknown as Writable, undefined)
   return { response, events }
 }
 
@@ -48,7 +43,6 @@ test('EventStream: events have an id, a type and JSON', () => {
 test('EventStream: a silent stream has a heartbeat, until its client is gone', () => {
   vi.useFakeTimers()
   const { response, events } = opened()
-  events.start()
   vi.advanceTimersByTime(30_000)
   expect(response.text).toBe(':\n\n'.repeat(3))
   const closed = vi.fn<() => void>()

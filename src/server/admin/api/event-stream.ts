@@ -1,4 +1,4 @@
-import type { ServerResponse } from 'node:http'
+import type { Writable } from 'node:stream'
 
 /** A proxy or a browser would take a longer silence for a dead connection. */
 const HEARTBEAT_MS = 15_000
@@ -8,6 +8,14 @@ const WAITING_BYTES_MAX = 1024 * 1024
 
 /** How long a reader that was cut off has for what was sent before. */
 const LAST_WORDS_MS = 5_000
+
+/** The head of a response with events. */
+export const EVENT_FIELDS = {
+  'content-type': 'text/event-stream',
+  'cache-control': 'no-store',
+  // nginx would hold events back until its buffer is full.
+  'x-accel-buffering': 'no',
+} as const
 
 /** An event for the client; `id` comes back as `Last-Event-ID` when the client connects anew. */
 export interface StreamedEvent<Data> {
@@ -25,33 +33,17 @@ export interface StreamedEvent<Data> {
 export class EventStream<Data> {
   /** The id of the last event that the client has seen, from an earlier connection. */
   readonly lastEventId: string | undefined
-  private readonly response: ServerResponse
+  private readonly body: Writable
   private readonly heartbeat: NodeJS.Timeout
   private isOpen = true
 
-  constructor(response: ServerResponse, lastEventId: string | undefined) {
-    this.response = response
+  constructor(body: Writable, lastEventId: string | undefined) {
+    this.body = body
     this.lastEventId = lastEventId
     this.heartbeat = setInterval(() => this.write(':\n\n'), HEARTBEAT_MS)
-    response.once('close', () => this.stop())
-  }
-
-  /** Begins the response, if no event has. */
-  start(): void {
-    if (this.response.headersSent || !this.isOpen) return
-    this.response.writeHead(200, {
-      'content-type': 'text/event-stream',
-      'cache-control': 'no-store',
-      // nginx would hold events back until its buffer is full.
-      'x-accel-buffering': 'no',
-    })
-    // The head leaves now, not with the first event.
-    this.response.write(':\n\n')
-  }
-
-  /** Another response takes the place of the stream. */
-  cancel(): void {
-    this.stop()
+    body.once('close', () => this.stop())
+    // Some clients and proxies wait for the first bytes of a body.
+    body.write(':\n\n')
   }
 
   send({ id, type, data }: StreamedEvent<Data>): void {
@@ -67,32 +59,31 @@ export class EventStream<Data> {
 
   /** Resolves when the client has read what was sent, or is gone: for senders that can wait. */
   async drained(): Promise<void> {
-    const { response } = this
-    if (!this.isOpen || !response.writableNeedDrain) return
+    const { body } = this
+    if (!this.isOpen || !body.writableNeedDrain) return
     await new Promise<void>((resolve) => {
       const done = (): void => {
-        response.off('drain', done).off('close', done)
+        body.off('drain', done).off('close', done)
         resolve()
       }
-      response.on('drain', done).on('close', done)
+      body.on('drain', done).on('close', done)
     })
   }
 
   /** Calls `closed` when the client is gone or cut off; at once if it is. */
   onClose(closed: () => void): void {
-    if (this.isOpen) this.response.once('close', closed)
+    if (this.isOpen) this.body.once('close', closed)
     else closed()
   }
 
   private write(text: string): void {
     if (!this.isOpen) return
-    this.start()
-    this.response.write(text)
-    if (this.response.writableLength <= WAITING_BYTES_MAX) return
+    this.body.write(text)
+    if (this.body.writableLength <= WAITING_BYTES_MAX) return
     this.stop()
     const reason = { error: 'the client reads too slowly; connect again to go on' }
-    this.response.end(`event: slow\ndata: ${JSON.stringify(reason)}\n\n`)
-    setTimeout(() => this.response.destroy(), LAST_WORDS_MS).unref()
+    this.body.end(`event: slow\ndata: ${JSON.stringify(reason)}\n\n`)
+    setTimeout(() => this.body.destroy(), LAST_WORDS_MS).unref()
   }
 
   private stop(): void {

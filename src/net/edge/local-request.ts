@@ -1,0 +1,125 @@
+import { STATUS_CODES, type IncomingHttpHeaders } from 'node:http'
+import type { Socket } from 'node:net'
+import { finished, type Readable } from 'node:stream'
+import { ERROR_RESPONSES, type ErrorResponse } from '../http/error-response.ts'
+import type { InFlight } from './client-request.ts'
+import type { Http1Request } from './http1-request.ts'
+
+/** A response whose body is sent as it comes. The body is destroyed when the client is gone. */
+export interface StreamedReply {
+  readonly status: number
+  readonly fields: Readonly<Record<string, string>>
+  readonly stream: Readable
+}
+
+export type Reply = ErrorResponse | StreamedReply
+
+/** A well-formed request that Piko responds to itself. Its head has the names of node:http. */
+export class LocalRequest implements InFlight {
+  private readonly request: Http1Request
+  private readonly done = new AbortController()
+  private readonly deadline: NodeJS.Timeout | undefined
+  readonly method: string
+  /** Origin-form, or `*` for OPTIONS. */
+  readonly url: string
+  readonly httpVersion: string
+  readonly headers: IncomingHttpHeaders
+  readonly rawHeaders: string[]
+  readonly socket: Socket
+  /** Whether the client asks for another protocol. */
+  readonly asksForUpgrade: boolean
+
+  /** `bodyMs` is how long the body may take to arrive. */
+  constructor(request: Http1Request, url: string, bodyMs: number) {
+    const head = request.nodeHead()
+    this.request = request
+    this.method = head.method
+    this.url = url
+    this.httpVersion = head.httpVersion
+    this.headers = head.headers
+    this.rawHeaders = head.rawHeaders
+    this.socket = head.socket
+    this.asksForUpgrade = request.asksForUpgrade && !request.hasBody
+    if (!request.body.isComplete) this.deadline = setTimeout(() => this.bodyDue(), bodyMs)
+    request.begin(this)
+  }
+
+  /** Ends when the response was sent, the request was refused, or the client is gone. */
+  get signal(): AbortSignal {
+    return this.done.signal
+  }
+
+  /** The whole body. A client that waits for a 100 is asked for it now (RFC 9110 §10.1.1). */
+  async readBody(bytesMax: number): Promise<Buffer | 'too-large' | 'cut'> {
+    const { body, expectation, response } = this.request
+    if (this.signal.aborted) return 'cut'
+    if (expectation === 'continue') {
+      response.informational({ status: 100, reason: 'Continue', minorVersion: 1, fields: [] })
+    }
+    const pieces: Uint8Array[] = []
+    let byteCount = 0
+    return new Promise((resolve) => {
+      this.signal.addEventListener('abort', () => resolve('cut'))
+      body.read({
+        data: (bytes) => {
+          byteCount += bytes.length
+          if (byteCount > bytesMax) resolve('too-large')
+          else pieces.push(bytes)
+        },
+        end: () => resolve(Buffer.concat(pieces)),
+      })
+    })
+  }
+
+  /** Sends the response, unless the request has ended. A body that was not read is dropped. */
+  reply(reply: Reply): void {
+    const { body, response } = this.request
+    clearTimeout(this.deadline)
+    if (!body.isComplete) body.discard()
+    if ('stream' in reply) void this.stream(reply)
+    else if (!this.signal.aborted) response.sendErrorResponse(reply)
+  }
+
+  /** Sends this response unless another one has begun, and closes the connection. */
+  refuse(errorResponse: ErrorResponse): void {
+    this.clientDone()
+    if (this.request.response.hasBegun) this.request.response.abort()
+    else this.request.refuse(errorResponse)
+  }
+
+  clientDone(): void {
+    clearTimeout(this.deadline)
+    this.done.abort()
+  }
+
+  private bodyDue(): void {
+    if (!this.request.body.isComplete) this.refuse(ERROR_RESPONSES.requestTimeout)
+  }
+
+  private async stream({ status, fields, stream }: StreamedReply): Promise<void> {
+    const { response } = this.request
+    if (this.signal.aborted) return void stream.destroy()
+    this.signal.addEventListener('abort', () => stream.destroy())
+    let drained = (): void => {}
+    response.attach({ drained: () => drained(), closed: () => {} })
+    const reason = STATUS_CODES[status] ?? ''
+    const isHead = this.method === 'HEAD'
+    response.head(
+      { status, reason, minorVersion: 1, fields: Object.entries(fields).flat() },
+      { kind: isHead ? 'none' : 'chunked' },
+    )
+    if (isHead) return response.end([])
+    // Also while the client reads nothing.
+    finished(stream, (error) => {
+      if (error) response.abort()
+    })
+    try {
+      for await (const bytes of stream as AsyncIterable<Uint8Array>) {
+        if (!response.data(bytes)) await new Promise<void>((resolve) => (drained = resolve))
+      }
+      response.end([])
+    } catch {
+      // The connection was closed above.
+    }
+  }
+}

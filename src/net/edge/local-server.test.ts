@@ -1,0 +1,111 @@
+import { once } from 'node:events'
+import { PassThrough } from 'node:stream'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { dial } from '../../../test/support/wire.ts'
+import { localReply } from '../http/error-response.ts'
+import { LocalServer, type LocalHandler } from './local-server.ts'
+
+const get = (method = 'GET', fields = '') => `${method} / HTTP/1.1\r\nHost: h\r\n${fields}\r\n`
+
+/** A server with this handler, and a client's connection to it. */
+async function connected(respond: LocalHandler['respond'], timeoutMs = 10_000) {
+  const server = new LocalServer({ name: 'test', timeoutMs, handler: { respond } })
+  const wire = await dial(await server.listen({ host: '127.0.0.1', port: 0 }))
+  onTestFinished(async () => {
+    wire.socket.destroy()
+    await server.close()
+  })
+  return { server, wire }
+}
+
+/** Responds with the body, which may have five bytes. */
+const echo: LocalHandler['respond'] = async (request) => {
+  const body = await request.readBody(5)
+  return typeof body === 'string' ? localReply(413, {}, body) : localReply(200, {}, body)
+}
+
+test('LocalServer: a response to HEAD has the length of its body, and no body', async () => {
+  const { wire } = await connected(() => localReply(200, {}, 'hello'))
+  wire.send(get('HEAD', 'Connection: close\r\n'))
+  expect(await wire.rest()).toMatch(/\r\nContent-Length: 5\r\n.*\r\n\r\n$/s)
+})
+
+test('LocalServer: a client that waits for a 100 gets it when its body is read', async () => {
+  const { wire } = await connected(echo)
+  wire.send(get('POST', 'Expect: 100-continue\r\nContent-Length: 5\r\nConnection: close\r\n'))
+  expect((await wire.message()).status).toBe(100)
+  wire.send('hello')
+  expect(await wire.rest()).toMatch(/^HTTP\/1.1 200 .*hello$/s)
+})
+
+test('LocalServer: a body beyond the limit is not awaited', async () => {
+  const { wire } = await connected(echo)
+  wire.send(`${get('POST', 'Content-Length: 100\r\n')}123456`)
+  expect(await wire.rest()).toMatch(/^HTTP\/1.1 413 .*too-large$/s)
+})
+
+test('LocalServer: a body that nothing reads is dropped, and the next request served', async () => {
+  const { wire } = await connected(({ method }) => localReply(200, {}, method))
+  wire.send(`${get('POST', 'Content-Length: 5\r\n')}he`)
+  expect((await wire.message()).body.toString()).toBe('POST')
+  wire.send(`llo${get()}`)
+  expect((await wire.message()).body.toString()).toBe('GET')
+})
+
+test.each([
+  ['head', 'GET / HTTP/1.1\r\nHo'],
+  ['body', `${get('POST', 'Content-Length: 5\r\n')}he`],
+])('LocalServer: a %s that is late gets a 408', async (_part, bytes) => {
+  const { wire } = await connected(echo, 100)
+  wire.send(bytes)
+  expect(await wire.rest()).toMatch(/^HTTP\/1.1 408 .*"request timeout"}$/s)
+})
+
+test('LocalServer: a request for another protocol may get an ordinary response', async () => {
+  const { wire } = await connected(echo)
+  wire.send(`${get('POST', 'Connection: upgrade\r\nUpgrade: h2c\r\nContent-Length: 2\r\n')}hi`)
+  expect((await wire.message()).body.toString()).toBe('hi')
+})
+
+test('LocalServer: a stream waits for its reader, and ends with the connection', async () => {
+  const stream = new PassThrough()
+  const { wire } = await connected(() => ({ status: 200, fields: {}, stream }))
+  wire.socket.pause()
+  wire.send(get())
+  for (let i = 0; i < 1_000; i++) stream.write(Buffer.alloc(64 * 1024))
+  await vi.waitFor(() => expect(wire.socket.readableLength).toBeGreaterThan(0))
+  expect(stream.writableLength).toBeGreaterThan(32 * 1024 * 1024)
+  wire.socket.destroy()
+  await vi.waitFor(() => expect(stream.destroyed).toBe(true))
+})
+
+test('LocalServer: a stream that breaks off does not look like a whole response', async () => {
+  const stream = new PassThrough()
+  const { wire } = await connected(() => ({ status: 200, fields: {}, stream }))
+  wire.send(get())
+  stream.write('part')
+  await once(wire.socket, 'data')
+  stream.destroy()
+  expect(await wire.rest()).toMatch(/part\r\n$/)
+})
+
+test('LocalServer: HEAD gets the head of a stream, and the connection serves on', async () => {
+  const stream = new PassThrough()
+  const { wire } = await connected(({ method }) =>
+    method === 'HEAD' ? { status: 200, fields: {}, stream } : localReply(404),
+  )
+  wire.send(get('HEAD') + get('GET', 'Connection: close\r\n'))
+  expect(await wire.rest()).toMatch(/^HTTP\/1.1 200 .*\r\n\r\nHTTP\/1.1 404 /s)
+  expect(stream.destroyed).toBe(true)
+})
+
+test('LocalServer: a socket that was handed over outlives the other connections', async () => {
+  const { server, wire } = await connected((request) => {
+    const early = server.handOver(request)
+    void server.close()
+    request.socket.end(early)
+    return undefined
+  })
+  wire.send(`${get('GET', 'Connection: upgrade\r\nUpgrade: x\r\n')}early`)
+  expect(await wire.rest()).toBe('early')
+})
