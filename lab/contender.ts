@@ -2,11 +2,8 @@ import { resolve } from 'node:path'
 import { unreachable } from '../src/std/assert.ts'
 import type { TlsSetup } from '../test/support/tls-setup.ts'
 import { BenchError } from './bench-error.ts'
-import { hasTls } from './cells.ts'
-import type { Cell } from './cells.ts'
 import { CORE } from './cores.ts'
 import { freePorts } from './free-ports.ts'
-import { hasGoal } from './goals.ts'
 import { startHop } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
 import { commandsOf, ourCommands, peerCommands, serverPorts, withTls } from './piko-pair.ts'
@@ -40,17 +37,6 @@ export function chooseContenders(options: BenchOptions): readonly ContenderName[
     (name) => options[name] !== undefined,
   )
   return ['direct', 'nginx1', 'nginx2', 'piko', 'relayed', ...http2, ...given]
-}
-
-/**
- * Whether a contender runs in a cell. By default, `relayed` and `http2` run only in the cells with
- * a goal for them, to keep the run short.
- */
-export function takesPart(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
-  if (hasTls(cell) && ['direct', 'http2', 'peer'].includes(name)) return false
-  if (name === 'http2' && (cell.kind === 'stream' || cell.rate !== undefined)) return false
-  if (name !== 'relayed' && name !== 'http2') return true
-  return options.contenders !== undefined || hasGoal(cell, name)
 }
 
 export interface StarterOptions {

@@ -1,6 +1,6 @@
 import type { Cell } from './cells.ts'
 import type { ContenderName } from './options.ts'
-import type { CellResult } from './rounds.ts'
+import type { CellResult } from './sample.ts'
 import { ratio, summarize, type Measure, type Row } from './summary.ts'
 
 /** A figure of one contender in a cell. */

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { GoalOutcome } from './goals.ts'
 import type { BenchOptions } from './options.ts'
 import { versionOf } from './requirements.ts'
-import type { CellResult } from './rounds.ts'
+import type { CellResult } from './sample.ts'
 import { summarize } from './summary.ts'
 
 /** The date, machine and versions of a measurement. */

@@ -2,32 +2,19 @@ import { TlsSetup } from '../test/support/tls-setup.ts'
 import { answering } from './readiness.ts'
 import { hasTls } from './cells.ts'
 import type { Cell } from './cells.ts'
-import { ContenderStarter, takesPart } from './contender.ts'
+import { ContenderStarter } from './contender.ts'
 import type { Contender, StarterOptions } from './contender.ts'
 import { CORE } from './cores.ts'
 import { freePorts } from './free-ports.ts'
+import { hasGoal } from './goals.ts'
 import { startOrigin } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
 import type { ProcessGroup } from './process-group.ts'
 import type { Progress } from './progress.ts'
 import { requestLoad, takeSample } from './sample.ts'
-import type { Sample } from './sample.ts'
+import type { CellResult, Sample, Series } from './sample.ts'
 import { startSink } from './stream-load.ts'
 import { syscallsPerRequest } from './syscalls.ts'
-
-/** All measurements of one contender in one cell. */
-export interface Series {
-  readonly contender: ContenderName
-  /** One per round. */
-  readonly samples: Sample[]
-  /** For each process; undefined if they cannot be counted. */
-  syscalls: readonly number[] | undefined
-}
-
-export interface CellResult {
-  readonly cell: Cell
-  readonly series: readonly Series[]
-}
 
 const WARM_UP_SECONDS = 1
 
@@ -166,4 +153,15 @@ async function compile(contender: Contender): Promise<void> {
     const { requests } = await requestLoad(contender, cell, 1)
     served += requests
   }
+}
+
+/**
+ * Whether a contender runs in a cell. By default, `relayed` and `http2` run only in the cells with
+ * a goal for them, to keep the run short.
+ */
+function takesPart(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
+  if (hasTls(cell) && ['direct', 'http2', 'peer'].includes(name)) return false
+  if (name === 'http2' && (cell.kind === 'stream' || cell.rate !== undefined)) return false
+  if (name !== 'relayed' && name !== 'http2') return true
+  return options.contenders !== undefined || hasGoal(cell, name)
 }

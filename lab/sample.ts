@@ -3,6 +3,7 @@ import type { Cell, RequestCell } from './cells.ts'
 import type { Contender } from './contender.ts'
 import { h2load } from './h2load.ts'
 import { handshakeLoad } from './handshake-load.ts'
+import type { ContenderName } from './options.ts'
 import { pacedLoad } from './paced-load.ts'
 import { cpuUs, peakRssBytes, resetPeak } from './process-usage.ts'
 import { streamLoad } from './stream-load.ts'
@@ -19,6 +20,20 @@ export interface Sample {
   readonly failed: number
   /** The peak of its largest process. */
   readonly peakRssBytes: number
+}
+
+/** All measurements of one contender in one cell. */
+export interface Series {
+  readonly contender: ContenderName
+  /** One per round. */
+  readonly samples: Sample[]
+  /** For each process; undefined if they cannot be counted. */
+  syscalls: readonly number[] | undefined
+}
+
+export interface CellResult {
+  readonly cell: Cell
+  readonly series: readonly Series[]
 }
 
 export async function takeSample(

@@ -1,4 +1,4 @@
-import type { CellResult, Series } from './rounds.ts'
+import type { CellResult, Series } from './sample.ts'
 import type { Cell } from './cells.ts'
 import type { ContenderName } from './options.ts'
 
