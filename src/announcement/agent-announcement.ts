@@ -6,9 +6,6 @@ import { DEFAULT_SHARE, isPriority, isWeight, type ListenerShare } from './liste
 import { Token, parseDictionary, serializeDictionary } from './structured-dictionary.ts'
 import type { BareItem, Member } from './structured-dictionary.ts'
 
-/** Field in the handshake of a tunnel: a dictionary that describes the agent or SDK program. */
-export const AGENT_FIELD = 'x-piko-agent'
-
 /** The same limit in bytes: the field is ASCII. */
 export const AGENT_FIELD_CHARACTERS_MAX = 1024
 

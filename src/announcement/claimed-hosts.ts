@@ -1,11 +1,5 @@
 import { isHostOrWildcard } from '../std/host-name.ts'
 
-/**
- * Field in the handshake of a tunnel: host names that lead to the listener's endpoint, separated by
- * commas. `app.customer.com, *.eu.customer.com`.
- */
-export const HOSTS_FIELD = 'x-piko-hosts'
-
 /** How many hosts a listener may claim. */
 export const CLAIMED_HOSTS_MAX = 16
 

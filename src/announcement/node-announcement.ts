@@ -2,12 +2,6 @@ import { NO_FEATURES, OWN_NODE_FEATURES } from './features.ts'
 import type { Features, NodeFeature } from './features.ts'
 import { parseDictionary } from './structured-dictionary.ts'
 
-/**
- * Field in the response to a handshake with `x-piko-agent`: the features of the node, as the keys
- * of a dictionary. A feature may get parameters later.
- */
-export const NODE_FEATURES_FIELD = 'x-piko-features'
-
 /** Longer fields are ignored. */
 const FIELD_CHARACTERS_MAX = 1024
 

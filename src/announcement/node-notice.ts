@@ -1,10 +1,3 @@
-/**
- * Field in the response to a handshake: a warning about the endpoint for the agent's operator. Only
- * agents that announced `notices` get it. All characters except printable ASCII are
- * percent-encoded, and so is `%`.
- */
-export const NOTICE_FIELD = 'x-piko-notice'
-
 /** The limit of the encoded text. Longer fields are ignored. */
 const FIELD_CHARACTERS_MAX = 1024
 

@@ -1,10 +1,3 @@
-/**
- * How an agent tells a node why its service gave no response. The field stands in the agent's own
- * 502 or 504, only for nodes that announced `failure-reasons`. Connection names it, so that any
- * other proxy on the way takes it off: clients must not see internal addresses.
- */
-export const FAILURE_FIELD = 'x-piko-failure'
-
 export const SERVICE_FAILURES = ['service_unreachable', 'service_failed', 'timeout'] as const
 
 export interface ServiceFailure {

@@ -14,8 +14,6 @@ export type RenewalAnswer =
   /** Infinite: never. */
   { readonly renewInMs: number } | { readonly error: string }
 
-export const RENEW_IN_FIELD = 'x-piko-renew-in'
-
 /** The most bytes in each direction of the stream: as many as the head of a handshake may have. */
 export const RENEWAL_BYTES_MAX = 16_384
 

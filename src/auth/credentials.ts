@@ -1,10 +1,9 @@
+import { TENANT_FIELD, TOKEN_FIELD } from '../announcement/header-fields.ts'
 import { fieldValue, type Fields, isField } from '../http/fields.ts'
 import type { Denied } from './denial.ts'
 
-const TENANT_FIELD = 'x-piko-tenant-id'
-
 /** The header field that held Piko's token. */
-export type TokenField = 'x-piko-authorization' | 'authorization'
+export type TokenField = typeof TOKEN_FIELD | 'authorization'
 
 /** The credentials of a request, read once. */
 export interface Credentials {
@@ -29,11 +28,11 @@ export function findCredentials(fields: Readonly<Fields>, address: string): Cred
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string
     const value = fields[i + 1] as string
-    if (isField(name, 'x-piko-authorization')) own ||= value
+    if (isField(name, TOKEN_FIELD)) own ||= value
     else if (isField(name, 'authorization')) standard ||= value
     else if (isField(name, TENANT_FIELD)) tenantId ||= value
   }
-  if (own !== '') return { token: tokenOf(own), field: 'x-piko-authorization', tenantId, address }
+  if (own !== '') return { token: tokenOf(own), field: TOKEN_FIELD, tenantId, address }
   if (standard !== '')
     return { token: tokenOf(standard), field: 'authorization', tenantId, address }
   return { token: { refused: 'missing-authorization' }, field: undefined, tenantId, address }

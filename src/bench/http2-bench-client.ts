@@ -1,4 +1,5 @@
 import { constants, type ClientHttp2Stream } from 'node:http2'
+import { ENDPOINT_FIELD } from '../announcement/header-fields.ts'
 import type { PooledHttp2Connection } from '../net/pool/pooled-http2-connection.ts'
 import type { Http2Pool } from '../net/pool/http2-pool.ts'
 import { errorCode } from '../std/errors.ts'
@@ -43,7 +44,7 @@ export class Http2BenchClient {
         ':method': 'POST',
         ':path': '/',
         ':authority': authority,
-        'x-piko-endpoint': endpointId,
+        [ENDPOINT_FIELD]: endpointId,
         'content-length': body.length,
       },
       { endStream: body.length === 0 },

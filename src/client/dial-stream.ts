@@ -1,4 +1,5 @@
-import { HALF_CLOSE_FIELD, WebSocketStream } from '../websocket/tcp-stream.ts'
+import { HALF_CLOSE_FIELD } from '../announcement/header-fields.ts'
+import { WebSocketStream } from '../websocket/tcp-stream.ts'
 import type { Stream } from '../yamux/stream.ts'
 import { connect } from './connect/connect.ts'
 import type { ConnectTarget } from './connect/connect.ts'

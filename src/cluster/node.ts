@@ -3,7 +3,9 @@ import { asRouteKey, type RouteKey } from './route-key.ts'
 /** The status of a node in gossip. Only reachable nodes are routed to. */
 export type NodeStatus = 'reachable' | 'unreachable' | 'left'
 
-/** The gossip keys of a node. The value of an endpoint's key is its number of upstreams. */
+// The gossip keys of a node. A new fact is a new key: older nodes store it, pass it on and do not
+// read it. The value of a known key keeps its form.
+
 export const PROXY_ADDRESS_KEY = 'proxy_addr'
 export const ADMIN_ADDRESS_KEY = 'admin_addr'
 /** Set by nodes whose admin port speaks TLS. */
@@ -20,6 +22,7 @@ export const RECORDS_KEY = 'records'
 export const LATER_RECORDS_KEY = 'later_records'
 /** Whether the node wants upstreams of nodes that have more; see Rebalancer. */
 export const SEEKS_UPSTREAMS_KEY = 'seeks_upstreams'
+/** Its value is the endpoint's number of upstreams. */
 const ENDPOINT_PREFIX = 'endpoint:'
 const HOST_PREFIX = 'host:'
 const TLS_PREFIX = 'tls:'
@@ -36,12 +39,15 @@ export function hostKey(host: string): string {
   return HOST_PREFIX + host
 }
 
-/** The key of an endpoint whose service has TLS of its own. */
+/** The key of an endpoint whose service has TLS of its own: TLS connections pass through. */
 export function tlsKey(routeKey: RouteKey): string {
   return TLS_PREFIX + routeKey
 }
 
-/** Its value are the traits of the listener (listener-traits.ts). */
+/**
+ * The key of a listener whose endpoint has affinity or routes; its value says what the listener
+ * asks for (listener-traits.ts).
+ */
 export function listenerKey({ routeKey, listenerId }: ListenerName): string {
   return `${LISTENER_PREFIX}${listenerId}:${routeKey}`
 }

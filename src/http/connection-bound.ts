@@ -11,17 +11,6 @@ const SCHEMES: readonly string[] = ['ntlm', 'negotiate', 'nego2', 'kerberos', 'c
 /** The same in a list of challenges, which may share one field (RFC 9110 §11.6.1). */
 const OFFER = new RegExp(`(?:^|[,\\s])(?:${SCHEMES.join('|')})(?:$|[,\\s])`, 'i')
 
-/**
- * Identifies the client connection of a request, between peers that announced the feature
- * `connection-id`. Sent for connections on which such a login was attempted.
- */
-export const CONNECTION_ID_FIELD = 'x-piko-connection-id'
-
-/**
- * Sent with the connection id in a head that is not a request: the client connection has closed.
- */
-export const CONNECTION_OVER_FIELD = 'x-piko-connection-over'
-
 /** 128 random bits in hexadecimal. */
 export function isConnectionId(text: string): boolean {
   return /^[0-9a-f]{32}$/.test(text)

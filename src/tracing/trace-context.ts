@@ -13,12 +13,6 @@ export interface TraceParent extends SpanContext {
   readonly isSampled: boolean
 }
 
-/**
- * A node tells an agent by this field that the request is recorded, and which span the agent's
- * belongs to. Clients cannot send it, and services do not see it.
- */
-export const TRACE_FIELD = 'x-piko-trace'
-
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-[0-9a-f]{2}/
 const VERSION_0_LENGTH = 55
 const FIRST_LETTER = 0x61

@@ -6,9 +6,6 @@ import type { TransportHandler } from '../mux/transport.ts'
 import { isFlood } from '../mux/transport.ts'
 import { CloseCode, WebSocketError } from './error.ts'
 
-/** The field with which a client offers half-close, and the server accepts it. */
-export const HALF_CLOSE_FIELD = 'x-piko-half-close'
-
 /** The close code that means RST, from the range for private use (RFC 6455 §7.4.2). */
 export const RESET_CODE = 4001
 

@@ -1,5 +1,5 @@
+import { FAILURE_FIELD } from '../../announcement/header-fields.ts'
 import {
-  FAILURE_FIELD,
   plainReason,
   serializeFailure,
   type ServiceFailure,

@@ -1,10 +1,6 @@
+import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../announcement/header-fields.ts'
 import { requestBodyFraming, type BodyFraming } from '../../http1/body/body-framing.ts'
-import {
-  bringsBoundAuth,
-  CONNECTION_ID_FIELD,
-  CONNECTION_OVER_FIELD,
-  isConnectionId,
-} from '../../http/connection-bound.ts'
+import { bringsBoundAuth, isConnectionId } from '../../http/connection-bound.ts'
 import { type Fields, fieldValue, withoutField } from '../../http/fields.ts'
 import { parseRequestHead, type RequestHead } from '../../http1/head/head-parser.ts'
 import { formatRequestHead } from '../../http1/head/head-writer.ts'

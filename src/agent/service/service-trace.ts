@@ -1,3 +1,4 @@
+import { TRACE_FIELD } from '../../announcement/header-fields.ts'
 import { type Fields, fieldValue, isField, withoutField } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { RequestAttributes } from '../../tracing/request-attributes.ts'
@@ -8,7 +9,6 @@ import {
   formatTraceparent,
   parseTraceparent,
   type SpanContext,
-  TRACE_FIELD,
 } from '../../tracing/trace-context.ts'
 
 const NOTHING = new Uint8Array(0)

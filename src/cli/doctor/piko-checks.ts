@@ -2,6 +2,7 @@ import { lookup } from 'node:dns/promises'
 import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
+import { NODE_FIELD, TENANT_FIELD } from '../../announcement/header-fields.ts'
 import { adviceOn } from '../../client/connect/connect-advice.ts'
 import { PikoError } from '../../client/connect/piko-error.ts'
 import { listenerUrl } from '../../client/connect/piko-url.ts'
@@ -14,7 +15,7 @@ import {
 } from '../../net/socket/socket-dialer.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { toError } from '../../std/errors.ts'
-import { NODE_FIELD, refusal, type DialError } from '../../net/outbound/dial-error.ts'
+import { refusal, type DialError } from '../../net/outbound/dial-error.ts'
 import { portOf } from '../../net/outbound/http-connection.ts'
 import { proxyName } from '../../net/outbound/http-proxy.ts'
 import { sendRequest } from '../../net/outbound/http-request.ts'
@@ -103,7 +104,7 @@ async function ask(target: PikoTarget): Promise<IncomingMessage> {
   const signal = AbortSignal.timeout(timeoutMs)
   const headers = {
     ...(token !== '' && { authorization: `Bearer ${token}` }),
-    ...(tenantId !== '' && { 'x-piko-tenant-id': tenantId }),
+    ...(tenantId !== '' && { [TENANT_FIELD]: tenantId }),
   }
   try {
     return await sendRequest({ url, tls, proxyUrl, headers, signal })

@@ -1,3 +1,4 @@
+import { CLIENT_FIELD } from '../../announcement/header-fields.ts'
 import { connect } from '../../client/connect/connect.ts'
 import { listenerUrl } from '../../client/connect/piko-url.ts'
 import { MuxConnection, MuxShared } from '../../mux/mux-connection.ts'
@@ -42,7 +43,7 @@ export async function checkTunnel(target: PikoTarget): Promise<string> {
   let transport: Transport
   try {
     const signal = AbortSignal.timeout(timeoutMs)
-    transport = await connect(url, options, { signal, fields: { 'x-piko-client': 'js' } })
+    transport = await connect(url, options, { signal, fields: { [CLIENT_FIELD]: 'js' } })
   } catch (error) {
     throw new CheckError(
       `the port responds to HTTP, but no WebSocket opens: ${describeError(error)}`,

@@ -1,3 +1,4 @@
+import { TENANT_FIELD } from '../../announcement/header-fields.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
@@ -41,7 +42,7 @@ export async function connect(
       timeoutMs,
       signal: options.signal,
     })
-    const tenant = tenantId !== undefined && { 'x-piko-tenant-id': tenantId }
+    const tenant = tenantId !== undefined && { [TENANT_FIELD]: tenantId }
     const headers = { ...authorization, ...tenant, ...fields }
     return await dialWebSocket({
       url,

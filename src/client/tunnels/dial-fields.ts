@@ -1,5 +1,12 @@
-import { AGENT_FIELD } from '../../announcement/agent-announcement.ts'
-import { HOSTS_FIELD } from '../../announcement/claimed-hosts.ts'
+import {
+  AGENT_FIELD,
+  AVOID_FIELD,
+  CLIENT_FIELD,
+  HOLDS_FIELD,
+  HOSTS_FIELD,
+  MOVES_FIELD,
+  WANTS_NODES_FIELD,
+} from '../../announcement/header-fields.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
 /** How many dials avoid a node that is stopping; it may be the only reachable one. */
@@ -28,14 +35,14 @@ export class DialFields {
     const { announcement = '', hosts = [], wantsNodes, siblings } = this.options
     const avoided = this.avoided(heldCount === undefined ? (siblings?.() ?? []) : [])
     return {
-      ...(wantsNodes !== undefined && { 'x-piko-wants-nodes': String(wantsNodes()) }),
-      ...(heldCount !== undefined && { 'x-piko-holds': String(heldCount) }),
-      ...(avoided.length > 0 && { 'x-piko-avoid': avoided.join(',') }),
-      ...(this.isMoving && { 'x-piko-moves': '1' }),
+      ...(wantsNodes !== undefined && { [WANTS_NODES_FIELD]: String(wantsNodes()) }),
+      ...(heldCount !== undefined && { [HOLDS_FIELD]: String(heldCount) }),
+      ...(avoided.length > 0 && { [AVOID_FIELD]: avoided.join(',') }),
+      ...(this.isMoving && { [MOVES_FIELD]: '1' }),
       ...(hosts.length > 0 && { [HOSTS_FIELD]: hosts.join(', ') }),
       ...(announcement !== '' && { [AGENT_FIELD]: announcement }),
       // Tells nodes that do not read the announcement that this listener moves first.
-      'x-piko-client': 'js',
+      [CLIENT_FIELD]: 'js',
     }
   }
 

@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { NO_FEATURES, type Features, type NodeFeature } from '../../announcement/features.ts'
+import { OTHER_NODES_FIELD } from '../../announcement/header-fields.ts'
 import { MuxConnection } from '../../mux/mux-connection.ts'
 import { describeError } from '../../std/errors.ts'
 import { DEFAULT_SESSION_CONFIG, WATCHFUL_KEEP_ALIVE } from '../../yamux/config.ts'
@@ -249,7 +250,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.hasReachedNode = readNodeFacts(fields).node !== undefined
     this.retryAfterMs = this.redial.askedMs(fields['retry-after'])
     if (this.retryAfterMs > 0) this.dials.pauseFurther(this.url.origin, this.retryAfterMs)
-    this.sentElsewhere(fields['x-piko-other-nodes'])
+    this.sentElsewhere(fields[OTHER_NODES_FIELD])
   }
 
   /** A node refused the tunnel and reported how many other nodes may accept it. */

@@ -1,11 +1,18 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { NO_FEATURES } from '../../announcement/features.ts'
 import type { Features, NodeFeature } from '../../announcement/features.ts'
-import { NODE_FEATURES_FIELD, nodeFeatures } from '../../announcement/node-announcement.ts'
-import { NOTICE_FIELD, parseNotice } from '../../announcement/node-notice.ts'
-import { OTHER_MACHINES_FIELD, parseOtherMachines } from '../../announcement/other-machines.ts'
-import { PUBLIC_URL_FIELD, parsePublicUrl } from '../../announcement/public-url.ts'
-import { parseRenewIn, RENEW_IN_FIELD } from '../../announcement/token-renewal.ts'
+import {
+  CLUSTER_FIELD,
+  NODE_FEATURES_FIELD,
+  NODE_FIELD,
+  NOTICE_FIELD,
+  OTHER_MACHINES_FIELD,
+  PUBLIC_URL_FIELD,
+  RENEW_IN_FIELD,
+} from '../../announcement/header-fields.ts'
+import { nodeFeatures } from '../../announcement/node-announcement.ts'
+import { parseNotice } from '../../announcement/node-notice.ts'
+import { parseRenewIn } from '../../announcement/token-renewal.ts'
 
 /** What a node says about itself and its cluster in the response to a handshake. */
 export interface NodeFacts {
@@ -35,8 +42,8 @@ export const NO_NODE: NodeFacts = {
 }
 
 export function readNodeFacts(fields: IncomingHttpHeaders): NodeFacts {
-  const node = fields['x-piko-node']
-  const count = Number(fields['x-piko-cluster'])
+  const node = fields[NODE_FIELD]
+  const count = Number(fields[CLUSTER_FIELD])
   return {
     node: typeof node === 'string' ? node : undefined,
     clusterNodes: Number.isSafeInteger(count) ? count : 1,
@@ -54,4 +61,21 @@ export function shownFacts({ node, publicUrl }: NodeFacts): Readonly<Record<stri
     ...(node !== undefined && { node }),
     ...(publicUrl !== undefined && { 'public-url': publicUrl }),
   }
+}
+
+/** The longest URL that is accepted; longer fields are ignored. */
+const URL_CHARACTERS_MAX = 1024
+
+/** Printable ASCII, as URLs are serialized: logs and terminals can show it unchanged. */
+const PLAIN_URL = /^https?:\/\/[!-~]+$/
+
+/** The URL in a field; undefined if it is missing, malformed or too long. */
+function parsePublicUrl(field: unknown): string | undefined {
+  if (typeof field !== 'string' || field.length > URL_CHARACTERS_MAX) return undefined
+  return PLAIN_URL.test(field) ? field : undefined
+}
+
+/** The number in a field; 0 if it is missing or malformed. */
+function parseOtherMachines(field: unknown): number {
+  return typeof field === 'string' && /^\d{1,6}$/.test(field) ? Number(field) : 0
 }

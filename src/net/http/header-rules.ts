@@ -1,4 +1,5 @@
 import { readFileSync, statSync } from 'node:fs'
+import { FAILURE_FIELD } from '../../announcement/header-fields.ts'
 import { isAllOfClass, TOKEN } from '../../http/characters.ts'
 import type { Fields } from '../../http/fields.ts'
 import { describeError } from '../../std/errors.ts'
@@ -27,7 +28,7 @@ const FIXED: ReadonlySet<string> = new Set([
   'trailer',
   'transfer-encoding',
   'upgrade',
-  'x-piko-failure',
+  FAILURE_FIELD,
 ])
 
 const VALUE_BYTES_MAX = 16 * 1024

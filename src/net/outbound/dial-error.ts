@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http'
+import { NODE_FIELD } from '../../announcement/header-fields.ts'
 import { CodedError } from '../../std/errors.ts'
 
 /**
@@ -35,9 +36,6 @@ export class DialError extends CodedError<DialErrorCode> {
     this.error = error
   }
 }
-
-/** Field in every response of a node to a listener: the id of the node, percent-encoded. */
-export const NODE_FIELD = 'x-piko-node'
 
 /** The body of an error response is a short JSON object. More bytes are not read. */
 const ERROR_BODY_BYTES_MAX = 4_096

@@ -1,3 +1,4 @@
+import { TOKEN_FIELD } from '../../announcement/header-fields.ts'
 import { fieldValue } from '../../http/fields.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { LocalRequest, Reply } from '../../net/edge/local-request.ts'
@@ -11,7 +12,7 @@ import { describeError } from '../../std/errors.ts'
 const TIMEOUT_MS = 15_000
 
 /** The other node verifies the client's token as well. */
-const REQUEST_FIELDS = ['authorization', 'x-piko-authorization']
+const REQUEST_FIELDS = ['authorization', TOKEN_FIELD]
 const RESPONSE_FIELDS = ['content-type', 'www-authenticate', 'retry-after']
 
 /** The admin port of another node, and the path to ask it for. */

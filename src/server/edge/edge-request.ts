@@ -1,3 +1,4 @@
+import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD } from '../../announcement/header-fields.ts'
 import { fieldValue, isField, type Fields } from '../../http/fields.ts'
 import {
   DecidingFields,
@@ -137,7 +138,7 @@ export function refusedRequest(head: ReceivedHead): EdgeRequest {
 
 function isEndpointField(name: string): boolean {
   if (name.length !== 15) return false
-  return isField(name, 'x-piko-endpoint') || isField(name, 'x-pico-endpoint')
+  return isField(name, ENDPOINT_FIELD) || isField(name, OLD_ENDPOINT_FIELD)
 }
 
 /** Decodes an endpoint id: field values arrive as latin1, and endpoint ids are UTF-8. */

@@ -1,3 +1,9 @@
+import {
+  ENDPOINT_FIELD,
+  OLD_ENDPOINT_FIELD,
+  TOKEN_FIELD,
+} from '../../announcement/header-fields.ts'
+
 /**
  * Kinds of fields by which a service identifies the client, and of Piko's own fields. Whether one
  * is forwarded depends on the client (docs/reference/forwarded-fields.md).
@@ -24,9 +30,9 @@ export type FieldKind =
 const KINDS: Readonly<Record<string, FieldKind>> = {
   host: 'host',
   authorization: 'authorization',
-  'x-piko-endpoint': 'endpoint',
-  'x-pico-endpoint': 'endpoint',
-  'x-piko-authorization': 'token',
+  [ENDPOINT_FIELD]: 'endpoint',
+  [OLD_ENDPOINT_FIELD]: 'endpoint',
+  [TOKEN_FIELD]: 'token',
   'x-forwarded-for': 'forwarded-for',
   'x-forwarded-host': 'forwarded-host',
   'x-forwarded-proto': 'forwarded-proto',

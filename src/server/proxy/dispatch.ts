@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { HALF_CLOSE_FIELD } from '../../announcement/header-fields.ts'
 import { wantsUpgrade } from '../../http/hop-by-hop.ts'
 import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
@@ -13,7 +14,6 @@ import {
   type HandshakeRequest,
 } from '../../websocket/accept.ts'
 import { WEBSOCKET_VERSION } from '../../websocket/handshake.ts'
-import { HALF_CLOSE_FIELD } from '../../websocket/tcp-stream.ts'
 import { loopRefusal } from '../edge/request-loop.ts'
 import {
   readEdgeRequest,

@@ -1,13 +1,9 @@
+import { TRACE_FIELD } from '../../announcement/header-fields.ts'
 import { UNKNOWN_CLIENT } from '../../first-bytes/proxy-header.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
-import {
-  formatTraceparent,
-  type SpanContext,
-  TRACE_FIELD,
-  withField,
-} from '../../tracing/trace-context.ts'
+import { formatTraceparent, type SpanContext, withField } from '../../tracing/trace-context.ts'
 import type { ClusterNode } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'

@@ -1,4 +1,5 @@
-import { FAILURE_FIELD, parseFailure } from '../../announcement/service-failure.ts'
+import { FAILURE_FIELD } from '../../announcement/header-fields.ts'
+import { parseFailure } from '../../announcement/service-failure.ts'
 import { fieldValue } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'

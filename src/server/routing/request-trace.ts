@@ -1,3 +1,4 @@
+import { TRACE_FIELD } from '../../announcement/header-fields.ts'
 import { RequestAttributes } from '../../tracing/request-attributes.ts'
 import { epochOffsetMs, newSpanId, newTraceId, type SpanAttributes } from '../../tracing/span.ts'
 import type { Span } from '../../tracing/span.ts'
@@ -5,7 +6,6 @@ import { ReturnedCall, spansOf } from '../../tracing/returned-spans.ts'
 import type { Sampler } from '../../tracing/sampler.ts'
 import {
   type SpanContext,
-  TRACE_FIELD,
   formatTraceparent,
   type TraceParent,
   withField,

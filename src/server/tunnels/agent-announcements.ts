@@ -1,18 +1,20 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import {
-  AGENT_FIELD,
   UNANNOUNCED,
   parseAgent,
   type AgentAnnouncement,
 } from '../../announcement/agent-announcement.ts'
-import { NODE_FEATURES_FIELD, NODE_FEATURES_VALUE } from '../../announcement/node-announcement.ts'
-import { NOTICE_FIELD, serializeNotice } from '../../announcement/node-notice.ts'
+import {
+  AGENT_FIELD,
+  CLIENT_FIELD,
+  NODE_FEATURES_FIELD,
+  NOTICE_FIELD,
+} from '../../announcement/header-fields.ts'
+import { NODE_FEATURES_VALUE } from '../../announcement/node-announcement.ts'
+import { serializeNotice } from '../../announcement/node-notice.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-
-/** Sent by builds that move first and do not say so in an announcement, and by all later ones. */
-const CLIENT_HEADER = 'x-piko-client'
 
 const NOTHING = {}
 
@@ -62,7 +64,7 @@ export function noticeTo(
 
 /** Whether the listener, asked to leave, opens its next tunnel before it closes this one. */
 export function movesFirst(headers: IncomingHttpHeaders, agent: AgentAnnouncement): boolean {
-  return headers[CLIENT_HEADER] !== undefined || agent.features.has('moves-first')
+  return headers[CLIENT_FIELD] !== undefined || agent.features.has('moves-first')
 }
 
 /** The fields that logs show of an agent. */

@@ -1,5 +1,6 @@
 import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
-import { HOSTS_FIELD, parseHosts } from '../../announcement/claimed-hosts.ts'
+import { parseHosts } from '../../announcement/claimed-hosts.ts'
+import { HOSTS_FIELD } from '../../announcement/header-fields.ts'
 import { findCredentials, type Credentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
 import { allows } from '../../auth/grant.ts'

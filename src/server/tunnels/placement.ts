@@ -1,25 +1,19 @@
 import type { IncomingHttpHeaders } from 'node:http'
+import {
+  AVOID_FIELD,
+  CLUSTER_FIELD,
+  HOLDS_FIELD,
+  MOVES_FIELD,
+  NODE_FIELD,
+  OTHER_NODES_FIELD,
+  WANTS_NODES_FIELD,
+} from '../../announcement/header-fields.ts'
 import type { ListenerName } from './expected-listeners.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { DialledListeners } from './upstream-demand.ts'
 
-/** In the response to a listener: the node that it has reached, percent-encoded. */
-const NODE_FIELD = 'x-piko-node'
-/** In the response to a listener: how many live nodes the cluster has. */
-const CLUSTER_FIELD = 'x-piko-cluster'
-/** In a refusal that sends a listener elsewhere: how many other live nodes may take its tunnel. */
-const OTHER_NODES_FIELD = 'x-piko-other-nodes'
-/** From a listener: a list of the nodes that it wants no tunnel to, percent-encoded. */
-const AVOID_HEADER = 'x-piko-avoid'
-/** From a listener: it wants to be asked to dial again once the cluster has so many nodes. */
-const WANTS_NODES_HEADER = 'x-piko-wants-nodes'
 /** For listeners without the field. */
 const WANTED_NODES = 2
-/** From a listener that wants a second tunnel to a node: how many such tunnels it holds. */
-const HOLDS_HEADER = 'x-piko-holds'
-
-/** From a listener: the tunnel replaces one that its node asked it to leave. */
-const MOVES_HEADER = 'x-piko-moves'
 
 /** From so many held tunnels on, a listener will hardly reach another node by itself. */
 const STUCK_HOLDS = 3
@@ -48,7 +42,7 @@ export class Placement implements DialledListeners {
 
   /** A listener with a valid token dialled this node. */
   dialled(headers: IncomingHttpHeaders): void {
-    if (Number(headers[HOLDS_HEADER]) >= STUCK_HOLDS) this.stuckAtMs = performance.now()
+    if (Number(headers[HOLDS_FIELD]) >= STUCK_HOLDS) this.stuckAtMs = performance.now()
     if (this.isMove(headers)) this.movedHereMs = performance.now()
   }
 
@@ -63,7 +57,7 @@ export class Placement implements DialledListeners {
 
   /** Whether the listener wants to be asked to dial again when there are more nodes. */
   isShortOfNodes(headers: IncomingHttpHeaders): boolean {
-    return this.liveNodes() < Number(headers[WANTS_NODES_HEADER] ?? WANTED_NODES)
+    return this.liveNodes() < Number(headers[WANTS_NODES_FIELD] ?? WANTED_NODES)
   }
 
   /**
@@ -71,17 +65,17 @@ export class Placement implements DialledListeners {
    * the node with the fewest connections leads nowhere else until there are more here.
    */
   private isHolding(headers: IncomingHttpHeaders): boolean {
-    return headers[HOLDS_HEADER] !== undefined
+    return headers[HOLDS_FIELD] !== undefined
   }
 
   /** Whether the tunnel replaces one that its node asked the listener to leave. */
   isMove(headers: IncomingHttpHeaders): boolean {
-    return headers[MOVES_HEADER] !== undefined
+    return headers[MOVES_FIELD] !== undefined
   }
 
   /** Whether the listener has a tunnel to another node, which it keeps. */
   isFurther(headers: IncomingHttpHeaders): boolean {
-    return !this.isMove(headers) && (headers[AVOID_HEADER] !== undefined || this.isHolding(headers))
+    return !this.isMove(headers) && (headers[AVOID_FIELD] !== undefined || this.isHolding(headers))
   }
 
   /** The reason why a tunnel of the listener belongs to another node, if it does. */
@@ -106,7 +100,7 @@ export class Placement implements DialledListeners {
 
   /** Whether the listener wants another node than this one. */
   private isAvoided(headers: IncomingHttpHeaders): boolean {
-    const nodes = headers[AVOID_HEADER]
+    const nodes = headers[AVOID_FIELD]
     return typeof nodes === 'string' && nodes.split(',').some((node) => node.trim() === this.node)
   }
 }

@@ -1,4 +1,4 @@
-import { PUBLIC_URL_FIELD } from '../../announcement/public-url.ts'
+import { PUBLIC_URL_FIELD } from '../../announcement/header-fields.ts'
 import { isHostLabel } from '../../std/host-label.ts'
 
 export interface PublicUrlOptions {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { RENEW_IN_FIELD } from '../../announcement/token-renewal.ts'
+import { RENEW_IN_FIELD, TENANT_FIELD } from '../../announcement/header-fields.ts'
 import { whenKnown, type PortGate } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -261,7 +261,7 @@ export class UpstreamPort {
   private logRefusal({ url, headers, socket }: LocalRequest, { status, error }: UpstreamError) {
     const address = peerAddress(socket)
     if (!this.loggedRefusals.isNew(`${address} ${error}`, performance.now())) return
-    const tenantId = headers['x-piko-tenant-id']
+    const tenantId = headers[TENANT_FIELD]
     const [path = ''] = url.split('?')
     // A 503 sends the listener to another node, which is a part of normal operation.
     this.logger[status === 503 ? 'debug' : 'warn']('listener refused', {

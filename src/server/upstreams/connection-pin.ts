@@ -1,6 +1,6 @@
 import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
+import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../announcement/header-fields.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../http/connection-bound.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
 /** A tunnel that a login can be bound to. */
