@@ -18,6 +18,12 @@ export interface DialledListeners {
  * A load balancer by least connections leads every dial to the node with the fewest. A listener
  * with a tunnel there never reaches a second node, until this node has as many connections as the
  * others. Where no load balancer chooses the node, upstreams do not come, and the search ends.
+ *
+ * This is the second of two remedies, and neither replaces the other. First the listener holds
+ * further tunnels here (HOLDS_FIELD). That closes a small gap at once and disturbs no other
+ * listener: after restarts, `soak:spread` takes up to four times as long without it. But a listener
+ * holds twelve at most, and a node that joins late lacks more. Only upstreams of other nodes close
+ * that gap (test/stress/cluster-spread.test.ts).
  */
 export class UpstreamDemand {
   private readonly listeners: DialledListeners
