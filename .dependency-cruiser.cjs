@@ -23,8 +23,10 @@ const STACKS = [
     'server/upstreams',
     'server/tenants',
     'server/events',
+    'server/calls',
     'server/relay',
     'server/records',
+    'server/certificates',
     'server/peers',
     'server/limits',
     'server/edge',
@@ -35,6 +37,8 @@ const STACKS = [
     'server/tunnels',
     'server/proxy',
     'server/workers',
+    'server/admin',
+    'server/features',
   ],
 ]
 
@@ -124,11 +128,38 @@ module.exports = {
       { path: inside('agent|forward|bench') },
       { path: inside('server|cli') },
     ),
+    forbid(
+      'features-are-listed',
+      'Only the composition of a node and its settings load a feature.',
+      {
+        pathNot: [
+          '^src/server/(node/|features/|settings\\.ts)',
+          '^(src/cli|dashboard|lab)/',
+          TESTS,
+        ],
+      },
+      { path: inside('server/features') },
+    ),
+    forbid(
+      'features-as-types',
+      'Clients of the API take the types of its documents from the features, and no code.',
+      { path: '^(src/cli|dashboard)/' },
+      { path: inside('server/features'), dependencyTypesNot: ['type-only'] },
+    ),
+    forbid(
+      'features-are-apart',
+      'A feature knows the services of the node, but no other feature and not what composes it.',
+      { path: '^src/server/features/([^/]+)/', pathNot: TESTS },
+      {
+        path: '^src/server/(features/[^/]+/|node/|server\\.ts|worker\\.ts)',
+        pathNot: '^src/server/features/$1/',
+      },
+    ),
     ...COMPOSED.map((folder) =>
       forbid(
         `${folder}-composes`,
         `What puts ${folder} together is imported by none of its parts.`,
-        { path: `^src/${folder}/(?!node/)[^/]+/`, pathNot: TESTS },
+        { path: `^src/${folder}/(?!node/|features/)[^/]+/`, pathNot: TESTS },
         { path: `^src/${folder}/(node/|[^/]+\\.ts$)` },
       ),
     ),

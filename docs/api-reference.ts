@@ -1,6 +1,6 @@
 import { API_PREFIX } from '../src/server/admin/api/api-routes.ts'
-import type { Operation, Scope } from '../src/server/admin/api/operation.ts'
-import { OPERATIONS } from '../src/server/node/operations.ts'
+import type { Scope, DescribedOperation } from '../src/server/admin/api/operation.ts'
+import { OPERATIONS } from '../src/server/node/features.ts'
 import type { JsonSchema, Members } from '../src/server/admin/api/schema.ts'
 
 const SCOPES: Readonly<Record<Scope, string>> = {
@@ -32,7 +32,7 @@ export function apiReference(): string {
   ].join('\n')
 }
 
-function operationPart(operation: Operation<never>): string[] {
+function operationPart(operation: DescribedOperation): string[] {
   const { id, method, path, summary, description, params, query, body, response } = operation
   return [
     `## ${id}`,

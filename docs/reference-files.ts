@@ -5,7 +5,7 @@ import type { Section } from '../src/config/schema/section.ts'
 import { forwardConfig, forwardTcpConfig } from '../src/forward/settings.ts'
 import { serverConfig } from '../src/server/settings.ts'
 import { openApiDocument } from '../src/server/admin/api/open-api.ts'
-import { OPERATIONS } from '../src/server/node/operations.ts'
+import { OPERATIONS } from '../src/server/node/features.ts'
 import { apiReference } from './api-reference.ts'
 import { sdkReference } from './sdk-reference.ts'
 

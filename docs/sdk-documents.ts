@@ -1,5 +1,5 @@
 import { COLUMNS, wrapped } from '../src/config/describe/wrap.ts'
-import { OPERATIONS } from '../src/server/node/operations.ts'
+import { OPERATIONS } from '../src/server/node/features.ts'
 import type { JsonSchema } from '../src/server/admin/api/schema.ts'
 
 /** The operations that `piko/admin` calls. */

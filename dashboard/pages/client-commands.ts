@@ -1,7 +1,7 @@
 import type {
   AddressesDocument,
   PortAddressDocument,
-} from '../../src/server/features/nodes/address-operations.ts'
+} from '../../src/server/features/nodes/addresses.ts'
 
 /** The endpoint that a command is about. */
 export interface CommandEndpoint {

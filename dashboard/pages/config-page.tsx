@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import type {
   ConfigDocument,
   SettingDocument,
-} from '../../src/server/features/nodes/config-operations.ts'
+} from '../../src/server/features/nodes/shown-config.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Choice } from '../parts/choice.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'

@@ -2,9 +2,9 @@ import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import type {
   BlockDocument,
-  BlockedDocument,
   BlocksDocument,
-} from '../../src/server/features/blocks/block-operations.ts'
+  BlockedDocument,
+} from '../../src/server/features/blocks/blocks.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Choice } from '../parts/choice.tsx'

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { AddressesDocument } from '../../src/server/features/nodes/address-operations.ts'
+import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import type { EndpointDetailDocument } from '../../src/server/features/presence/endpoint-operations.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { AddressesDocument } from '../../src/server/features/nodes/address-operations.ts'
+import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import { useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { Failure } from '../parts/state.tsx'

@@ -1,5 +1,5 @@
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
-import type { LimitsDocument } from '../../src/server/features/limits/limit-operations.ts'
+import type { LimitsDocument } from '../../src/server/features/limits/limit-documents.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { countOf, countText, shareText, spanText } from '../parts/quantities.ts'
 import type { Tone } from '../parts/state.tsx'

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type {
   LimitsDocument,
   NodeLimitsDocument,
-} from '../../src/server/features/limits/limit-operations.ts'
+} from '../../src/server/features/limits/limit-documents.ts'
 import { certificatesOf, exceededLimitsOf, refusalsOf } from './limit-totals.ts'
 
 const nodeOf = (node: Partial<NodeLimitsDocument>, index: number): NodeLimitsDocument => ({

@@ -1,7 +1,7 @@
 import type {
   LimitsDocument,
   NodeLimitsDocument,
-} from '../../src/server/features/limits/limit-operations.ts'
+} from '../../src/server/features/limits/limit-documents.ts'
 
 type Certificate = NodeLimitsDocument['certificates'][number]
 type Ban = NodeLimitsDocument['bans'][number]

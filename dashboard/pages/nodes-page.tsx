@@ -6,7 +6,7 @@ import type {
 import type {
   DrainDocument,
   RebalanceDocument,
-} from '../../src/server/features/nodes/node-operations.ts'
+} from '../../src/server/features/nodes/node-actions.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Facts } from '../parts/facts.tsx'

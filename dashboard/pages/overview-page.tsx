@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 import type { EndpointsDocument } from '../../src/server/features/presence/endpoint-operations.ts'
-import type { LimitsDocument } from '../../src/server/features/limits/limit-operations.ts'
+import type { LimitsDocument } from '../../src/server/features/limits/limit-documents.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { EventList } from '../parts/event-list.tsx'

@@ -1,10 +1,10 @@
 import type { ComponentChildren, JSX } from 'preact'
-import type { BlocksDocument } from '../../src/server/features/blocks/block-operations.ts'
+import type { BlocksDocument } from '../../src/server/features/blocks/blocks.ts'
 import type {
   LimitsDocument,
   UnbannedDocument,
-} from '../../src/server/features/limits/limit-operations.ts'
-import type { RevocationsDocument } from '../../src/server/features/revocations/token-operations.ts'
+} from '../../src/server/features/limits/limit-documents.ts'
+import type { RevocationsDocument } from '../../src/server/features/revocations/revocations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { countOf, countText } from '../parts/quantities.ts'

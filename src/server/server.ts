@@ -9,7 +9,7 @@ import type { Metrics } from '../metrics/metrics.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { VERSION } from '../std/version.ts'
 import { waitForBalancers } from './node/balancer-wait.ts'
-import { buildNode, type NodeParts } from './node/node-parts.ts'
+import { PrimaryParts } from './node/primary-parts.ts'
 import { nodeSummary } from './node/node-summary.ts'
 import { advertisedAddress } from './peers/node-address.ts'
 import { exposureWarnings } from './node/port-exposure.ts'
@@ -33,7 +33,7 @@ export interface ServerOptions {
 }
 
 /**
- * A Piko node: its ports and the parts behind them (node-parts.ts).
+ * A Piko node: its ports and the parts behind them (node/primary-parts.ts).
  *
  *     proxy ──▶ router ──▶ registry ◀── upstream        a listener of this node
  *                  └─────▶ relays ──▶ another node       the table says which, gossip feeds it
@@ -41,7 +41,7 @@ export interface ServerOptions {
 export class Server implements Reloadable<ServerConfig> {
   private config: ServerConfig
   private readonly logger: Logger
-  private readonly parts: NodeParts
+  private readonly parts: PrimaryParts
   private readonly pool: WorkerPool | undefined
   private addresses: ServerAddresses | undefined
 
@@ -49,7 +49,7 @@ export class Server implements Reloadable<ServerConfig> {
     this.config = config
     this.logger = logger
     this.pool = pool
-    this.parts = buildNode(config, logger, valueSources, pool)
+    this.parts = new PrimaryParts(config, logger, valueSources, pool)
   }
 
   get metrics(): Metrics {
@@ -74,13 +74,13 @@ export class Server implements Reloadable<ServerConfig> {
     const { config, parts } = this
     for (const { text, ...about } of exposureWarnings(config)) this.logger.warn(text, about)
     await parts.records.load()
-    await parts.usage.start()
+    await parts.features.load()
     // Keys before any port that asks for them.
     await parts.authentication.start()
     await parts.tracing?.start()
     // Admin first: operators can see the node start, and that it is not ready yet.
     const admin = await parts.admin.listen(config.admin.bindAddr)
-    await parts.startWorkers()
+    await parts.traffic.start?.()
     // The cluster before listeners and clients: a node that cannot join should not take any.
     const gossip = await parts.gossipPort.listen(config.cluster.gossip.bindAddr)
     const advertised = config.cluster.gossip.advertiseAddr ?? advertisedAddress(gossip)
@@ -88,7 +88,7 @@ export class Server implements Reloadable<ServerConfig> {
     await parts.membership.join()
     // What the others know of tenants, blocks and revocations, before anything depends on it.
     await parts.records.start()
-    void parts.watchedEvents.start()
+    void parts.features.start()
     // Listeners before clients, so that a request finds upstreams when it can be sent.
     const upstream = await parts.upstream.listen(config.upstream.bindAddr)
     const proxy = await parts.proxy.listen(config.proxy.bindAddr)
@@ -120,13 +120,12 @@ export class Server implements Reloadable<ServerConfig> {
 
   /** Takes over the settings that may change while the node runs: those marked `reload`. */
   async reload(config: ServerConfig, valueSources: ValueSources): Promise<void> {
-    const { configuration, traffic, watchedEvents } = this.parts
+    const { configuration, traffic } = this.parts
     const inForce = configuration.after(config)
     // First, because workers may refuse it.
     await traffic.reload(inForce)
     this.config = inForce
     configuration.reload(config, valueSources)
-    watchedEvents.reload(inForce)
   }
 
   /** Reports what became of a changed configuration file. */
@@ -137,7 +136,8 @@ export class Server implements Reloadable<ServerConfig> {
 
   /** Leaves in order, within the grace period; what is not done by then is cut and counted. */
   async shutdown(): Promise<void> {
-    const { traffic, membership, gossipPort, admin, ...parts } = this.parts
+    const { parts } = this
+    const { traffic, membership, features, gossipPort, admin } = parts
     const hasOthers = stayingPeers(parts.table).length > 0
     this.logger.info('node leaving', { 'node-id': this.nodeId })
     const { gracePeriodMs } = this.config
@@ -145,7 +145,7 @@ export class Server implements Reloadable<ServerConfig> {
     const departure = () => ({ hasOthers, withinMs: deadlineMs - performance.now() })
     const cut = setTimeout(() => this.cut(), gracePeriodMs)
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({ ...traffic.load }))
-    parts.drain.stop()
+    features.leave()
     // First of all, so that load balancers look elsewhere, and clients connect anew.
     admin.draining()
     parts.rebalancer.stop()
@@ -164,13 +164,12 @@ export class Server implements Reloadable<ServerConfig> {
     await traffic.close()
     clearTimeout(cut)
     progress.stop()
-    await parts.watchedEvents.flush()
+    await features.flush()
     await parts.records.close()
-    await parts.usage.close()
     await membership.leave()
     await traffic.end()
     await gossipPort.close()
-    parts.watchedEvents.close()
+    features.close()
     // Admin last: the node can be watched until it is gone.
     await admin.close()
     parts.authentication.close()

@@ -1,3 +1,4 @@
+import { eventsSection } from './features/event-feed/settings.ts'
 import { clusterSection } from './peers/settings.ts'
 import { bytes, duration } from '../config/schema/number-fields.ts'
 import { section, type ConfigOf } from '../config/schema/section.ts'
@@ -9,7 +10,7 @@ import { adminSection } from './admin/settings.ts'
 import { clusterMistakes } from './node/port-exposure.ts'
 import { foreignTenants } from './policy/host-settings.ts'
 import { proxySection } from './proxy/settings.ts'
-import { eventsSection, webhookItems } from './features/webhooks/settings.ts'
+import { webhookItems } from './features/webhooks/settings.ts'
 import { upstreamSection } from './tunnels/settings.ts'
 import { workerCountField } from '../workers/worker-count.ts'
 

@@ -8,14 +8,13 @@ import { openLog, type ProgramLog } from '../log/json-logger.ts'
 import { TcpTransport } from '../mux/tcp-transport.ts'
 import { joinSockets } from '../net/socket/join-sockets.ts'
 import { assert } from '../std/assert.ts'
+import type { CallPreamble } from './calls/call-handlers.ts'
 import { StreamKind } from './peers/gossip-port.ts'
 import { RELAY_VERSION } from './relay/preamble.ts'
-import type { CallPreamble } from './relay/preamble.ts'
 import type { ServerConfig } from './settings.ts'
-import { buildWorker, type WorkerParts } from './node/worker-parts.ts'
+import { WorkerParts } from './node/worker-parts.ts'
 import { receivedSettings } from '../workers/sent-settings.ts'
 import { ConnectionReports } from './workers/connection-reports.ts'
-import { WorkerAnnouncer } from './workers/worker-announcer.ts'
 import { type ChannelPort, WorkerChannel } from '../workers/worker-channel.ts'
 import type {
   HandedConnection,
@@ -81,12 +80,8 @@ export class Worker {
       listenersAsked: (listeners) =>
         this.parts.upstream.tunnels.expected.add(listeners, performance.now()),
       retire: async (withinMs) => this.retire(withinMs),
-      call: async ({ name, body }) => {
-        const { relays, nodeId } = this.parts
-        return relays.calls.runOwn(name, body, { nodeId })
-      },
+      call: async ({ name, body }) => this.parts.runCall(name, body),
       metrics: async () => this.parts.metrics.values(),
-      usage: async () => this.parts.usageMeter.read(),
       leave: () => {
         this.parts.traffic.leave()
         // The log says from now on what is still in flight.
@@ -109,20 +104,23 @@ export class Worker {
     const log = openLog(config.log)
     this.folder = dirname(path)
     const { primary } = this
-    const parts = buildWorker({ ...config, cluster: { ...config.cluster, nodeId } }, log.logger, {
-      count,
-      ticketSecret,
-      announcerFor: (table) =>
-        new WorkerAnnouncer(table, (changes) => primary.tell('keysChanged', changes)),
-      banned: (port, address) => primary.tell('banned', { port, address }),
-      forwardCall: async (call: CallPreamble, body: unknown) =>
-        primary.ask('nodeCalled', { call, body }),
-      dialWorker: (address) => (dirname(address) === this.folder ? connect(address) : undefined),
-    })
+    const parts = new WorkerParts(
+      { ...config, cluster: { ...config.cluster, nodeId } },
+      log.logger,
+      {
+        count,
+        ticketSecret,
+        keysChanged: (changes) => primary.tell('keysChanged', changes),
+        callPrimary: async (name, body) => primary.ask('call', { name, body }),
+        banned: (port, address) => primary.tell('banned', { port, address }),
+        forwardCall: async (call: CallPreamble, body: unknown) =>
+          primary.ask('nodeCalled', { call, body }),
+        dialWorker: (address) => (dirname(address) === this.folder ? connect(address) : undefined),
+      },
+    )
     this.begun = { parts, log }
     parts.events.subscribe((event) => primary.tell('happened', event))
     parts.upstream.tunnels.onAsked((listeners) => primary.tell('listenersAsked', listeners))
-    parts.usageMeter.onHourEnd((bucket) => primary.tell('hourEnded', bucket))
     parts.gossipPort.attach({
       packet: () => {},
       nodeAddresses: () => [],
@@ -186,6 +184,7 @@ export class Worker {
     await clientsGone
     await traffic.close()
     clearTimeout(cut)
+    await this.parts.features.flush()
   }
 
   private tellLoad(): void {

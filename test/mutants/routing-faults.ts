@@ -3,7 +3,7 @@ import type { Fault } from './fault.ts'
 const TABLE = 'src/cluster/cluster-table.test.ts'
 const RELAY_SESSIONS = 'src/server/relay/relay-sessions.test.ts'
 const NODE_CALLS = 'src/server/calls/node-calls.test.ts'
-const NODE_PARTS = 'src/server/node/node-parts.test.ts'
+const NODE_PARTS = 'src/server/node/primary-parts.test.ts'
 const LISTENER_ROUTER = 'src/server/routing/listener-router.test.ts'
 const REGISTRY = 'src/server/upstreams/registry.test.ts'
 const DISAPPEARED_CLIENTS = 'test/system/tcp-disappeared-clients.test.ts'
@@ -133,7 +133,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   },
   {
     name: 'failed-relay-not-wired',
-    file: 'src/server/node/routing-parts.ts',
+    file: 'src/server/node/routing.ts',
     search: 'relays.watchLost((id) => table.ejections.failed(id, performance.now()))',
     replace: '',
     why: 'The same: the event of the relay sessions never reaches the routing table.',
@@ -141,8 +141,8 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   },
   {
     name: 'relay-drop-not-wired',
-    file: 'src/server/node/node-parts.ts',
-    search: 'gone: (id) => relays.drop(id)',
+    file: 'src/server/node/process-parts.ts',
+    search: 'gone: (id) => this.relays.drop(id)',
     replace: 'gone: () => {}',
     why: 'Requests in flight to a node that died fail at a timeout only.',
     tests: [NODE_PARTS],

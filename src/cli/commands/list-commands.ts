@@ -1,22 +1,20 @@
 import { choice, text } from '../../config/schema/text-fields.ts'
 import { section, type Section } from '../../config/schema/section.ts'
-import type { BlockDocument } from '../../server/features/blocks/block-operations.ts'
+import type { BlockDocument } from '../../server/features/blocks/blocks.ts'
 import type {
   CaptureDocument,
   CapturedRequestDocument,
 } from '../../server/features/inspector/capture-operations.ts'
 import type { EndpointDocument } from '../../server/features/presence/endpoint-operations.ts'
-import type { RevocationDocument } from '../../server/features/revocations/token-operations.ts'
-import type {
-  MissingNodeDocument,
-  TunnelDocument,
-} from '../../server/features/presence/tunnel-operations.ts'
+import type { RevocationDocument } from '../../server/features/revocations/revocations.ts'
+import type { TunnelDocument } from '../../server/features/presence/tunnel-operations.ts'
 import { type Command, defineCommand, type Invocation } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
 import { type ApiConfig, apiConfig } from '../status/settings.ts'
 import { renderStatus } from '../status/status-output.ts'
 import type { TableRow } from '../status/text-table.ts'
+import type { MissingNode } from '../../server/calls/gather.ts'
 
 interface ListCommandOptions<Item, Own extends Section> {
   /** The word after `piko status`. The path of the API and the name of the list are the same. */
@@ -72,7 +70,7 @@ async function readList(config: ApiConfig, { list, path, query }: ListQuestion) 
     const call = { what: `get ${list}`, method: 'GET', path, query: { ...query, cursor } } as const
     const page = (await callApi(config, call)) as Readonly<Record<string, unknown>>
     items.push(...(page[list] as unknown[]))
-    const silent = (page['missing_nodes'] ?? []) as readonly MissingNodeDocument[]
+    const silent = (page['missing_nodes'] ?? []) as readonly MissingNode[]
     for (const { id, error } of silent) missing.set(id, error)
     cursor = page['next'] as string | undefined
   } while (cursor !== undefined)

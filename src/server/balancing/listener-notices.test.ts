@@ -27,7 +27,7 @@ function tunnel(listenerId: string, affinity = 'none', weight = 100): LocalUpstr
   }
 }
 
-/** The node `me`, connected as in node-parts.ts. `told` are the listeners that others know. */
+/** The node `me`, connected as in process-parts.ts. `told` are the listeners that others know. */
 function world() {
   const registry = new EndpointRegistry()
   const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })

@@ -4,19 +4,13 @@ import { describeError } from '../../std/errors.ts'
 import type { HeldBudget } from '../../yamux/config.ts'
 import type { Stream } from '../../yamux/session.ts'
 import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
-import type { CallPreamble } from '../relay/preamble.ts'
+import type { CallHandler, CallingNode } from './call.ts'
 
-/** The node that calls. Its id is a claim: the cluster's secret proves only that it is a member. */
-export interface CallingNode {
-  readonly nodeId: string
-}
-
-/** Responds to a call; what it throws is the caller's error. */
-export type CallHandler = (body: unknown, caller: CallingNode) => unknown
-
-export interface CallHandlerOptions {
-  /** The call changes something or reveals keys: without `cluster.secret` it is refused. */
-  readonly needsSecret?: boolean
+/** The start of a stream that carries a call, not a request of a client. */
+export interface CallPreamble {
+  readonly name: string
+  /** The id of the node that calls. */
+  readonly callerId: string
 }
 
 /** The result of a call as it travels. */
@@ -36,16 +30,16 @@ export interface CallHandlersOptions {
   readonly logger: Logger
   /** Responds in place of this process, which is a worker of the node. */
   readonly forwardCall?: ((call: CallPreamble, body: unknown) => Promise<CallResponse>) | undefined
-  /** Adds to the result of a call what other processes of this node have. */
-  readonly merge?: ((name: string, body: unknown, own: unknown) => Promise<unknown>) | undefined
+  /** The results of the workers of this process. */
+  readonly askWorkers?: ((name: string, body: unknown) => Promise<unknown[]>) | undefined
 }
 
 type ReadMessage = Exclude<CallMessage, { readonly kind: 'lost' }>
 
-/** What this node does when other nodes call it, by the name of the call. */
+/** Responds to the calls of other nodes, by their names. */
 export class CallHandlers {
   private readonly options: CallHandlersOptions
-  private readonly handlers = new Map<string, { run: CallHandler } & CallHandlerOptions>()
+  private readonly handlers = new Map<string, CallHandler>()
   /** Calls of other nodes that have no response yet. */
   inFlight = 0
 
@@ -53,22 +47,20 @@ export class CallHandlers {
     this.options = options
   }
 
-  handle(name: string, run: CallHandler, options: CallHandlerOptions = {}): void {
-    assert(!this.handlers.has(name), `one handler for ${name}`)
-    this.handlers.set(name, { run, ...options })
+  handle(...handlers: readonly CallHandler[]): void {
+    for (const added of handlers) {
+      assert(!this.handlers.has(added.name), `one handler for ${added.name}`)
+      this.handlers.set(added.name, added)
+    }
   }
 
-  /** Runs the handler. A call of this node to itself proves nothing and needs no secret. */
+  /** The result of the whole node, or in a worker its part. It needs no secret. */
   async run(name: string, body: unknown, caller: CallingNode): Promise<unknown> {
-    const handler = this.handlers.get(name)
-    if (handler === undefined) throw new Error(`the node does not know the call ${name}`)
-    const own = await handler.run(body, caller)
-    return this.options.merge === undefined ? own : this.options.merge(name, body, own)
-  }
-
-  /** Runs the handler for the part that this process has. */
-  async runOwn(name: string, body: unknown, caller: CallingNode): Promise<unknown> {
-    return this.handlers.get(name)?.run(body, caller)
+    const { run, merge } = this.handlers.get(name) ?? unknownCall(name)
+    const own = await run(body, caller)
+    const { askWorkers } = this.options
+    if (askWorkers === undefined || merge === 'primary') return own
+    return merge([own, ...(await askWorkers(name, body))])
   }
 
   /** Another node opened a stream for a call; `rest` is what came behind the preamble. */
@@ -119,6 +111,10 @@ export class CallHandlers {
       return { error: reason }
     }
   }
+}
+
+function unknownCall(name: string): never {
+  throw new Error(`the node does not know the call ${name}`)
 }
 
 function encode(response: CallResponse): Buffer {

@@ -12,12 +12,24 @@ import { parseHostPort, type HostPort } from '../../std/host-port.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import { SECRET_NEEDED } from './call-handlers.ts'
 import { CALL_BYTES_MAX, CallMessageReader } from './call-message.ts'
+import { defineCall, handler, textBody } from './call.ts'
+import { reachableIds, gather } from './gather.ts'
 import { NodeCalls } from './node-calls.ts'
-import { encodeCallPreamble } from '../relay/preamble.ts'
 import { RelaySessions } from '../relay/relay-sessions.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 
 const BUDGET = { hold: () => true, grow: () => true }
+
+/** A call that takes any body. */
+const named = (name: string, needsSecret = false) =>
+  defineCall<unknown, unknown>({ name, parse: (body) => body, needsSecret, merge: 'primary' })
+
+function respond(
+  member: Member,
+  ...[call, run]: Parameters<typeof handler<unknown, unknown>>
+): void {
+  member.sessions.calls.handle(handler(call, run))
+}
 
 interface Member {
   readonly calls: NodeCalls
@@ -53,7 +65,8 @@ async function startMember(nodeId: string, { isAuthenticated = true } = {}): Pro
     server.close()
   })
   const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
-  const calls = new NodeCalls({ nodeId, table, sessions, budget: BUDGET })
+  const runOwn = async (name: string, body: unknown) => sessions.calls.run(name, body, { nodeId })
+  const calls = new NodeCalls({ nodeId, table, sessions, budget: BUDGET, runOwn })
   return { calls, table, sessions, address: `127.0.0.1:${port}`, sockets }
 }
 
@@ -72,60 +85,65 @@ async function twoMembers(options?: {
 
 test('NodeCalls: a call brings its body there, and the result back', async () => {
   const { caller, callee } = await twoMembers()
-  callee.calls.handle('echo', (body, { nodeId }) => ({ body, nodeId }))
+  respond(callee, named('echo'), (body, { nodeId }) => ({ body, nodeId }))
   const body = { text: 'ü', list: [1, null] }
-  expect(await caller.calls.call('b', 'echo', body)).toEqual({ body, nodeId: 'a' })
-  expect(await caller.calls.call('b', 'echo')).toEqual({ body: null, nodeId: 'a' })
+  expect(await caller.calls.call('b', named('echo'), body)).toEqual({ body, nodeId: 'a' })
+  expect(await caller.calls.call('b', named('echo'), null)).toEqual({ body: null, nodeId: 'a' })
 })
 
 test('NodeCalls: a node can call itself', async () => {
-  const { calls } = await startMember('a', { isAuthenticated: false })
-  calls.handle('echo', (body) => body, { needsSecret: true })
-  expect(await calls.call('a', 'echo', 1)).toBe(1)
+  const member = await startMember('a', { isAuthenticated: false })
+  respond(member, named('echo', true), (body) => body)
+  expect(await member.calls.call('a', named('echo'), 1)).toBe(1)
 })
 
 test('NodeCalls: the error of the handler is that of the call', async () => {
   const { caller, callee } = await twoMembers()
-  callee.calls.handle('fail', () => {
+  respond(callee, named('fail'), () => {
     throw new Error('no such endpoint')
   })
   const failed = { code: 'failed', message: 'no such endpoint' }
-  await expect(caller.calls.call('b', 'fail')).rejects.toMatchObject(failed)
+  await expect(caller.calls.call('b', named('fail'), null)).rejects.toMatchObject(failed)
   const unknown = { code: 'failed', message: 'the node does not know the call other' }
-  await expect(caller.calls.call('b', 'other')).rejects.toMatchObject(unknown)
+  await expect(caller.calls.call('b', named('other'), null)).rejects.toMatchObject(unknown)
 })
 
 test('NodeCalls: a node that did not announce calls gets none', async () => {
   const { caller, callee } = await twoMembers()
   introduce(caller, 'old', callee.address, 'ends-in-order')
-  await expect(caller.calls.call('old', 'echo')).rejects.toMatchObject({ code: 'unsupported' })
-  await expect(caller.calls.call('other', 'echo')).rejects.toMatchObject({ code: 'unknown-node' })
+  await expect(caller.calls.call('old', named('echo'), null)).rejects.toMatchObject({
+    code: 'unsupported',
+  })
+  await expect(caller.calls.call('other', named('echo'), null)).rejects.toMatchObject({
+    code: 'unknown-node',
+  })
   expect(callee.sockets).toEqual([])
 })
 
 test('NodeCalls: a body of 4 MiB passes, and one more byte is refused', async () => {
   const { caller, callee } = await twoMembers()
-  callee.calls.handle('length', (body) => (body as string).length)
-  callee.calls.handle('text', (length) => 'x'.repeat(length as number))
+  respond(callee, named('length'), (body) => (body as string).length)
+  respond(callee, named('text'), (length) => 'x'.repeat(length as number))
   const length = CALL_BYTES_MAX - '""'.length
-  expect(await caller.calls.call('b', 'length', 'x'.repeat(length), 30_000)).toBe(length)
+  expect(await caller.calls.call('b', named('length'), 'x'.repeat(length), 30_000)).toBe(length)
   const tooLong = 'x'.repeat(length + 1)
-  await expect(caller.calls.call('b', 'length', tooLong)).rejects.toMatchObject({
+  await expect(caller.calls.call('b', named('length'), tooLong)).rejects.toMatchObject({
     code: 'too-large',
   })
   const fits = CALL_BYTES_MAX - '{"result":""}'.length
-  expect(await caller.calls.call('b', 'text', fits, 30_000)).toHaveLength(fits)
-  await expect(caller.calls.call('b', 'text', fits + 1)).rejects.toThrow('4194304 are allowed')
+  expect(await caller.calls.call('b', named('text'), fits, 30_000)).toHaveLength(fits)
+  await expect(caller.calls.call('b', named('text'), fits + 1)).rejects.toThrow(
+    '4194304 are allowed',
+  )
 })
 
 /** Sends the bytes as the body of a call; resolves with the response. */
 async function sendRaw(caller: Member, peer: Member, body: Uint8Array): Promise<unknown> {
   const node = caller.table.node('b') ?? expect.fail('a node')
-  peer.calls.handle('echo', (value) => value)
+  respond(peer, named('echo'), (value) => value)
   return new Promise((resolve) => {
     const reader = new CallMessageReader(BUDGET, resolve)
-    reader.stream = caller.sessions.openStream(node, reader)
-    reader.stream?.write(encodeCallPreamble({ name: 'echo', callerId: 'a' }))
+    reader.stream = caller.sessions.openCall(node, { name: 'echo', callerId: 'a' }, reader)
     reader.stream?.write(body)
     reader.stream?.end()
   })
@@ -142,17 +160,21 @@ test.each([
 
 test('NodeCalls: a node that dies during a call is an error at once', async () => {
   const { caller, callee } = await twoMembers()
-  callee.calls.handle('die', async () => {
+  respond(callee, named('die'), async () => {
     callee.sockets[0]?.destroy()
     return new Promise(() => {})
   })
-  await expect(caller.calls.call('b', 'die', null, 60_000)).rejects.toMatchObject({ code: 'lost' })
+  await expect(caller.calls.call('b', named('die'), null, 60_000)).rejects.toMatchObject({
+    code: 'lost',
+  })
 })
 
 test('NodeCalls: a call without response ends at its timeout on both nodes', async () => {
   const { caller, callee } = await twoMembers()
-  callee.calls.handle('wait', async () => new Promise(() => {}))
-  await expect(caller.calls.call('b', 'wait', null, 50)).rejects.toMatchObject({ code: 'timeout' })
+  respond(callee, named('wait'), async () => new Promise(() => {}))
+  await expect(caller.calls.call('b', named('wait'), null, 50)).rejects.toMatchObject({
+    code: 'timeout',
+  })
   expect(caller.sessions.inFlight('b')).toBe(0)
   await eventually(() => expect(callee.sessions.calls.inFlight).toBe(0))
 })
@@ -160,16 +182,16 @@ test('NodeCalls: a call without response ends at its timeout on both nodes', asy
 test('NodeCalls: without a cluster secret no other node changes anything', async () => {
   const { caller, callee } = await twoMembers({ isAuthenticated: false })
   const change = vi.fn()
-  callee.calls.handle('change', change, { needsSecret: true })
-  callee.calls.handle('read', () => 'content')
-  await expect(caller.calls.call('b', 'change')).rejects.toThrow(SECRET_NEEDED)
+  respond(callee, named('change', true), change)
+  respond(callee, named('read'), () => 'content')
+  await expect(caller.calls.call('b', named('change'), null)).rejects.toThrow(SECRET_NEEDED)
   expect(change).not.toHaveBeenCalled()
-  expect(await caller.calls.call('b', 'read')).toBe('content')
+  expect(await caller.calls.call('b', named('read'), null)).toBe('content')
 })
 
 test('NodeCalls: all nodes are asked, and each has its own outcome', async () => {
   const { caller, callee } = await twoMembers()
-  callee.calls.handle('name', () => 'b')
+  respond(callee, named('name'), () => 'b')
   const gone = createServer()
   const { port } = await listen(gone, { host: '127.0.0.1', port: 0 }, 'gossip')
   gone.close()
@@ -178,9 +200,20 @@ test('NodeCalls: all nodes are asked, and each has its own outcome', async () =>
   introduce(caller, 'old', callee.address, '')
   introduce(caller, 'unreachable', callee.address)
   caller.table.unreachable('unreachable', 0)
-  expect(await caller.calls.callAll('name')).toEqual([
-    { nodeId: 'b', result: 'b' },
-    { nodeId: 'gone', error: expect.stringContaining('node gone') as string },
-    { nodeId: 'old', error: 'node old runs a build that takes no calls' },
-  ])
+  const nodeIds = reachableIds(caller.table).slice(1)
+  expect(await gather(caller.calls, nodeIds, named('name'), null)).toEqual({
+    results: ['b'],
+    missing: [
+      { id: 'old', error: 'node old runs a build that takes no calls' },
+      { id: 'gone', error: expect.stringContaining('node gone') as string },
+    ],
+  })
+})
+
+test('NodeCalls: a malformed body never reaches the handler', async () => {
+  const { caller, callee } = await twoMembers()
+  const run = vi.fn()
+  respond(callee, { ...named('text'), parse: textBody }, run)
+  await expect(caller.calls.call('b', named('text'), 1)).rejects.toThrow('text is malformed')
+  expect(run).not.toHaveBeenCalled()
 })

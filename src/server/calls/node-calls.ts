@@ -1,12 +1,12 @@
+import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import type { ClusterNode } from '../../cluster/node.ts'
 import { CodedError, describeError } from '../../std/errors.ts'
 import type { HeldBudget } from '../../yamux/config.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { CallHandler, CallHandlerOptions, CallHandlers } from './call-handlers.ts'
+import type { CallPreamble } from './call-handlers.ts'
 import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
-import { encodeCallPreamble } from '../relay/preamble.ts'
-import type { RelayPeer } from '../relay/relay-sessions.ts'
+import type { Caller, Call } from './call.ts'
 
 /** How long a call may take, the connection to the node included. */
 const TIMEOUT_MS = 2_000
@@ -32,13 +32,6 @@ export class NodeCallError extends CodedError<NodeCallErrorCode> {
   override readonly name = 'NodeCallError'
 }
 
-/** The outcome at one node. */
-export interface NodeOutcome {
-  readonly nodeId: string
-  readonly result?: unknown
-  readonly error?: string
-}
-
 interface OutgoingCall {
   readonly name: string
   readonly json: Buffer
@@ -47,15 +40,12 @@ interface OutgoingCall {
 
 export interface NodeCallsOptions {
   readonly nodeId: string
-  /** What is known of the nodes, this one included. */
-  readonly table: {
-    node(id: string): ClusterNode | undefined
-    nodes(): Iterable<ClusterNode>
-  }
+  readonly table: Pick<ClusterTable, 'node'>
   readonly sessions: {
-    readonly calls: CallHandlers
-    openStream(peer: RelayPeer, handler: StreamHandler): Stream | undefined
+    openCall(node: ClusterNode, call: CallPreamble, handler: StreamHandler): Stream | undefined
   }
+  /** Responds to the calls of this node to itself. */
+  readonly runOwn: (name: string, body: unknown) => Promise<unknown>
   readonly budget: HeldBudget
 }
 
@@ -66,30 +56,24 @@ export interface NodeCallsOptions {
  *     caller ── preamble (name, own id), JSON, FIN ──▶ handler
  *     caller ◀────── {"result": …} or {"error": "…"}, FIN ──┘
  */
-export class NodeCalls {
+export class NodeCalls implements Caller {
   private readonly options: NodeCallsOptions
 
   constructor(options: NodeCallsOptions) {
     this.options = options
   }
 
-  /** Sets what this node does when a node calls `name`. */
-  handle(name: string, handler: CallHandler, options?: CallHandlerOptions): void {
-    this.options.sessions.calls.handle(name, handler, options)
-  }
-
-  /** Calls a node, or this one directly. Rejects with a NodeCallError. */
-  async call(
+  async call<Body, Result>(
     nodeId: string,
-    name: string,
-    body: unknown = null,
+    { name }: Call<Body, Result>,
+    body: Body,
     timeoutMs = TIMEOUT_MS,
-  ): Promise<unknown> {
-    const { table, sessions } = this.options
+  ): Promise<Result> {
+    const { table, runOwn } = this.options
     if (nodeId === this.options.nodeId) {
-      return sessions.calls.run(name, body, { nodeId }).catch((error: unknown) => {
+      return (await runOwn(name, body).catch((error: unknown) => {
         throw new NodeCallError('failed', describeError(error), { cause: error })
-      })
+      })) as Result
     }
     const node = table.node(nodeId)
     if (node?.status !== 'reachable') {
@@ -103,23 +87,7 @@ export class NodeCalls {
       const text = `the body has ${json.length} bytes, ${CALL_BYTES_MAX} are allowed`
       throw new NodeCallError('too-large', text)
     }
-    return this.send(node, { name, json, timeoutMs })
-  }
-
-  /** Calls all other nodes that are in reach. Never rejects: each node has its own outcome. */
-  async callAll(name: string, body?: unknown, timeoutMs?: number): Promise<readonly NodeOutcome[]> {
-    const others = [...this.options.table.nodes()].filter(
-      ({ id, status }) => id !== this.options.nodeId && status === 'reachable',
-    )
-    return Promise.all(
-      others.map(async ({ id: nodeId }): Promise<NodeOutcome> => {
-        try {
-          return { nodeId, result: await this.call(nodeId, name, body, timeoutMs) }
-        } catch (error) {
-          return { nodeId, error: describeError(error) }
-        }
-      }),
-    )
+    return (await this.send(node, { name, json, timeoutMs })) as Result
   }
 
   private async send(node: ClusterNode, call: OutgoingCall): Promise<unknown> {
@@ -128,9 +96,8 @@ export class NodeCalls {
     const message = await new Promise<CallMessage>((resolve) => {
       const reader = new CallMessageReader(budget, resolve)
       timer = setTimeout(() => reader.expire(), call.timeoutMs)
-      reader.stream = sessions.openStream(node, reader)
+      reader.stream = sessions.openCall(node, { name: call.name, callerId }, reader)
       if (reader.stream === undefined) return reader.reset(new YamuxError('refused'))
-      reader.stream.write(encodeCallPreamble({ name: call.name, callerId }))
       reader.stream.write(call.json)
       return reader.stream.end()
     })

@@ -13,7 +13,7 @@ function cluster() {
     nodes: () => table.nodes(),
     startOf: (id) => Number(id.slice(1)) * 1_000,
   })
-  return { table, order, ids: () => order.peers().map(({ id }) => id) }
+  return { table, order, ids: () => order.peers() }
 }
 
 test('NodeOrder: the oldest node is the first', () => {

@@ -28,9 +28,15 @@ export class NodeOrder {
     return this.others(all).filter((node) => this.isBefore(node, self)).length
   }
 
-  /** The other nodes that share events with this one, the oldest first. */
-  peers(): readonly ClusterNode[] {
-    return this.others([...this.sources.nodes()]).toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1))
+  /** The ids of the other nodes that share events with this one, the oldest first. */
+  peers(): readonly string[] {
+    const others = this.others([...this.sources.nodes()])
+    return others.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
+  }
+
+  /** Whether a node that was not reached may come back. */
+  mayReturn(nodeId: string): boolean {
+    return [...this.sources.nodes()].some(({ id, status }) => id === nodeId && status !== 'left')
   }
 
   private others(nodes: readonly ClusterNode[]): readonly ClusterNode[] {

@@ -11,20 +11,18 @@ class World {
   readonly peers = ['n2', 'n3']
   readonly gone = new Set<string>()
   failure: string | undefined
-  receive: (body: unknown) => unknown = () => {}
+  readonly receive = (body: unknown) => this.feed.handler.run(body, { nodeId: 'n2' })
   readonly received: unknown[] = []
   readonly feed = new PeerFeed<number>({
     name: 'events',
     calls: {
-      handle: (_, handler) => (this.receive = handler),
-      call: async (nodeId, name, body) => {
+      call: async (nodeId, { name }, body) => {
         if (this.failure !== undefined) throw new CodedError(this.failure, 'no')
         this.got.push(`${nodeId} ${name} ${JSON.stringify(body)}`)
         return Promise.resolve()
       },
     },
-    peers: () => this.peers,
-    mayReturn: (nodeId) => !this.gone.has(nodeId),
+    order: { peers: () => this.peers, mayReturn: (nodeId) => !this.gone.has(nodeId) },
     received: (message) => this.received.push(message),
   })
 
@@ -82,9 +80,9 @@ test('PeerFeed: a node that leaves between two tries is not waited for', async (
   expect(world.feed.isBusy).toBe(false)
 })
 
-test('PeerFeed: messages of other nodes are handed on one by one', () => {
+test('PeerFeed: messages of other nodes are handed on one by one', async () => {
   const world = new World()
-  world.receive([1, { event: 2 }])
-  world.receive('nonsense')
+  await world.receive([1, { event: 2 }])
+  await expect(world.receive('nonsense')).rejects.toThrow('malformed')
   expect(world.received).toEqual([1, { event: 2 }])
 })

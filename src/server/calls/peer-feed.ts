@@ -1,19 +1,12 @@
 import { errorCode } from '../../std/errors.ts'
-
-/** The part of the calls between nodes that events use. */
-export interface NodeCaller {
-  handle(name: string, handler: (body: unknown) => unknown): void
-  call(nodeId: string, name: string, body: unknown, timeoutMs?: number): Promise<unknown>
-}
+import { type Caller, type CallHandler, type Call, defineCall, handler } from './call.ts'
+import type { NodeOrder } from './node-order.ts'
 
 export interface PeerFeedOptions {
-  readonly calls: NodeCaller
+  readonly calls: Caller
   /** The name of the call that carries the messages. */
   readonly name: string
-  /** The nodes that get the messages from now on. */
-  readonly peers: () => Iterable<string>
-  /** Whether a node that was not reached may come back. */
-  readonly mayReturn: (nodeId: string) => boolean
+  readonly order: Pick<NodeOrder, 'peers' | 'mayReturn'>
   /** Handles a message of another node, which may be malformed. */
   readonly received: (message: unknown) => void
 }
@@ -40,23 +33,26 @@ const TIMEOUT_MS = 5_000
  * the response to its call was lost.
  */
 export class PeerFeed<Message> {
+  readonly handler: CallHandler
   private readonly options: PeerFeedOptions
+  private readonly call: Call<readonly unknown[], void>
   private readonly queues = new Map<string, Message[]>()
 
   constructor(options: PeerFeedOptions) {
+    const { name, received } = options
     this.options = options
-    options.calls.handle(options.name, (body) => {
-      for (const message of Array.isArray(body) ? body : []) options.received(message)
-    })
+    const parse = (body: unknown) => (Array.isArray(body) ? body : undefined)
+    this.call = defineCall({ name, parse, merge: 'primary' })
+    this.handler = handler(this.call, (messages) => messages.forEach((sent) => received(sent)))
   }
 
   /** Whether some nodes have not received everything yet, and have not left. */
   get isBusy(): boolean {
-    return [...this.queues.keys()].some((nodeId) => this.options.mayReturn(nodeId))
+    return [...this.queues.keys()].some((nodeId) => this.options.order.mayReturn(nodeId))
   }
 
   send(message: Message): void {
-    for (const nodeId of new Set([...this.queues.keys(), ...this.options.peers()])) {
+    for (const nodeId of new Set([...this.queues.keys(), ...this.options.order.peers()])) {
       const waiting = this.queues.get(nodeId)
       if (waiting === undefined) void this.serve(nodeId, [message])
       else if (waiting.push(message) > WAITING_MAX) waiting.shift()
@@ -65,16 +61,16 @@ export class PeerFeed<Message> {
 
   /** Sends what waits for a node, and what is added meanwhile. */
   private async serve(nodeId: string, waiting: Message[]): Promise<void> {
-    const { calls, name, mayReturn } = this.options
+    const { calls, order } = this.options
     this.queues.set(nodeId, waiting)
     while (waiting.length > 0) {
       const batch = waiting.splice(0, BATCH_MAX)
       try {
-        await calls.call(nodeId, name, batch, TIMEOUT_MS)
+        await calls.call(nodeId, this.call, batch, TIMEOUT_MS)
       } catch (error) {
         // A node that refused the messages would refuse them again.
         if (!LOST.has(errorCode(error) ?? '')) continue
-        if (!mayReturn(nodeId)) break
+        if (!order.mayReturn(nodeId)) break
         waiting.unshift(...batch)
         await new Promise<void>((resolve) => void setTimeout(resolve, RETRY_MS).unref())
       }

@@ -1,3 +1,5 @@
+import { shaped } from '../../std/shape.ts'
+
 /**
  * Every type of event with its meaning. The name of a type never changes its meaning: receivers of
  * webhooks depend on it.
@@ -77,4 +79,20 @@ export function documentOf(event: PikoEvent): EventDocument {
     node_id: nodeId,
     data,
   }
+}
+
+const parseShape = shaped({
+  id: 'text',
+  type: 'text',
+  timeMs: 'integer',
+  subject: 'text',
+  tenantId: 'text',
+  nodeId: 'text',
+  data: 'object',
+})
+
+/** An event as another node sent it; undefined if malformed or of a type that this build lacks. */
+export function parseEvent(value: unknown): PikoEvent | undefined {
+  const event = parseShape(value)
+  return event && Object.hasOwn(EVENT_TYPES, event.type) ? (event as PikoEvent) : undefined
 }

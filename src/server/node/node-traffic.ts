@@ -1,17 +1,6 @@
-import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import type { ListenerNotices } from '../balancing/listener-notices.ts'
-import type { NodeTracing } from './node-tracing.ts'
-import type { NodeLimits } from '../limits/node-limits.ts'
-import type { PortTls } from '../certificates/port-tls.ts'
-import type { ProxyPort } from '../proxy/proxy-port.ts'
-import type { RelaySessions } from '../relay/relay-sessions.ts'
-import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
-import type { HostDirectory } from '../policy/host-directory.ts'
 import type { ServerConfig } from '../settings.ts'
-import type { SheddingUpstreams } from '../tunnels/rebalancer.ts'
-import type { DrainOptions, NodeRedial } from '../tunnels/tunnel-set.ts'
-import type { UpstreamPort } from '../tunnels/upstream-port.ts'
-import type { WebPageGuard } from './web-page-guard.ts'
+import type { DrainOptions } from '../tunnels/tunnel-set.ts'
+import type { ProcessParts } from './process-parts.ts'
 
 /** How a node leaves. */
 export interface Departure {
@@ -23,28 +12,24 @@ export interface Departure {
   readonly withinMs: number
 }
 
-/** What a node has in flight. */
+/** The work that a node has in flight. */
 export interface TrafficLoad {
   /** Requests and connections of clients. */
   readonly requests: number
-  /** The same on the tunnels: clients of other nodes are included. */
+  /** Streams of the tunnels: clients of other nodes are included. */
   readonly streams: number
 }
 
-/** The tunnels of a node, and how their listeners are sent to other nodes. */
-export interface NodeTunnels extends SheddingUpstreams {
-  readonly count: number
-  redial(why: NodeRedial): void
-}
-
 /**
- * What a node does for clients and listeners, as a whole: it takes changed settings, and ends in
- * these steps.
+ * The service of a node to clients and listeners, as a whole: it takes changed settings, and ends
+ * in these steps.
  *
  *     leave ──▶ finishRequests ──▶ sendListenersAway ──▶ close ──▶ end
  */
 export interface Traffic {
   readonly load: TrafficLoad
+  /** Resolves when connections can be served. */
+  start?(): Promise<void>
   /** Takes over the settings that may change while the node runs. */
   reload(config: ServerConfig): void | Promise<void>
   /** Clients connect anew and listeners dial elsewhere; what is here is served as before. */
@@ -65,26 +50,11 @@ export interface Traffic {
   end(): Promise<void>
 }
 
-/** The parts of a process that requests go through. */
-export interface TrafficParts {
-  readonly proxy: ProxyPort
-  readonly upstream: UpstreamPort
-  readonly relays: RelaySessions
-  readonly table: ClusterTable
-  readonly hosts: HostDirectory
-  readonly policies: EndpointPolicies
-  readonly notices: ListenerNotices
-  readonly webPages: WebPageGuard
-  readonly limits: NodeLimits
-  readonly tls: PortTls
-  readonly tracing: NodeTracing | undefined
-}
-
 /** The traffic of this process. */
 export class NodeTraffic implements Traffic {
-  private readonly parts: TrafficParts
+  private readonly parts: ProcessParts
 
-  constructor(parts: TrafficParts) {
+  constructor(parts: ProcessParts) {
     this.parts = parts
   }
 
@@ -104,6 +74,7 @@ export class NodeTraffic implements Traffic {
     webPages.reload(config)
     tls.renew()
     tracing?.reload(config)
+    this.parts.features.reload(config)
   }
 
   leave(): void {

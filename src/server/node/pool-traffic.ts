@@ -1,57 +1,52 @@
 import { changedSettings } from '../../config/reload/changed-settings.ts'
-import type { Foundation } from './node-foundation.ts'
-import type { Departure, NodeTraffic, NodeTunnels, Traffic, TrafficLoad } from './node-traffic.ts'
+import { MergedMetrics } from '../../metrics/merged-metrics.ts'
+import { type Departure, NodeTraffic, type Traffic, type TrafficLoad } from './node-traffic.ts'
 import type { Membership } from '../peers/membership.ts'
-import type { RecordStore } from '../records/record-store.ts'
-import type { CallHandlers } from '../calls/call-handlers.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
-import type { SheddingUpstreams } from '../tunnels/rebalancer.ts'
+import type { SheddingUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { NodeRedial } from '../tunnels/tunnel-set.ts'
 import type { DialledListeners } from '../tunnels/upstream-demand.ts'
-import type { ProcessBucket, UsageLedger } from '../features/usage/usage-ledger.ts'
 import { sendableSettings } from '../../workers/sent-settings.ts'
+import type { ProcessParts } from './process-parts.ts'
 import { workerSettings } from './worker-settings.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
-
-/** The parts of the node that are built later. */
-interface LaterParts {
-  readonly membership: Membership
-  readonly records: RecordStore
-  readonly usage: UsageLedger
-  readonly calls: CallHandlers
-}
 
 /** The traffic of a node whose workers serve. `own`: this process accepts the connections. */
 export class PoolTraffic implements Traffic {
   private readonly own: NodeTraffic
   private readonly pool: WorkerPool
-  private readonly foundation: Foundation
+  private readonly parts: ProcessParts
+  private readonly membership: Membership
   private config: ServerConfig
   private isLeaving = false
 
-  constructor(own: NodeTraffic, pool: WorkerPool, foundation: Foundation) {
-    this.own = own
+  constructor(parts: ProcessParts, pool: WorkerPool, membership: Membership) {
+    this.own = new NodeTraffic(parts)
     this.pool = pool
-    this.foundation = foundation
-    this.config = foundation.config
+    this.parts = parts
+    this.membership = membership
+    this.config = parts.config
+    const merged = new MergedMetrics(async () => pool.workers.askEach('metrics', null))
+    pool.onLeaving(async () => merged.update())
+    pool.onEnded((id) => void merged.processEnded(id))
+    parts.metrics.withProcesses(merged)
   }
 
-  /** Starts the workers. Resolves when they can take connections. */
-  async start({ membership, records, usage, calls }: LaterParts): Promise<void> {
-    const { nodeId, events, limits, ticketSecret } = this.foundation
-    records.onChange((kind, key) => this.pool.recordsChanged(records.latest(kind, key)))
-    await this.pool.start({
+  async start(): Promise<void> {
+    const { pool, membership } = this
+    const { nodeId, events, limits, ticketSecret, records, relays } = this.parts
+    records.follow((changed) => pool.workers.tell('recordsChanged', changed))
+    await pool.start({
       nodeId,
       ticketSecret,
       events,
       limits,
-      calls,
+      calls: relays.calls,
       announcer: membership,
       settings: () => this.settingsOf(this.config),
       isLeaving: () => this.isLeaving,
       graceMs: () => this.config.gracePeriodMs,
       records: () => records.all(),
-      hourEnded: (processId, bucket) => void usage.keep(bucket, processId),
       syncAsked: (socket) => membership.syncAsked(socket),
     })
   }
@@ -67,18 +62,12 @@ export class PoolTraffic implements Traffic {
     const needsNewWorkers = changed.some(({ reload }) => reload === 'workers')
     if (needsNewWorkers) {
       await this.pool.tryOut(this.settingsOf(config))
-      this.foundation.tls.replace(config)
+      this.parts.tls.replace(config)
     }
     this.own.reload(config)
     this.config = config
     await this.pool.workers.ask('reload', this.settingsOf(config))
     void this.pool.replaceOld()
-  }
-
-  /** What the workers have counted in this hour. */
-  async usage(): Promise<ProcessBucket[]> {
-    const buckets = await this.pool.workers.askEach('usage', null)
-    return Array.from(buckets, ([processId, bucket]) => ({ processId, bucket }))
   }
 
   leave(): void {
@@ -122,7 +111,7 @@ export class PoolTraffic implements Traffic {
   }
 
   private settingsOf(config: ServerConfig): object {
-    const { logger } = this.foundation
+    const { logger } = this.parts
     return sendableSettings(workerSettings(config, this.pool.count, logger.isText))
   }
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { DELETIONS_KEPT_MS, RECORD_BYTES_MAX, RecordSet, SET_BYTES_MAX } from './record-set.ts'
-import { parseRecord, RECORD_KINDS, type SharedRecord } from './record.ts'
+import { parseRecord, type SharedRecord, FIRST_KINDS } from './record.ts'
 
 const NOW = 1_000_000
 
@@ -10,7 +10,7 @@ const put = (set: RecordSet, key: string, value: object | undefined, nowMs = NOW
 
 /** Records as nodes write them: few keys and versions, so that many collide. */
 const records: fc.Arbitrary<SharedRecord> = fc.record({
-  kind: fc.constantFrom(...RECORD_KINDS),
+  kind: fc.constantFrom(...FIRST_KINDS),
   key: fc.constantFrom('a', 'b', 'c'),
   counter: fc.integer({ min: NOW, max: NOW + 3 }),
   nodeId: fc.constantFrom('n1', 'n2'),
@@ -134,7 +134,6 @@ test('parseRecord: what another node sends is a record or nothing', () => {
     [],
     'text',
     { ...record, kind: 'two\nlines' },
-    { ...record, kind: 'revocation' },
     { ...record, value: undefined },
     { ...record, key: 'x'.repeat(513) },
     { ...record, counter: 1.5 },

@@ -2,12 +2,11 @@ import { CodedError } from '../../std/errors.ts'
 import {
   hashOf,
   isRecordKey,
-  isRecordKind,
-  type RecordKind,
   recordText,
   type RecordValue,
   replaces,
   type SharedRecord,
+  FIRST_KINDS,
 } from './record.ts'
 
 /** The longest value as JSON, and all records together. */
@@ -17,14 +16,6 @@ export const SET_BYTES_MAX = 4 * 1024 * 1024
 const MERGED_BYTES_MAX = 4 * SET_BYTES_MAX
 /** The memory of a record beside its text. */
 const OVERHEAD_BYTES = 128
-
-const COUNT_MAX: Readonly<Record<RecordKind, number>> = {
-  tenant: 10_000,
-  block: 10_000,
-  revocation: 10_000,
-  share: 10_000,
-  capture: 10_000,
-}
 
 const DAY_MS = 86_400_000
 /** A node that was away for longer takes a whole copy of another node. */
@@ -37,7 +28,7 @@ const DIGEST_BYTES = 8
 /** Enough for a call; a bucket is never divided. */
 const PAGE_BYTES = 1024 * 1024
 
-export type RecordErrorCode = 'invalid-key' | 'too-large' | 'too-many'
+export type RecordErrorCode = 'invalid-key' | 'too-large' | 'too-many' | 'needs-secret'
 
 /** A record that is refused where it is written. */
 export class RecordError extends CodedError<RecordErrorCode> {
@@ -56,9 +47,7 @@ interface Entry {
 }
 
 /** What a node writes; without a value, a deletion. */
-export interface NewRecord extends Pick<SharedRecord, 'key' | 'nodeId' | 'value' | 'expiresAtMs'> {
-  readonly kind: RecordKind
-}
+export type NewRecord = Pick<SharedRecord, 'kind' | 'key' | 'nodeId' | 'value' | 'expiresAtMs'>
 
 /** Some of the records of another node, and where to go on. */
 export interface RecordPage {
@@ -87,18 +76,18 @@ export class RecordSet {
     return this.entries.size
   }
 
-  get(kind: RecordKind, key: string, nowMs: number): SharedRecord | undefined {
+  get(kind: string, key: string, nowMs: number): SharedRecord | undefined {
     const record = this.entries.get(idOf(kind, key))?.record
     return record !== undefined && isInForce(record, nowMs) ? record : undefined
   }
 
   /** The newest version, even if it is a deletion or has expired. */
-  latest(kind: RecordKind, key: string): SharedRecord | undefined {
+  latest(kind: string, key: string): SharedRecord | undefined {
     return this.entries.get(idOf(kind, key))?.record
   }
 
   /** The records of a kind that are in force. */
-  *list(kind: RecordKind, nowMs: number): Generator<SharedRecord> {
+  *list(kind: string, nowMs: number): Generator<SharedRecord> {
     for (const { record } of this.entries.values()) {
       if (record.kind === kind && isInForce(record, nowMs)) yield record
     }
@@ -110,7 +99,7 @@ export class RecordSet {
   }
 
   /** Writes a record as the newest version. Throws a RecordError beyond a limit. */
-  put(record: NewRecord, nowMs: number): SharedRecord {
+  put(record: NewRecord, nowMs: number, budget = Number.POSITIVE_INFINITY): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
     const previous = this.entries.get(idOf(kind, key))
     // An older version that lives longer must not come back from a node that missed this one.
@@ -120,11 +109,11 @@ export class RecordSet {
     const written = {
       ...record,
       value: value && (JSON.parse(JSON.stringify(value)) as RecordValue),
-      counter: Math.max(nowMs, this.highestCounter + 1),
+      counter: Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1),
       keptUntilMs: endMs && Math.max(endMs, outlivedMs),
     }
     const entry = entryOf(written)
-    this.checkLimits(kind, entry, previous)
+    this.checkLimits(entry, previous, budget)
     this.set(entry)
     return written
   }
@@ -175,7 +164,7 @@ export class RecordSet {
   }
 
   /** The records of the buckets whose digests differ from `theirs`; of all without any. */
-  pageFor(theirs: readonly string[], firstBucket = 0): RecordPage {
+  pageFor(theirs: readonly unknown[], firstBucket = 0): RecordPage {
     const own = this.bucketDigests()
     const records: SharedRecord[] = []
     let byteLength = 0
@@ -194,11 +183,11 @@ export class RecordSet {
   }
 
   private checkLimits(
-    kind: RecordKind,
     { record, byteLength }: Entry,
     previous: Entry | undefined,
+    budget: number,
   ): void {
-    const { key, value } = record
+    const { kind, key, value } = record
     if (!isRecordKey(key)) throw new RecordError('invalid-key', `the id of a ${kind} is too long`)
     const valueBytes = value === undefined ? 0 : Buffer.byteLength(JSON.stringify(value))
     if (valueBytes > RECORD_BYTES_MAX) {
@@ -208,13 +197,13 @@ export class RecordSet {
     // Deletions always pass: they make room.
     if (value === undefined) return
     const grownBytes = byteLength - (previous?.byteLength ?? 0)
-    const isFull = previous === undefined && this.countOf(kind) >= COUNT_MAX[kind]
+    const isFull = previous === undefined && this.countOf(kind) >= budget
     if (isFull || this.byteLengths.known + grownBytes > SET_BYTES_MAX) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
   }
 
-  private countOf(kind: RecordKind): number {
+  private countOf(kind: string): number {
     let count = 0
     for (const { record } of this.entries.values()) if (record.kind === kind) count += 1
     return count
@@ -250,7 +239,7 @@ export class RecordSet {
 
 function entryOf(record: SharedRecord): Entry {
   const text = recordText(record)
-  const part = isRecordKind(record.kind) ? 'known' : 'later'
+  const part = FIRST_KINDS.includes(record.kind) ? 'known' : 'later'
   const firstBucket = part === 'known' ? 0 : KNOWN_BUCKETS
   return {
     record,

@@ -2,29 +2,40 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { FakeCalls } from '../../../test/support/fake-calls.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { LATER_RECORDS_KEY, PROXY_ADDRESS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
-import type { CallHandler } from '../calls/call-handlers.ts'
+import { shaped } from '../../std/shape.ts'
+import { defineRecordKind, recordHandler } from './record-kind.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
 import { RecordStore, type RecordStoreOptions } from './record-store.ts'
 import { eventually } from '../../../test/support/eventually.ts'
+import { RecordsFile } from './records-file.ts'
+
+const kindOf = (name: string, parse: (value: unknown) => object | undefined = shaped({})) =>
+  defineRecordKind({ name, parse, budget: 10_000 })
+const [TENANT, BLOCK] = [kindOf('tenant'), kindOf('block')]
+const KINDS = [TENANT, BLOCK, kindOf('revocation', shaped({ sinceMs: 'integer' }))]
+
+interface NodeOptions extends Partial<RecordStoreOptions> {
+  readonly path?: string
+  /** Gets a line for each change. */
+  readonly changes?: string[]
+}
 
 /** Nodes whose gossip and calls arrive at once, unless they are cut off. */
 class FakeCluster {
-  callCount = 0
+  readonly calls = new FakeCalls()
   private readonly members = new Map<string, Member>()
-  private readonly cutOff = new Set<string>()
+  private readonly cutOff = this.calls.cutOff
 
-  add(nodeId: string, options: Partial<RecordStoreOptions> = {}): RecordStore {
+  add(nodeId: string, { path, changes, ...options }: NodeOptions = {}): RecordStore {
     const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
-    const member: Member = { table, handlers: new Map(), digest: '', laterDigest: '' }
+    const member: Member = { table, digest: '', laterDigest: '' }
     const records = new RecordStore({
       nodeId,
-      calls: {
-        handle: (name, handler) => void member.handlers.set(name, handler),
-        call: async (id, name, body) => this.call(nodeId, { id, name, body }),
-      },
+      calls: this.calls.from(nodeId),
       nodes: () => table.nodes(),
       advertise: (digest) => {
         member.digest = digest
@@ -36,10 +47,19 @@ class FakeCluster {
       },
       isShared: true,
       joins: true,
-      path: '',
+      storage: path === undefined ? undefined : new RecordsFile(path),
+      nowMs: () => Date.now(),
       logger: new RecordingLogger(),
       ...options,
     })
+    for (const kind of KINDS) {
+      records.handle(
+        recordHandler(kind, (key, live) =>
+          changes?.push(`${kind.name} ${key} ${live !== undefined}`),
+        ),
+      )
+    }
+    this.calls.handle(nodeId, records.handler)
     this.members.set(nodeId, member)
     this.gossip()
     onTestFinished(async () => records.close())
@@ -66,25 +86,10 @@ class FakeCluster {
       }
     }
   }
-
-  private call(from: string, { id, name, body }: Call): unknown {
-    if (this.cutOff.has(id) || this.cutOff.has(from)) throw new Error('cut off')
-    this.callCount += 1
-    const sent: unknown = JSON.parse(JSON.stringify(body))
-    const response = this.members.get(id)?.handlers.get(name)?.(sent, { nodeId: from })
-    return JSON.parse(JSON.stringify(response))
-  }
-}
-
-interface Call {
-  readonly id: string
-  readonly name: string
-  readonly body: unknown
 }
 
 interface Member {
   readonly table: ClusterTable
-  readonly handlers: Map<string, CallHandler>
   digest: string
   laterDigest: string
 }
@@ -97,18 +102,17 @@ async function temporaryFolder(): Promise<string> {
 
 test('RecordStore: a write on one node is known to all, and so is its end', async () => {
   const cluster = new FakeCluster()
-  const nodes = ['a', 'b', 'c'].map((id) => cluster.add(id))
+  const changes: string[] = []
+  const nodes = [cluster.add('a'), cluster.add('b'), cluster.add('c', { changes })]
   await Promise.all(nodes.map(async (node) => node.start()))
   const [first, second, third] = nodes as [RecordStore, RecordStore, RecordStore]
-  const changes: string[] = []
-  third.onChange((kind, key) => changes.push(`${kind} ${key}`))
-  first.put('tenant', 'acme', { domains: [] })
-  await eventually(() => expect(third.get('tenant', 'acme')?.value).toEqual({ domains: [] }))
-  await eventually(() => expect(second.get('tenant', 'acme')?.value).toEqual({ domains: [] }))
-  second.delete('tenant', 'acme')
-  await eventually(() => expect(third.get('tenant', 'acme')).toBeUndefined())
-  await eventually(() => expect(first.list('tenant')).toEqual([]))
-  expect(changes).toEqual(['tenant acme', 'tenant acme'])
+  await first.put(TENANT, 'acme', { domains: [] })
+  await eventually(() => expect(third.get(TENANT, 'acme')?.value).toEqual({ domains: [] }))
+  await eventually(() => expect(second.get(TENANT, 'acme')?.value).toEqual({ domains: [] }))
+  await second.delete(TENANT, 'acme')
+  await eventually(() => expect(third.get(TENANT, 'acme')).toBeUndefined())
+  await eventually(() => expect(first.list(TENANT)).toEqual([]))
+  expect(changes).toEqual(['tenant acme true', 'tenant acme false'])
 })
 
 test('RecordStore: writes of two parts of a cluster end equal on both', async () => {
@@ -116,35 +120,35 @@ test('RecordStore: writes of two parts of a cluster end equal on both', async ()
   const [a, b] = [cluster.add('a'), cluster.add('b')]
   await Promise.all([a.start(), b.start()])
   cluster.cut('b')
-  a.put('block', 'shop', { by: 'a' })
-  b.put('block', 'shop', { by: 'b' })
-  a.put('block', 'only a', {})
-  b.put('block', 'only b', {})
+  await a.put(BLOCK, 'shop', { by: 'a' })
+  await b.put(BLOCK, 'shop', { by: 'b' })
+  await a.put(BLOCK, 'only a', {})
+  await b.put(BLOCK, 'only b', {})
   cluster.heal()
-  await eventually(() => expect(a.list('block')).toHaveLength(3), 5_000)
-  await eventually(() => expect(b.list('block')).toHaveLength(3), 5_000)
-  expect(a.get('block', 'shop')).toEqual(b.get('block', 'shop'))
+  await eventually(() => expect(a.list(BLOCK)).toHaveLength(3), 5_000)
+  await eventually(() => expect(b.list(BLOCK)).toHaveLength(3), 5_000)
+  expect(a.get(BLOCK, 'shop')).toEqual(b.get(BLOCK, 'shop'))
 })
 
 test('RecordStore: a starting node has the records of the others before it goes on', async () => {
   const cluster = new FakeCluster()
   const a = cluster.add('a')
   await a.start()
-  a.put('tenant', 'acme', { x: 1 })
+  await a.put(TENANT, 'acme', { x: 1 })
   const b = cluster.add('b')
   await b.start()
-  expect(b.get('tenant', 'acme')?.value).toEqual({ x: 1 })
+  expect(b.get(TENANT, 'acme')?.value).toEqual({ x: 1 })
 })
 
 test('RecordStore: without a cluster secret a node that has others writes nothing', async () => {
   const cluster = new FakeCluster()
   const alone = cluster.add('a', { isShared: false, joins: false })
   await alone.start()
-  alone.put('block', 'shop', {})
+  await alone.put(BLOCK, 'shop', {})
   cluster.add('b')
-  expect(() => alone.put('block', 'wiki', {})).toThrow('cluster.secret')
+  await expect(alone.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')
   const joining = new FakeCluster().add('c', { isShared: false })
-  expect(() => joining.put('block', 'wiki', {})).toThrow('cluster.secret')
+  await expect(joining.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')
 })
 
 test('RecordStore: records outlive a restart of the only node, unread by others', async () => {
@@ -152,32 +156,28 @@ test('RecordStore: records outlive a restart of the only node, unread by others'
   const path = join(folder, 'records.json')
   const before = new FakeCluster().add('a', { path })
   await before.load()
-  before.put('tenant', 'acme', { key: 'secret' })
-  expect(await before.saved()).toBe(true)
+  expect(await before.put(TENANT, 'acme', { key: 'secret' })).toEqual({ durable: true })
   expect((await stat(path)).mode & 0o777).toBe(0o600)
   expect(await readdir(folder)).toEqual(['records.json'])
   const after = new FakeCluster().add('a', { path })
   await after.load()
-  expect(after.get('tenant', 'acme')?.value).toEqual({ key: 'secret' })
-  expect(await new FakeCluster().add('a').saved()).toBe(false)
+  expect(after.get(TENANT, 'acme')?.value).toEqual({ key: 'secret' })
+  expect(await new FakeCluster().add('a').put(BLOCK, 'shop', {})).toEqual({ durable: false })
 })
 
 test('RecordStore: an expired record makes room, and its end is told', async () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
-  const alone = new FakeCluster().add('a', { isShared: false, joins: false })
   const changes: string[] = []
-  alone.onChange((kind, key) =>
-    changes.push(`${kind} ${key} ${alone.get(kind, key) !== undefined}`),
-  )
+  const alone = new FakeCluster().add('a', { isShared: false, joins: false, changes })
   const value = { text: 'x'.repeat(60_000) }
-  const fill = () => {
-    for (let i = 0; ; i++) alone.put('block', `${i}`, value, { expiresAtMs: Date.now() + 1_000 })
+  const fill = async () => {
+    for (let i = 0; ; i++) await alone.put(BLOCK, `${i}`, value, Date.now() + 1_000)
   }
-  expect(fill).toThrow('no room')
+  await expect(fill()).rejects.toThrow('no room')
   vi.advanceTimersByTime(1_000)
   changes.length = 0
-  alone.put('block', 'shop', {})
+  await alone.put(BLOCK, 'shop', {})
   expect(changes).toContain('block 0 false')
   expect(changes.at(-1)).toBe('block shop true')
 })
@@ -214,11 +214,10 @@ test('RecordStore: records of unknown kinds stay in the file, and reach other no
   await writeFile(paths[0], fileWith(LATER))
   const cluster = new FakeCluster()
   const logger = new RecordingLogger()
-  const a = cluster.add('a', { path: paths[0], logger })
-  const b = cluster.add('b', { path: paths[1] })
-  const told = vi.fn<() => void>()
+  const changes: string[] = []
+  const a = cluster.add('a', { path: paths[0], logger, changes })
+  const b = cluster.add('b', { path: paths[1], changes })
   for (const node of [a, b]) {
-    node.onChange(told)
     await node.load()
     await node.start()
     await node.close()
@@ -227,7 +226,7 @@ test('RecordStore: records of unknown kinds stay in the file, and reach other no
     expect(JSON.parse(await readFile(path, 'utf8'))).toMatchObject({ format: 1, records: [LATER] })
   }
   expect(logger.entries).toMatchObject([{ level: 'warn', fields: { kinds: 'certificate' } }])
-  expect(told).not.toHaveBeenCalled()
+  expect(changes).toEqual([])
 })
 
 test('RecordStore: nobody asks a node that has nothing to give', async () => {
@@ -239,11 +238,11 @@ test('RecordStore: nobody asks a node that has nothing to give', async () => {
   a.receive([LATER])
   await a.start()
   // The counter of a forgotten record stays with the node that saw it.
-  a.put('block', 'shop', {}, { expiresAtMs: Date.now() + 1_000 })
+  await a.put(BLOCK, 'shop', {}, Date.now() + 1_000)
   await vi.advanceTimersByTimeAsync(2_000)
   await cluster.add('b').start()
   await vi.advanceTimersByTimeAsync(60_000)
-  expect(cluster.callCount).toBe(0)
+  expect(cluster.calls.count).toBe(0)
 })
 
 test('RecordStore: a node that was away for months brings back nothing deleted', async () => {
@@ -254,11 +253,11 @@ test('RecordStore: a node that was away for months brings back nothing deleted',
   const cluster = new FakeCluster()
   const a = cluster.add('a')
   await a.start()
-  a.put('tenant', 'acme', {})
+  await a.put(TENANT, 'acme', {})
   const b = cluster.add('b', { path })
   await b.load()
-  expect(b.get('tenant', 'gone')?.value).toEqual({})
+  expect(b.get(TENANT, 'gone')?.value).toEqual({})
   await b.start()
-  expect(b.list('tenant').map(({ key }) => key)).toEqual(['acme'])
-  expect(a.list('tenant').map(({ key }) => key)).toEqual(['acme'])
+  expect(b.list(TENANT).map(({ key }) => key)).toEqual(['acme'])
+  expect(a.list(TENANT).map(({ key }) => key)).toEqual(['acme'])
 })

@@ -1,17 +1,20 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import type { ClusterNode } from '../../cluster/node.ts'
 import type { Logger } from '../../log/logger.ts'
-import { CodedError, describeError } from '../../std/errors.ts'
-import type { NodeCalls } from '../calls/node-calls.ts'
-import { DELETIONS_KEPT_MS, type NewRecord, RecordSet, type RecordPage } from './record-set.ts'
+import { assert } from '../../std/assert.ts'
+import { describeError } from '../../std/errors.ts'
+import { shaped } from '../../std/shape.ts'
+import { defineCall, type Caller, handler } from '../calls/call.ts'
+import { readPages } from '../calls/peer-pages.ts'
+import type { RecordHandler, RecordKind, LiveRecord } from './record-kind.ts'
 import {
-  isRecordKind,
-  parseRecord,
-  type RecordKind,
-  type RecordValue,
-  type SharedRecord,
-} from './record.ts'
-import { RecordsFile } from './records-file.ts'
+  DELETIONS_KEPT_MS,
+  type NewRecord,
+  RecordSet,
+  type RecordPage,
+  RecordError,
+} from './record-set.ts'
+import { parseRecord, type RecordValue, type SharedRecord } from './record.ts'
 
 /** How often the digests of the other nodes are compared with the own one. */
 const COMPARE_MS = 250
@@ -24,21 +27,47 @@ const CATCH_UP_STEP_MS = 50
 /** So that the file says when the node ran last. */
 const SAVE_MS = 3_600_000
 
-/** The call by which nodes get each other's records. */
-const PULL = 'records.pull'
+/** Asks for the records of the buckets whose digests differ from `buckets`. */
+const PULL = defineCall<
+  { readonly buckets: readonly unknown[]; readonly firstBucket: number },
+  RecordPage & Pick<Fetched, 'isStale'>
+>({
+  name: 'records.pull',
+  parse: shaped({ buckets: 'list', firstBucket: 'integer' }),
+  needsSecret: true,
+  merge: 'primary',
+})
 
-/** A write in a cluster whose members prove nothing to each other. */
-export class UnsharedError extends CodedError<'needs-secret'> {
-  override readonly name = 'UnsharedError'
+const UNSHARED = 'nodes share this only if all of them have the same cluster.secret'
 
-  constructor() {
-    super('needs-secret', 'nodes share this only if all of them have the same cluster.secret')
-  }
+export interface SavedRecords {
+  /** When the node ran last, in milliseconds since 1970. */
+  readonly savedAtMs: number
+  readonly records: readonly SharedRecord[]
+}
+
+/** Undefined for a record that is malformed. */
+export type RecordParser = (parsed: unknown) => SharedRecord | undefined
+
+/** Where records outlive a stop of all nodes. */
+export interface RecordStorage {
+  /** For the log. */
+  readonly path: string
+  /** Undefined when nothing was saved yet. Rejects when anything cannot be read. */
+  read(parse: RecordParser): Promise<SavedRecords | undefined>
+  /** Resolves when what `content` returns now, or later, is saved. */
+  write(content: () => SavedRecords): Promise<void>
+}
+
+/** The outcome of a write. */
+export interface Written {
+  /** Whether it outlives a stop of all nodes. */
+  readonly durable: boolean
 }
 
 export interface RecordStoreOptions {
   readonly nodeId: string
-  readonly calls: Pick<NodeCalls, 'call' | 'handle'>
+  readonly calls: Caller
   readonly nodes: () => Iterable<ClusterNode>
   /** Gossips the digest. */
   readonly advertise: (digest: string) => void
@@ -48,12 +77,11 @@ export interface RecordStoreOptions {
   readonly isShared: boolean
   /** Whether the node is to join others. */
   readonly joins: boolean
-  /** Where the records outlive a stop of all nodes; '' for nowhere. */
-  readonly path: string
+  readonly storage: RecordStorage | undefined
+  /** The time in milliseconds since 1970. */
+  readonly nowMs: () => number
   readonly logger: Logger
 }
-
-type ChangeHandler = (kind: RecordKind, key: string) => void
 
 /**
  * The records that all nodes hold, and any node may write. Gossip carries a digest of them; a node
@@ -64,9 +92,14 @@ type ChangeHandler = (kind: RecordKind, key: string) => void
  *        state file └─────────── records.pull ◀──────┘
  */
 export class RecordStore {
+  /** Responds to nodes that ask for the records that they lack. */
+  readonly handler = handler(PULL, ({ buckets, firstBucket }) => ({
+    ...this.set.pageFor(buckets, firstBucket),
+    isStale: this.isStale,
+  }))
   private readonly options: RecordStoreOptions
-  private readonly file: RecordsFile | undefined
-  private readonly handlers: ChangeHandler[] = []
+  private readonly kinds = new Map<string, RecordHandler>()
+  private readonly followers: ((records: readonly SharedRecord[]) => void)[] = []
   private readonly pulls = new Set<string>()
   /** For how many comparisons a node has differed. */
   private readonly differing = new Map<string, number>()
@@ -77,26 +110,33 @@ export class RecordStore {
   private advertisedLater = ''
   private isLoaded = false
   private hasPulled = false
-  private readonly startedMs = Date.now()
+  private readonly startedMs: number
   private readonly timers: NodeJS.Timeout[] = []
 
   constructor(options: RecordStoreOptions) {
     this.options = options
-    this.file = options.path === '' ? undefined : new RecordsFile(options.path)
-    options.calls.handle(PULL, (body) => this.pulled(body), { needsSecret: true })
+    this.startedMs = options.nowMs()
   }
 
-  get(kind: RecordKind, key: string): SharedRecord | undefined {
-    return this.set.get(kind, key, Date.now())
+  /** Makes kinds known, before `load`. */
+  handle(...handlers: readonly RecordHandler[]): void {
+    for (const added of handlers) {
+      assert(!this.kinds.has(added.kind.name), `one handler for ${added.kind.name}`)
+      this.kinds.set(added.kind.name, added)
+    }
   }
 
-  list(kind: RecordKind): readonly SharedRecord[] {
-    return [...this.set.list(kind, Date.now())]
+  get<Value extends object>(kind: RecordKind<Value>, key: string): LiveRecord<Value> | undefined {
+    return this.set.get(kind.name, key, this.options.nowMs()) as LiveRecord<Value> | undefined
+  }
+
+  list<Value extends object>(kind: RecordKind<Value>): readonly LiveRecord<Value>[] {
+    return [...this.set.list(kind.name, this.options.nowMs())] as LiveRecord<Value>[]
   }
 
   /** Whether there is a record of this kind, or was one within the time that deletions are kept. */
-  knows(kind: RecordKind): boolean {
-    return [...this.set.all()].some((record) => record.kind === kind)
+  knows({ name }: RecordKind<object>): boolean {
+    return this.all().some(({ kind }) => kind === name)
   }
 
   /** All versions, deletions included. */
@@ -104,10 +144,9 @@ export class RecordStore {
     return [...this.set.all()]
   }
 
-  /** The newest version of a record, its deletion included; none when it was forgotten. */
-  latest(kind: RecordKind, key: string): readonly SharedRecord[] {
-    const record = this.set.latest(kind, key)
-    return record === undefined ? [] : [record]
+  /** Calls `follower` with each new version of a record, deletions included. */
+  follow(follower: (records: readonly SharedRecord[]) => void): void {
+    this.followers.push(follower)
   }
 
   /** Takes what the primary process of this node has, which alone shares with other nodes. */
@@ -116,49 +155,35 @@ export class RecordStore {
     this.take(records)
   }
 
-  /** Throws a RecordError beyond a limit, and an UnsharedError in a cluster without a secret. */
-  put(
-    kind: RecordKind,
+  /** Rejects with a RecordError beyond a limit, and in a cluster without a secret. */
+  async put<Value extends object>(
+    kind: RecordKind<Value>,
     key: string,
-    value: RecordValue,
-    { expiresAtMs }: { readonly expiresAtMs?: number | undefined } = {},
-  ): void {
-    this.write({ kind, key, value, expiresAtMs })
+    value: Value,
+    expiresAtMs?: number,
+  ): Promise<Written> {
+    return this.write(kind, { key, value: value as RecordValue, expiresAtMs })
   }
 
-  delete(kind: RecordKind, key: string): void {
-    this.write({ kind, key })
+  async delete(kind: RecordKind<object>, key: string): Promise<Written> {
+    return this.write(kind, { key })
   }
 
-  /** Resolves when all that was written is on the disk; false if it stays in memory. */
-  async saved(): Promise<boolean> {
-    // A file that could not be read is not replaced.
-    if (this.file === undefined || !this.isLoaded) return false
-    try {
-      await this.file.write(() => this.all())
-      return true
-    } catch (error) {
-      const about = { path: this.options.path, reason: describeError(error) }
-      this.options.logger.error('shared records not saved', about)
-      return false
-    }
-  }
-
-  /** Calls `handler` after a record was written, deleted or forgotten, on whichever node. */
-  onChange(handler: ChangeHandler): void {
-    this.handlers.push(handler)
-  }
-
-  /** Reads the state file, and writes it, so that a full or read-only disk shows at the start. */
+  /** Reads the storage, and writes it, so that a full or read-only disk shows at the start. */
   async load(): Promise<void> {
-    if (this.file === undefined) return
-    const { savedAtMs = Date.now(), records = [] } = (await this.file.read()) ?? {}
-    this.isStale = Date.now() - savedAtMs > DELETIONS_KEPT_MS
+    const { storage, nowMs, logger } = this.options
+    if (storage === undefined) return
+    const { savedAtMs = nowMs(), records = [] } = (await storage.read(this.parse)) ?? {}
+    this.isStale = nowMs() - savedAtMs > DELETIONS_KEPT_MS
     // Without a bound: what does not fit would be erased.
-    this.tell(this.set.merge(records, Date.now(), Number.POSITIVE_INFINITY))
-    this.warnOfLaterKinds()
+    this.tell(this.set.merge(records, nowMs(), Number.POSITIVE_INFINITY))
+    const unknown = new Set(records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)))
+    if (unknown.size > 0) {
+      const about = { path: storage.path, kinds: [...unknown].join(', ') }
+      logger.warn('records of unknown kinds are kept, but have no effect here', about)
+    }
     this.isLoaded = true
-    await this.file.write(() => this.all())
+    await storage.write(this.content)
   }
 
   /** Begins to share, once this node gossips. Resolves when it has the records of another node. */
@@ -183,11 +208,29 @@ export class RecordStore {
     await this.saved()
   }
 
-  private warnOfLaterKinds(): void {
-    const kinds = new Set(this.all().flatMap(({ kind }) => (isRecordKind(kind) ? [] : [kind])))
-    if (kinds.size === 0) return
-    const about = { path: this.options.path, kinds: [...kinds].join(', ') }
-    this.options.logger.warn('records of unknown kinds are kept, but have no effect here', about)
+  private readonly parse: RecordParser = (parsed) => {
+    const record = parseRecord(parsed)
+    const kind = record?.value && this.kinds.get(record.kind)?.kind
+    return kind === undefined || kind.parse(record?.value) !== undefined ? record : undefined
+  }
+
+  private readonly content = (): SavedRecords => ({
+    savedAtMs: this.options.nowMs(),
+    records: this.all(),
+  })
+
+  /** Resolves when all that was written is saved; false if it stays in memory. */
+  private async saved(): Promise<boolean> {
+    const { storage, logger } = this.options
+    // A file that could not be read is not replaced.
+    if (storage === undefined || !this.isLoaded) return false
+    try {
+      await storage.write(this.content)
+      return true
+    } catch (error) {
+      logger.error('shared records not saved', { path: storage.path, reason: describeError(error) })
+      return false
+    }
   }
 
   private every(intervalMs: number, act: () => void): void {
@@ -221,33 +264,40 @@ export class RecordStore {
     return [...nodes()].filter(({ id, status }) => id !== nodeId && status === 'reachable')
   }
 
-  private write(record: Omit<NewRecord, 'nodeId'>): void {
-    const { nodeId, isShared, joins } = this.options
-    if (!isShared && (joins || this.others().length > 0)) throw new UnsharedError()
+  private async write(
+    { name: kind, budget }: RecordKind<object>,
+    record: Omit<NewRecord, 'kind' | 'nodeId'>,
+  ): Promise<Written> {
+    const { nodeId, isShared, joins, nowMs } = this.options
+    if (!isShared && (joins || this.others().length > 0)) {
+      throw new RecordError('needs-secret', UNSHARED)
+    }
     this.forget()
-    this.set.put({ ...record, nodeId }, Date.now())
-    this.changed([record])
+    this.changed([this.set.put({ kind, ...record, nodeId }, nowMs(), budget)])
+    return { durable: await this.saved() }
   }
 
   /** Makes room: an expired record has no effect, but counts. */
   private forget(): void {
-    this.tell(this.set.forget(Date.now()))
+    this.tell(this.set.forget(this.options.nowMs()))
   }
 
   private take(records: Iterable<SharedRecord>): void {
-    const taken = this.set.merge(records, Date.now())
+    const taken = this.set.merge(records, this.options.nowMs())
     if (taken.length > 0) this.changed(taken)
   }
 
-  private changed(records: Iterable<Pick<SharedRecord, 'kind' | 'key'>>): void {
+  private changed(records: readonly SharedRecord[]): void {
     this.advertise()
     void this.saved()
     this.tell(records)
+    for (const follower of this.followers) follower(records)
   }
 
-  private tell(records: Iterable<Pick<SharedRecord, 'kind' | 'key'>>): void {
+  private tell(records: readonly SharedRecord[]): void {
     for (const { kind, key } of records) {
-      if (isRecordKind(kind)) for (const handler of this.handlers) handler(kind, key)
+      const known = this.kinds.get(kind)
+      known?.changed(key, this.get(known.kind, key))
     }
   }
 
@@ -298,24 +348,15 @@ export class RecordStore {
   /** What another node has and this one has not; `whole`: all that it has. */
   private async fetch(nodeId: string, whole: boolean): Promise<Fetched> {
     const buckets = whole ? [] : this.set.bucketDigests()
-    const records: SharedRecord[] = []
-    let page: Partial<RecordPage & Fetched>
-    let firstBucket: number | undefined = 0
-    do {
-      const body = { buckets, firstBucket }
-      page = (await this.options.calls.call(nodeId, PULL, body, PULL_TIMEOUT_MS)) as typeof page
-      records.push(...parseRecords(page.records))
-      const next = page.nextBucket ?? 0
-      firstBucket = next > firstBucket ? next : undefined
-    } while (firstBucket !== undefined)
-    return { records, isStale: page.isStale === true }
-  }
-
-  /** Another node asks for the records that it lacks. */
-  private pulled(body: unknown): RecordPage & Pick<Fetched, 'isStale'> {
-    const { buckets, firstBucket } = (body ?? {}) as Record<string, unknown>
-    const theirs = Array.isArray(buckets) ? (buckets as string[]) : []
-    return { ...this.set.pageFor(theirs, Number(firstBucket ?? 0)), isStale: this.isStale }
+    const pages = await readPages(this.options.calls, nodeId, PULL, {
+      first: { buckets, firstBucket: 0 },
+      next: ({ nextBucket = 0 }, { firstBucket }) =>
+        nextBucket > firstBucket ? { buckets, firstBucket: nextBucket } : undefined,
+      timeoutMs: PULL_TIMEOUT_MS,
+    })
+    // Malformed records are dropped.
+    const records = pages.flatMap((page) => page.records).flatMap((sent) => this.parse(sent) ?? [])
+    return { records, isStale: pages.some(({ isStale }) => isStale) }
   }
 
   /** Deletions that this node missed are forgotten elsewhere: only what it wrote since stays. */
@@ -325,10 +366,11 @@ export class RecordStore {
     this.set = new RecordSet()
     this.set.merge(
       outdated.filter(({ counter }) => counter > this.startedMs),
-      Date.now(),
+      this.options.nowMs(),
     )
-    this.set.merge(records, Date.now())
-    this.changed([...outdated, ...records])
+    this.set.merge(records, this.options.nowMs())
+    this.tell(outdated)
+    this.changed(this.all())
   }
 }
 
@@ -336,10 +378,4 @@ export class RecordStore {
 interface Fetched {
   readonly records: readonly SharedRecord[]
   readonly isStale: boolean
-}
-
-/** Malformed records are dropped. */
-function parseRecords(parsed: unknown): SharedRecord[] {
-  if (!Array.isArray(parsed)) return []
-  return parsed.flatMap((record) => parseRecord(record) ?? [])
 }

@@ -1,20 +1,17 @@
 import { createHash } from 'node:crypto'
+import { shaped } from '../../std/shape.ts'
 
 /**
- * What nodes share: tenants that were made at run time, blocked endpoints, revoked tokens, the
- * shares of listeners that operators set, and which endpoints are captured.
- *
- * The digest under the gossip key `records` covers these kinds and no others: nodes of 0.2.0 drop
- * any other kind, and would never agree with a digest that includes it.
+ * The kinds of 0.2.0. The digest under the gossip key `records` covers these and no others: nodes
+ * of that release drop any other kind, and would never agree with a digest that includes it.
  */
-export const RECORD_KINDS = ['tenant', 'block', 'revocation', 'share', 'capture'] as const
-export type RecordKind = (typeof RECORD_KINDS)[number]
+export const FIRST_KINDS: readonly string[] = ['tenant', 'block', 'revocation', 'share', 'capture']
 
 export type RecordValue = Readonly<Record<string, unknown>>
 
 /** One version of a record, as nodes exchange and store it. */
 export interface SharedRecord {
-  /** A RecordKind, or a kind of a later release: that is kept and passed on, and has no effect. */
+  /** The name of a RecordKind. A kind that only later releases know is kept and passed on. */
   readonly kind: string
   readonly key: string
   /**
@@ -48,32 +45,25 @@ export function replaces(one: SharedRecord, other: SharedRecord): boolean {
   return recordText(one) > recordText(other)
 }
 
+const parseShape = shaped({
+  kind: 'text',
+  key: 'text',
+  counter: 'integer',
+  nodeId: 'text',
+  value: 'object?',
+  expiresAtMs: 'integer?',
+  keptUntilMs: 'integer?',
+})
+
 /** A record of another node or a file; undefined if malformed. */
 export function parseRecord(parsed: unknown): SharedRecord | undefined {
-  if (!isObject(parsed)) return undefined
-  const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = parsed
-  const isTime = (time: unknown) => time === undefined || Number.isSafeInteger(time)
-  const isValid =
-    typeof kind === 'string' &&
-    KIND.test(kind) &&
-    isRecordKey(key) &&
-    Number.isSafeInteger(counter) &&
-    typeof nodeId === 'string' &&
-    // A deletion always has an end. Without one, the record has lost its value.
-    (value === undefined ? keptUntilMs !== undefined : isValueOf(kind, value)) &&
-    isTime(expiresAtMs) &&
-    isTime(keptUntilMs)
-  if (!isValid) return undefined
-  return { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } as SharedRecord
-}
-
-/** A revocation without its time would revoke nothing. */
-function isValueOf(kind: string, value: unknown): boolean {
-  return isObject(value) && (kind !== 'revocation' || Number.isSafeInteger(value['sinceMs']))
-}
-
-export function isRecordKind(kind: string): kind is RecordKind {
-  return (RECORD_KINDS as readonly string[]).includes(kind)
+  const record = parseShape(parsed)
+  if (record === undefined) return undefined
+  const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
+  // A deletion always has an end. Without one, the record has lost its value.
+  if (!KIND.test(kind) || !isRecordKey(key) || (value ?? keptUntilMs) === undefined)
+    return undefined
+  return { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs }
 }
 
 export function isRecordKey(key: unknown): key is string {
@@ -82,8 +72,4 @@ export function isRecordKey(key: unknown): key is string {
 
 export function hashOf(text: string): Buffer {
   return createHash('sha256').update(text).digest()
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -2,6 +2,7 @@ import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 import { PROXY_HEADER_BYTES_WRITTEN } from '../../first-bytes/proxy-header.ts'
 import { assert } from '../../std/assert.ts'
 import type { SpanContext } from '../../tracing/trace-context.ts'
+import type { CallPreamble } from '../calls/call-handlers.ts'
 import { ROUTE_KEY_BYTES_MAX } from '../tenants/route-key.ts'
 import type { CarriedKind } from '../upstreams/upstream.ts'
 
@@ -35,13 +36,6 @@ export interface RelayPreamble {
 export type RelayedPin =
   | { readonly step: 'first' | 'pinned' | 'over'; readonly connectionId: string }
   | { readonly step: 'single'; readonly connectionId?: undefined }
-
-/** The start of a stream that carries a call (node-calls.ts), not a request of a client. */
-export interface CallPreamble {
-  readonly name: string
-  /** The id of the node that calls. */
-  readonly callerId: string
-}
 
 /** The version that this node reads, and gossips (cluster/node.ts, RELAY_VERSION_KEY). */
 export const RELAY_VERSION = 1

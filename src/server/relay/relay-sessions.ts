@@ -15,8 +15,12 @@ import { GoAwayCode } from '../../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { DISREGARD } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import { CallHandlers, type CallHandlersOptions } from '../calls/call-handlers.ts'
-import type { RelayPreamble } from './preamble.ts'
+import {
+  CallHandlers,
+  type CallHandlersOptions,
+  type CallPreamble,
+} from '../calls/call-handlers.ts'
+import { type RelayPreamble, encodeCallPreamble } from './preamble.ts'
 import type { RelayTracer } from './relay-span.ts'
 import { RelayUpstream, type ServiceUnreachable } from './relay-upstream.ts'
 import { RelayedPins } from './relayed-pins.ts'
@@ -64,7 +68,7 @@ export interface RelaySessionsOptions {
 }
 
 /** The other processes of a node with workers. Nodes relay to any worker. */
-export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 'merge'> {
+export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 'askWorkers'> {
   readonly choice?: RelayWorkers['choice'] | undefined
 }
 
@@ -139,8 +143,14 @@ export class RelaySessions {
     return new RelayUpstream(this.sessionTo(peer), preamble, serviceUnreachable)
   }
 
-  /** Opens a stream to the node for a call; undefined if the session accepts no more. */
-  openStream(peer: RelayPeer, handler: StreamHandler): Stream | undefined {
+  /** Begins a call of the node; undefined if the session accepts no more streams. */
+  openCall(peer: RelayPeer, call: CallPreamble, handler: StreamHandler): Stream | undefined {
+    const stream = this.openStream(peer, handler)
+    stream?.write(encodeCallPreamble(call))
+    return stream
+  }
+
+  private openStream(peer: RelayPeer, handler: StreamHandler): Stream | undefined {
     return this.sessionTo(peer).conn.open(handler)
   }
 

@@ -1,12 +1,26 @@
 import type { TenantConfig } from '../../auth/settings.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import { routeKeyOf } from './route-key.ts'
 
 /** The tenants of the configuration file, and those that were made at run time. The file wins. */
 export class TenantDirectory {
+  /** Whether tenants have endpoints of their own, or share them all. */
+  readonly hasNamespaces: boolean
   private readonly ofFile: ReadonlyMap<string, TenantConfig>
   private made: ReadonlyMap<string, TenantConfig> = new Map()
 
-  constructor(ofFile: readonly TenantConfig[]) {
+  constructor(ofFile: readonly TenantConfig[], hasNamespaces = true) {
     this.ofFile = byId(ofFile)
+    this.hasNamespaces = hasNamespaces
+  }
+
+  /** The tenant in the route keys of a tenant's endpoints. */
+  namespaceOf(tenantId: string): string {
+    return this.hasNamespaces ? tenantId : ''
+  }
+
+  routeKeyOf(tenantId: string, endpointId: string): RouteKey {
+    return routeKeyOf(this.namespaceOf(tenantId), endpointId)
   }
 
   get(id: string): TenantConfig | undefined {

@@ -1,3 +1,4 @@
+import { performance } from 'node:perf_hooks'
 import type { UpstreamError } from './upstream-errors.ts'
 
 /** The node decides anew after this time. */

@@ -7,7 +7,7 @@ import {
   type RebalanceConfig,
 } from '../../cluster/rebalance.ts'
 import type { Logger } from '../../log/logger.ts'
-import type { Rebalancing } from './tunnel-set.ts'
+import type { Rebalancing, NodeRedial } from './tunnel-set.ts'
 import { UpstreamDemand, type DialledListeners } from './upstream-demand.ts'
 
 /** How often a node compares itself with the others. */
@@ -127,4 +127,10 @@ export function upstreamCount({ endpoints }: ClusterNode): number {
   let total = 0
   for (const count of endpoints.values()) total += count
   return total
+}
+
+/** The tunnels of a node, of all its workers together. */
+export interface NodeTunnels extends SheddingUpstreams {
+  readonly count: number
+  redial(why: NodeRedial): void
 }

@@ -3,12 +3,10 @@ import type { NewEvent } from '../events/event.ts'
 import type { PortName, SharedPort } from '../limits/node-limits.ts'
 import type { PeerEvent } from '../peers/membership-events.ts'
 import type { SharedRecord } from '../records/record.ts'
-import type { CallResponse } from '../calls/call-handlers.ts'
-import type { CallPreamble } from '../relay/preamble.ts'
+import type { CallResponse, CallPreamble } from '../calls/call-handlers.ts'
 import type { TenantUse } from '../tenants/quotas.ts'
 import type { ListenerName } from '../tunnels/expected-listeners.ts'
 import type { NodeRedial } from '../tunnels/tunnel-set.ts'
-import type { BucketJson } from '../features/usage/usage-bucket.ts'
 
 /** A key that a worker advertises; without a value it advertises the key no more. */
 export interface KeyChange {
@@ -56,6 +54,11 @@ export interface HandedConnection {
   readonly port: SharedPort
 }
 
+interface ProcessCall {
+  readonly name: string
+  readonly body: unknown
+}
+
 export interface WorkerDeparture {
   readonly hasOthers: boolean
   readonly withinMs: number
@@ -79,11 +82,9 @@ export interface WorkerMethods {
    * `withinMs` at the latest.
    */
   retire(withinMs: number): Promise<void>
-  /** Responds to a call of a node about what this worker has (merged-calls.ts). */
-  call(call: { readonly name: string; readonly body: unknown }): Promise<unknown>
+  /** The part of this worker in the result of a call (`merge` in calls/call.ts). */
+  call(call: ProcessCall): Promise<unknown>
   metrics(body: null): Promise<MetricValues>
-  /** What was used in this hour. */
-  usage(body: null): Promise<BucketJson>
   /** The steps of NodeTraffic. */
   leave(body: null): void
   stay(body: null): void
@@ -110,8 +111,8 @@ export interface PrimaryMethods {
   tenantsUsed(usage: readonly TenantUse[]): void
   /** These listeners of the worker were asked to dial again, this node or another. */
   listenersAsked(listeners: readonly ListenerName[]): void
-  /** The last usage of an hour. */
-  hourEnded(bucket: BucketJson): void
+  /** The worker calls its own node. */
+  call(call: ProcessCall): Promise<unknown>
   /** Another node called this one. */
   nodeCalled(call: { readonly call: CallPreamble; readonly body: unknown }): Promise<CallResponse>
 }

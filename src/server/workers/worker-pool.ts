@@ -13,9 +13,7 @@ import type { PeerEvent } from '../peers/membership-events.ts'
 import type { SharedRecord } from '../records/record.ts'
 import type { CallHandlers } from '../calls/call-handlers.ts'
 import type { TenantUse } from '../tenants/quotas.ts'
-import type { BucketJson } from '../features/usage/usage-bucket.ts'
 import { ConnectionDispatch, type ConnectionTaker } from './connection-dispatch.ts'
-import { isMerged, mergeResults } from './merged-calls.ts'
 import { MergedKeys } from './merged-keys.ts'
 import { PeerFacts } from './peer-facts.ts'
 import type { KeyChange, PrimaryMethods, TableChange, WorkerMethods } from './worker-messages.ts'
@@ -37,11 +35,10 @@ export interface PoolNode {
   readonly announcer: Announcer
   readonly events: Pick<EventBus, 'emit'>
   readonly limits: Pick<NodeLimits, 'ban'>
-  readonly calls: Pick<CallHandlers, 'respond'>
+  readonly calls: Pick<CallHandlers, 'respond' | 'run'>
   /** The settings of a worker, as they are now. */
   readonly settings: () => object
   readonly records: () => readonly SharedRecord[]
-  readonly hourEnded: (processId: string, bucket: BucketJson) => void
   /** Another node asks for a reconciliation of gossip. */
   readonly syncAsked: (socket: Socket) => void
   /** Whether listeners have to go to other nodes. */
@@ -113,17 +110,6 @@ export class WorkerPool {
   peerChanged(event: PeerEvent): void {
     this.peers.apply(event)
     this.workers.tell('tableChanged', [event])
-  }
-
-  recordsChanged(records: readonly SharedRecord[]): void {
-    this.workers.tell('recordsChanged', records)
-  }
-
-  /** The result of a call for the whole node; `own` is the part of this process. */
-  async merge(name: string, body: unknown, own: unknown): Promise<unknown> {
-    if (!isMerged(name)) return own
-    const results = await this.workers.ask('call', { name, body })
-    return mergeResults(name, [own, ...results])
   }
 
   /** Calls `ended` with the id of each worker that has ended. */
@@ -229,7 +215,7 @@ export class WorkerPool {
 
   /** Resolves when the worker has sent what it had to the others, and has ended. */
   async retire(worker: Worker): Promise<void> {
-    const { id, taker, process } = worker
+    const { taker, process } = worker
     const { channel } = process
     worker.isRetiring = true
     this.dispatch.leave(taker)
@@ -237,7 +223,6 @@ export class WorkerPool {
     this.tenantsUsed(worker, [])
     try {
       await channel.ask('retire', this.node?.graceMs() ?? 0)
-      this.node?.hourEnded(id, await channel.ask('usage', null))
       for (const leaving of this.processLeaving) await leaving()
       channel.tell('end', null)
     } catch {
@@ -275,7 +260,7 @@ export class WorkerPool {
           if (!worker.isRetiring) this.tenantsUsed(worker, usage)
         }),
       listenersAsked: (listeners) => this.workers.tell('listenersAsked', listeners, id),
-      hourEnded: (bucket) => node.hourEnded(id, bucket),
+      call: async ({ name, body }) => calls.run(name, body, { nodeId: node.nodeId }),
       nodeCalled: async ({ call, body }) => calls.respond(call, body),
     }
   }

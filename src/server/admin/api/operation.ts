@@ -1,3 +1,5 @@
+import { NodeCallError } from '../../calls/node-calls.ts'
+import { type RecordErrorCode, RecordError } from '../../records/record-set.ts'
 import type { EventStream } from './event-stream.ts'
 import type { Members, MembersOf, Schema } from './schema.ts'
 
@@ -111,7 +113,13 @@ export function operation<Source, Result, Params extends Members, Query extends 
     ...described,
     bind: (source) => ({
       ...described,
-      respond: (request) => facts.respond(source, request as ApiRequest<Params, Query, Body>),
+      respond: async (request) => {
+        try {
+          return await facts.respond(source, request as ApiRequest<Params, Query, Body>)
+        } catch (error) {
+          return refusalOf(error)
+        }
+      },
       stream: () => undefined,
     }),
   }
@@ -131,4 +139,19 @@ export function eventOperation<Source, Event, Params extends Members, Query exte
         facts.stream(source, request as ApiRequest<Params, Query, undefined>, events),
     }),
   }
+}
+
+const RECORD_STATUS = {
+  'invalid-key': 400,
+  'too-large': 413,
+  'too-many': 507,
+  'needs-secret': 409,
+} as const satisfies Record<RecordErrorCode, number>
+
+/** The response to a write or a call that failed. Any other error is thrown again. */
+function refusalOf(error: unknown): ApiError {
+  if (error instanceof RecordError) return new ApiError(RECORD_STATUS[error.code], error.message)
+  if (!(error instanceof NodeCallError)) throw error
+  // `failed`: the node has responded that it cannot.
+  return new ApiError(error.code === 'failed' ? 409 : 502, error.message)
 }

@@ -58,6 +58,11 @@ export function time(description: string): Schema<string> {
   return { json: { type: 'string', format: 'date-time', description } }
 }
 
+/** The value of a `time`, from milliseconds since 1970. */
+export function timeText(timeMs: number): string {
+  return new Date(timeMs).toISOString()
+}
+
 export function integer(description: string, bounds: Bounds = {}): Schema<number> {
   return { json: { type: 'integer', description, ...bounds } }
 }

@@ -1,13 +1,14 @@
 import type { ClusterTable, ClusterTableWatcher } from '../../../cluster/cluster-table.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
+import type { Caller } from '../../calls/call.ts'
+import { listHandler } from '../../calls/peer-pages.ts'
 import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
 import { ClusterChanges, type Report, type Subject, type SubjectState } from './cluster-changes.ts'
 import { eventId, type EventBus } from '../../events/event-bus.ts'
 import type { NewEvent, PikoEvent } from '../../events/event.ts'
-import { knownReports, offerReports } from './known-reports.ts'
+import { knownReports, REPORTS_CALL } from './known-reports.ts'
 import type { NodeOrder } from '../../calls/node-order.ts'
-import type { NodeCaller } from '../../calls/peer-feed.ts'
 
 /** How often changes are looked at that are not events yet. */
 const TICK_MS = 500
@@ -15,7 +16,7 @@ const TICK_MS = 500
 export interface ClusterEventsOptions {
   readonly table: ClusterTable
   readonly bus: EventBus
-  readonly calls: NodeCaller
+  readonly calls: Caller
   readonly order: NodeOrder
   /** How long an endpoint must be without upstreams before it is reported as offline. */
   readonly settleMs: number
@@ -23,13 +24,16 @@ export interface ClusterEventsOptions {
 
 /** Reports the nodes and endpoints that come and go, from the routing table to the event bus. */
 export class ClusterEvents implements ClusterTableWatcher {
+  readonly handler = listHandler(REPORTS_CALL, () =>
+    this.changes.hasBegun ? this.changes.reports() : undefined,
+  )
   private readonly options: ClusterEventsOptions
   private readonly changes: ClusterChanges
   private readonly timer: NodeJS.Timeout
 
   constructor(options: ClusterEventsOptions) {
     this.options = options
-    const { table, bus, calls, order, settleMs } = options
+    const { table, bus, order, settleMs } = options
     this.changes = new ClusterChanges({
       settleMs,
       rank: () => order.rank,
@@ -44,7 +48,6 @@ export class ClusterEvents implements ClusterTableWatcher {
       const report = event.nodeId === bus.nodeId ? undefined : reportOf(event)
       if (report !== undefined) this.changes.heard(report, performance.now())
     })
-    offerReports(calls, () => (this.changes.hasBegun ? this.changes.reports() : undefined))
   }
 
   /** Begins to report when this node knows what the others have reported. */
@@ -52,7 +55,7 @@ export class ClusterEvents implements ClusterTableWatcher {
     const { table, order, calls } = this.options
     const reports = await knownReports({
       calls,
-      peers: () => order.peers().map(({ id }) => id),
+      peers: () => order.peers(),
       hasOthers: () => table.stayingCount > 1,
       isOldest: () => order.rank === 0,
     })

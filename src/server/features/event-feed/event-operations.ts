@@ -42,8 +42,8 @@ export interface EventStart {
   readonly after: string | undefined
 }
 
-export interface EventSource {
-  readonly events: {
+export interface EventFeedSource {
+  readonly view: {
     /** The last events that match, oldest first. */
     recent(search: EventSearch, limit: number): readonly EventDocument[]
     /** Sends events until the stream closes. */
@@ -77,8 +77,8 @@ const followEvents = eventOperation({
     }),
   },
   event,
-  stream({ events: source }: EventSource, { query: { last, ...search } }, stream) {
-    void source.follow(search, { last, after: stream.lastEventId }, stream)
+  stream({ view }: EventFeedSource, { query: { last, ...search } }, stream) {
+    void view.follow(search, { last, after: stream.lastEventId }, stream)
     return undefined
   },
 })
@@ -95,8 +95,8 @@ const listEvents = operation({
     limit: integer('How many events at most.', { minimum: 1, maximum: EVENTS_MAX, default: 100 }),
   },
   response: object('Events', 'Events, the oldest first.', { events: list('The events.', event) }),
-  respond: ({ events: source }: EventSource, { query: { limit, ...search } }) => ({
-    events: source.recent(search, limit),
+  respond: ({ view }: EventFeedSource, { query: { limit, ...search } }) => ({
+    events: view.recent(search, limit),
   }),
 })
 

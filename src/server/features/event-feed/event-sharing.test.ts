@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
+import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { EventBus } from '../../events/event-bus.ts'
 import { EventLog } from './event-log.ts'
 import { EventSharing } from './event-sharing.ts'
 
 /** Two nodes whose calls arrive at once, and the events that each has heard. */
 function twoNodes() {
-  const handlers = new Map<string, (body: unknown) => unknown>()
+  const calls = new FakeCalls()
   const nodes = ['n1', 'n2'].map((id, index) => {
     const bus = new EventBus(id)
     const log = new EventLog(id)
@@ -13,18 +14,14 @@ function twoNodes() {
     const sharing = new EventSharing({
       bus,
       log,
-      calls: {
-        handle: (name, handler) => void handlers.set(`${id} ${name}`, handler),
-        call: async (nodeId, name, body) =>
-          Promise.resolve(handlers.get(`${nodeId} ${name}`)?.(JSON.parse(JSON.stringify(body)))),
-      },
-      peers: () => [index === 0 ? 'n2' : 'n1'],
-      mayReturn: () => true,
+      calls: calls.from(id),
+      order: { peers: () => [index === 0 ? 'n2' : 'n1'], mayReturn: () => true },
     })
+    calls.handle(id, ...sharing.handlers)
     bus.subscribe(({ type, subject, nodeId }) => heard.push(`${nodeId}: ${type} ${subject}`))
     return { bus, log, heard, sharing }
   })
-  return { first: nodes[0]!, second: nodes[1]!, handlers }
+  return { first: nodes[0]!, second: nodes[1]! }
 }
 
 test('EventSharing: events from before the start are sent at the start', () => {
@@ -47,8 +44,10 @@ test('EventSharing: each node hears the events of all, once', () => {
   expect(first.heard.length).toBe(2)
 })
 
-test('EventSharing: what is no event, or one of a later build, is ignored', () => {
-  const { first, handlers } = twoNodes()
+test('EventSharing: what is no event, or one of a later build, is ignored', async () => {
+  const { first } = twoNodes()
+  const receive = (messages: unknown[]) =>
+    first.sharing.handlers[0]?.run(messages, { nodeId: 'n2' })
   const event = first.bus.emit({ type: 'node.left', subject: 'n3' })
   const malformed = [
     null,
@@ -58,9 +57,9 @@ test('EventSharing: what is no event, or one of a later build, is ignored', () =
     { ...event, id: 'b', timeMs: 'now' },
     { ...event, id: 'c', data: [] },
   ]
-  handlers.get('n1 events')?.(malformed)
+  await receive(malformed)
   expect(first.heard.length).toBe(1)
-  handlers.get('n1 events')?.([{ ...event, id: 'd', more: 1 }])
+  await receive([{ ...event, id: 'd', more: 1 }])
   expect(first.heard.length).toBe(2)
 })
 

@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { FakeCalls } from '../../../../test/support/fake-calls.ts'
+import { listHandler } from '../../calls/peer-pages.ts'
 import type { Report } from './cluster-changes.ts'
-import { knownReports, offerReports } from './known-reports.ts'
+import { knownReports, REPORTS_CALL } from './known-reports.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
-
-type Handler = (body: unknown) => unknown
 
 /** Other nodes: what each has reported, undefined while it starts, 'old' for an older build. */
 class World {
@@ -18,25 +18,21 @@ class World {
 
   /** What a node that starts learns. */
   async learns(): Promise<readonly Report[] | undefined> {
+    const calls = new FakeCalls()
+    for (const id of Object.keys(this.others)) {
+      calls.handle(
+        id,
+        listHandler(REPORTS_CALL, () => this.others[id] as Report[] | undefined),
+      )
+    }
     const learned = knownReports({
-      calls: {
-        handle() {},
-        call: async (nodeId, _, body) => Promise.resolve(this.handlerOf(nodeId)(body)),
-      },
+      calls: calls.from('new'),
       peers: () => Object.keys(this.others).filter((id) => this.others[id] !== 'old'),
       hasOthers: () => Object.keys(this.others).length > 0,
       isOldest: () => this.isOldest,
     })
     await vi.advanceTimersByTimeAsync(11_000)
     return learned
-  }
-
-  private handlerOf(nodeId: string): Handler {
-    const found: Handler[] = []
-    offerReports({ handle: (_, run) => found.push(run), call: async () => undefined }, () => {
-      return this.others[nodeId] as readonly Report[] | undefined
-    })
-    return found[0] as Handler
   }
 }
 

@@ -1,21 +1,17 @@
+import type { Caller } from '../../calls/call.ts'
 import type { Report } from './cluster-changes.ts'
-import type { NodeCaller } from '../../calls/peer-feed.ts'
-import { offerPages, readPages } from '../../calls/peer-pages.ts'
+import { defineListCall, readList } from '../../calls/peer-pages.ts'
 
-const CALL = 'event-reports'
+/** Asks for the last report of each subject. A node that starts has no such list. */
+export const REPORTS_CALL = defineListCall('event-reports')
 
 const RETRY_MS = 500
 
 /** How long a node that starts asks the others, before it goes on without them. */
 const PATIENCE_MS = 10_000
 
-/** Responds to nodes that start with what was reported so far; undefined while this one starts. */
-export function offerReports(calls: NodeCaller, reports: () => Iterable<Report> | undefined): void {
-  offerPages(calls, CALL, reports)
-}
-
 export interface KnownReportsOptions {
-  readonly calls: NodeCaller
+  readonly calls: Caller
   /** Ids of the other live nodes that take calls, the oldest first. */
   readonly peers: () => readonly string[]
   /** Whether any other node is live. */
@@ -40,10 +36,8 @@ export async function knownReports(
     if (!hasOthers()) return []
     let areAllStarting = true
     for (const nodeId of peers()) {
-      const reports = await readPages<Report>(calls, nodeId, { call: CALL, of: '' }).catch(
-        () => null,
-      )
-      if (reports !== undefined && reports !== null) return reports
+      const reports = await readList(calls, nodeId, REPORTS_CALL).catch(() => null)
+      if (reports !== undefined && reports !== null) return reports as readonly Report[]
       areAllStarting &&= reports === undefined
     }
     if (areAllStarting && peers().length > 0 && isOldest()) return []

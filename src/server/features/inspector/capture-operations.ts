@@ -1,6 +1,10 @@
 import { parseDuration } from '../../../std/duration.ts'
-import { durable } from '../blocks/block-operations.ts'
-import type { EndpointName } from '../presence/endpoint-operations.ts'
+import {
+  missingNode,
+  durable,
+  type EndpointName,
+  ENDPOINT_PARAMETERS,
+} from '../../admin/api/members.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import { requestMembers } from './request-operations.ts'
 import {
@@ -13,7 +17,6 @@ import {
   time,
   type ValueOf,
 } from '../../admin/api/schema.ts'
-import { missingNode } from '../presence/tunnel-operations.ts'
 
 const members = {
   endpoint_id: text('The endpoint.'),
@@ -64,19 +67,14 @@ export type DeletedCaptureDocument = ValueOf<typeof deleted>
 
 /** An endpoint without a capture gives undefined. */
 export interface CaptureSource {
-  readonly captures: {
-    list(): CapturesDocument
-    start(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError>
-    stop(name: EndpointName): Promise<CaptureDocument | ApiError | undefined>
-    delete(name: EndpointName): Promise<DeletedCaptureDocument | ApiError | undefined>
-    read(name: EndpointName, cursor?: string): Promise<CapturedRequestsDocument | undefined>
-  }
+  list(): CapturesDocument
+  begin(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError>
+  stop(name: EndpointName): Promise<CaptureDocument | undefined>
+  delete(name: EndpointName): Promise<DeletedCaptureDocument | undefined>
+  read(name: EndpointName, cursor?: string): Promise<CapturedRequestsDocument | undefined>
 }
 
 const DURATION_MAX_MS = 300_000
-
-const params = { id: text('The name of the endpoint.', { maxLength: 255 }) }
-const query = { tenant: text('Its tenant.', { default: '' }) }
 
 const listCaptures = operation({
   id: 'listCaptures',
@@ -85,7 +83,7 @@ const listCaptures = operation({
   scope: 'local',
   summary: 'The captures of requests.',
   response: captures,
-  respond: ({ captures: source }: CaptureSource) => source.list(),
+  respond: (source: CaptureSource) => source.list(),
 })
 
 const startCapture = operation({
@@ -99,22 +97,18 @@ const startCapture = operation({
     'when it begins: with its header fields, except the values of those that carry credentials, ' +
     'and with the first 4 KiB of bodies where `admin.inspector.bodies` is set. It takes the ' +
     'place of an earlier capture of the endpoint that is over.',
-  params,
-  query,
+  ...ENDPOINT_PARAMETERS,
   body: object('CaptureRequest', 'For how long.', {
     for: optional(text('For how long, at most `5m`; `1m` by default.')),
   }),
   auditFields: ({ for: duration = '1m' }) => ({ duration }),
   response: capture,
-  respond: async (
-    { captures: source }: CaptureSource,
-    { params: { id }, query: { tenant }, body: asked },
-  ) => {
+  respond: async (source: CaptureSource, { params: { id }, query: { tenant }, body: asked }) => {
     const durationMs = parseDuration(asked.for ?? '1m')
     if (durationMs === undefined || durationMs <= 0 || durationMs > DURATION_MAX_MS) {
       return new ApiError(400, 'for must be a duration above 0 of at most 5m: 1m')
     }
-    return source.start({ id, tenant }, durationMs)
+    return source.begin({ id, tenant }, durationMs)
   },
 })
 
@@ -124,10 +118,9 @@ const stopCapture = operation({
   path: '/endpoints/{id}/capture/stop',
   scope: 'write',
   summary: 'Ends a capture before its time; its requests stay.',
-  params,
-  query,
+  ...ENDPOINT_PARAMETERS,
   response: capture,
-  respond: async ({ captures: source }: CaptureSource, { params: { id }, query: { tenant } }) =>
+  respond: async (source: CaptureSource, { params: { id }, query: { tenant } }) =>
     (await source.stop({ id, tenant })) ?? noCapture(id),
 })
 
@@ -137,10 +130,9 @@ const deleteCapture = operation({
   path: '/endpoints/{id}/capture',
   scope: 'write',
   summary: 'Deletes a capture with its requests, also one that is running.',
-  params,
-  query,
+  ...ENDPOINT_PARAMETERS,
   response: deleted,
-  respond: async ({ captures: source }: CaptureSource, { params: { id }, query: { tenant } }) =>
+  respond: async (source: CaptureSource, { params: { id }, query: { tenant } }) =>
     (await source.delete({ id, tenant })) ?? noCapture(id),
 })
 
@@ -153,13 +145,14 @@ const readCapture = operation({
   description:
     'Each node keeps its latest requests in memory, up to 5,000 or 8 MiB of them, for an hour ' +
     'after the end of the capture.',
-  params,
-  query: { ...query, cursor: optional(text('`next` or `latest` of an earlier response.')) },
+  params: ENDPOINT_PARAMETERS.params,
+  query: {
+    ...ENDPOINT_PARAMETERS.query,
+    cursor: optional(text('`next` or `latest` of an earlier response.')),
+  },
   response: capturedRequests,
-  respond: async (
-    { captures: source }: CaptureSource,
-    { params: { id }, query: { tenant, cursor } },
-  ) => (await source.read({ id, tenant }, cursor)) ?? noCapture(id),
+  respond: async (source: CaptureSource, { params: { id }, query: { tenant, cursor } }) =>
+    (await source.read({ id, tenant }, cursor)) ?? noCapture(id),
 })
 
 function noCapture(id: string): ApiError {

@@ -1,25 +1,46 @@
 import { randomUUID } from 'node:crypto'
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
-import type {
-  CaptureDocument,
-  CapturedRequestsDocument,
-  CapturesDocument,
-  DeletedCaptureDocument,
+import { asRouteKey } from '../../../cluster/route-key.ts'
+import { shaped } from '../../../std/shape.ts'
+import { type EndpointName, endpointError } from '../../admin/api/members.ts'
+import { timeText } from '../../admin/api/schema.ts'
+import { defineCall, handler } from '../../calls/call.ts'
+import { defineRecordKind, recordHandler, type LiveRecord } from '../../records/record-kind.ts'
+import { type NodeServices, defineFeature } from '../feature.ts'
+import {
+  type CaptureDocument,
+  type CapturedRequestsDocument,
+  type CapturesDocument,
+  type DeletedCaptureDocument,
+  type CaptureSource,
+  CAPTURE_OPERATIONS,
 } from './capture-operations.ts'
-import type { EndpointName } from '../presence/endpoint-operations.ts'
 import { ApiError } from '../../admin/api/operation.ts'
-import { gather, reachableIds, type PresenceCalls } from '../../calls/gather.ts'
-import type { EndpointKeys } from '../../admin/api/endpoint-keys.ts'
-import type { RecordStore } from '../../records/record-store.ts'
-import type { SharedRecord } from '../../records/record.ts'
-import { writeRecord } from '../../admin/api/write-record.ts'
+import { gather, reachableIds } from '../../calls/gather.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
-import { cursorOf, readCursor, type CaptureCursor } from './capture-cursor.ts'
-import type { CapturePart } from './capture-log.ts'
-import type { CaptureRecorder } from './capture-recorder.ts'
+import { type CapturePart, joinParts } from './capture-log.ts'
+import { CaptureRecorder } from './capture-recorder.ts'
 
-const READ_CALL = 'captured-requests'
+/** The capture of an endpoint, under its route key. Times are in milliseconds since 1970. */
+interface Terms {
+  readonly id: string
+  readonly sinceMs: number
+  readonly untilMs: number
+}
+
+const CAPTURE = defineRecordKind<Terms>({
+  name: 'capture',
+  parse: shaped({ id: 'text', sinceMs: 'integer', untilMs: 'integer' }),
+  budget: 10_000,
+})
+
+/** `after` has the number of the last request that the reader has, by the id of its log. */
+const READ_CALL = defineCall({
+  name: 'captured-requests',
+  parse: shaped({ routeKey: 'text', captureId: 'text', after: 'object' }),
+  // Requests are private: strangers that reach the gossip port must not read them.
+  needsSecret: true,
+  merge: (results: readonly CapturePart[][]) => joinParts(results.flat()),
+})
 
 /** How long requests are kept after the end of their capture. */
 const KEPT_MS = 3_600_000
@@ -27,56 +48,49 @@ const KEPT_MS = 3_600_000
 /** Each may fill its part of the memory of every process. */
 const CAPTURES_MAX = 4
 
-interface ReadQuestion {
-  readonly routeKey: RouteKey
-  readonly captureId: string
-  readonly after: CaptureCursor
-}
-
-export interface EndpointCapturesOptions {
-  readonly records: RecordStore
-  readonly table: ClusterTable
-  readonly calls: PresenceCalls
-  readonly keys: EndpointKeys
-  /** The requests of this process. */
-  readonly recorder: CaptureRecorder
-  /** Whether this node records bodies. */
-  readonly bodies: boolean
-}
-
 /**
  * Operators capture the requests of an endpoint: a shared record tells all nodes, also those that
  * join later, until when. Each node keeps what it records, and is asked for it.
  */
-export class EndpointCaptures {
-  private readonly options: EndpointCapturesOptions
+class EndpointCaptures implements CaptureSource {
+  readonly handlers = [
+    handler(READ_CALL, ({ routeKey, captureId, after }) => {
+      const log = this.watcher.logOf(asRouteKey(routeKey), captureId)
+      return log === undefined ? [] : [log.page(Number(after[log.id] ?? 0))]
+    }),
+  ]
+  readonly recordHandlers = [
+    recordHandler(CAPTURE, (key, record) => {
+      if (record === undefined) return this.watcher.delete(asRouteKey(key))
+      const terms = { ...record.value, keptUntilMs: record.expiresAtMs ?? 0 }
+      return this.watcher.set(asRouteKey(key), terms)
+    }),
+  ]
+  /** Has the requests of this process. */
+  readonly watcher: CaptureRecorder
+  private readonly node: NodeServices
 
-  constructor(options: EndpointCapturesOptions) {
-    const { records, calls, recorder } = options
-    this.options = options
-    records.onChange((kind, key) => {
-      if (kind === 'capture') this.enforce(asRouteKey(key))
+  constructor(node: NodeServices) {
+    const { nodeId, config, tenants } = node
+    this.node = node
+    this.watcher = new CaptureRecorder({
+      nodeId,
+      bodies: config.admin.inspector.bodies,
+      tenantNamespaces: tenants.hasNamespaces,
     })
-    const read = (body: unknown): CapturePart[] => {
-      const { routeKey, captureId, after } = body as ReadQuestion
-      const log = recorder.logOf(routeKey, captureId)
-      return log === undefined ? [] : [log.page(after[log.id] ?? 0)]
-    }
-    // Requests are private: strangers that reach the gossip port must not read them.
-    calls.handle(READ_CALL, read, { needsSecret: true })
   }
 
   list(): CapturesDocument {
-    return { captures: this.options.records.list('capture').map(documentOf) }
+    return { captures: this.node.records.list(CAPTURE).map(documentOf) }
   }
 
-  async start(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError> {
-    const { records, keys } = this.options
-    const error = keys.errorOf(name)
+  async begin(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError> {
+    const { tenants } = this.node
+    const error = endpointError(tenants, name.tenant, name.id)
     if (error !== undefined) return error
-    const routeKey = keys.of(name)
+    const routeKey = tenants.routeKeyOf(name.tenant, name.id)
     const others = this.list().captures
-    const known = records.get('capture', routeKey)
+    const known = this.find(name)
     if (known !== undefined && documentOf(known).running) {
       return new ApiError(409, 'the endpoint is being captured; stop that capture first')
     }
@@ -88,26 +102,24 @@ export class EndpointCaptures {
     return this.write(routeKey, { id: randomUUID(), sinceMs, untilMs: sinceMs + durationMs })
   }
 
-  async stop(name: EndpointName): Promise<CaptureDocument | ApiError | undefined> {
+  async stop(name: EndpointName): Promise<CaptureDocument | undefined> {
     const known = this.find(name)
     if (known === undefined || !documentOf(known).running) return known && documentOf(known)
-    return this.write(asRouteKey(known.key), { ...termsOf(known), untilMs: Date.now() })
+    return this.write(known.key, { ...known.value, untilMs: Date.now() })
   }
 
-  async delete(name: EndpointName): Promise<DeletedCaptureDocument | ApiError | undefined> {
-    const { records } = this.options
+  async delete(name: EndpointName): Promise<DeletedCaptureDocument | undefined> {
     const known = this.find(name)
-    return known && writeRecord(records, () => records.delete('capture', known.key))
+    return known && this.node.records.delete(CAPTURE, known.key)
   }
 
   async read(name: EndpointName, cursor?: string): Promise<CapturedRequestsDocument | undefined> {
     const known = this.find(name)
     if (known === undefined) return undefined
-    const { table, calls, bodies } = this.options
+    const { table, calls, config } = this.node
     const after = readCursor(cursor)
-    const question = { routeKey: known.key, captureId: termsOf(known).id, after }
-    const call = { name: READ_CALL, body: question }
-    const { results, missing } = await gather<CapturePart[]>(calls, reachableIds(table), call)
+    const question = { routeKey: known.key, captureId: known.value.id, after }
+    const { results, missing } = await gather(calls, reachableIds(table), READ_CALL, question)
     const parts = results.flat()
     const latest = cursorOf({
       ...after,
@@ -115,7 +127,7 @@ export class EndpointCaptures {
     })
     return {
       ...documentOf(known),
-      bodies,
+      bodies: config.admin.inspector.bodies,
       requests: parts
         .flatMap(({ requests }) => requests)
         .sort((a, b) => a.time.localeCompare(b.time)),
@@ -127,53 +139,49 @@ export class EndpointCaptures {
     }
   }
 
-  private find(name: EndpointName): SharedRecord | undefined {
-    const { records, keys } = this.options
-    return records.get('capture', keys.of(name))
+  private find({ tenant, id }: EndpointName): LiveRecord<Terms> | undefined {
+    const { records, tenants } = this.node
+    return records.get(CAPTURE, tenants.routeKeyOf(tenant, id))
   }
 
-  private async write(routeKey: RouteKey, terms: Terms): Promise<CaptureDocument | ApiError> {
-    const { records } = this.options
-    const expiresAtMs = terms.untilMs + KEPT_MS
-    const value = { ...terms }
-    const written = await writeRecord(records, () =>
-      records.put('capture', routeKey, value, { expiresAtMs }),
-    )
-    if (written instanceof ApiError) return written
-    return documentOf({ key: routeKey, value, expiresAtMs })
-  }
-
-  private enforce(routeKey: RouteKey): void {
-    const { records, recorder } = this.options
-    const record = records.get('capture', routeKey)
-    if (record === undefined) return recorder.delete(routeKey)
-    return recorder.set(routeKey, { ...termsOf(record), keptUntilMs: record.expiresAtMs ?? 0 })
+  private async write(key: string, value: Terms): Promise<CaptureDocument> {
+    const expiresAtMs = value.untilMs + KEPT_MS
+    await this.node.records.put(CAPTURE, key, value, expiresAtMs)
+    return documentOf({ key, value, expiresAtMs })
   }
 }
 
-interface Terms {
-  readonly id: string
-  readonly sinceMs: number
-  readonly untilMs: number
-}
+export const captures = defineFeature({
+  operations: CAPTURE_OPERATIONS,
+  build: (node) => new EndpointCaptures(node),
+})
 
-function termsOf({ value = {} }: Pick<SharedRecord, 'value'>): Terms {
-  return {
-    id: String(value['id']),
-    sinceMs: Number(value['sinceMs']),
-    untilMs: Number(value['untilMs']),
-  }
-}
-
-function documentOf(record: Pick<SharedRecord, 'key' | 'value' | 'expiresAtMs'>): CaptureDocument {
-  const { endpointId, tenantId } = splitRouteKey(asRouteKey(record.key))
-  const { sinceMs, untilMs } = termsOf(record)
+function documentOf({ key, value, expiresAtMs = 0 }: LiveRecord<Terms>): CaptureDocument {
+  const { endpointId, tenantId } = splitRouteKey(asRouteKey(key))
   return {
     endpoint_id: endpointId,
     tenant_id: tenantId,
-    since: new Date(sinceMs).toISOString(),
-    until: new Date(untilMs).toISOString(),
-    running: Date.now() < untilMs,
-    kept_until: new Date(record.expiresAtMs ?? 0).toISOString(),
+    since: timeText(value.sinceMs),
+    until: timeText(value.untilMs),
+    running: Date.now() < value.untilMs,
+    kept_until: timeText(expiresAtMs),
+  }
+}
+
+/** The number of the last request that a client has, by the id of its log. */
+type CaptureCursor = Readonly<Record<string, number>>
+
+function cursorOf(cursor: CaptureCursor): string {
+  return Buffer.from(JSON.stringify(cursor)).toString('base64url')
+}
+
+/** A text that is no cursor begins at the start. */
+function readCursor(text = ''): CaptureCursor {
+  try {
+    const parsed: unknown = JSON.parse(Buffer.from(text, 'base64url').toString())
+    const entries = Object.entries(parsed as object)
+    return Object.fromEntries(entries.filter(([, number]) => Number.isSafeInteger(number)))
+  } catch {
+    return {}
   }
 }

@@ -1,11 +1,30 @@
 import { randomUUID } from 'node:crypto'
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
+import { shaped } from '../../../std/shape.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
-import type { RequestFilter, RequestsDocument } from './request-operations.ts'
-import { gather, reachableIds, type PresenceCalls } from '../../calls/gather.ts'
-import { SHOWN_PER_SECOND, type RequestTap, type SeenRequests } from './request-tap.ts'
+import { defineCall, handler } from '../../calls/call.ts'
+import { type NodeServices, defineFeature } from '../feature.ts'
+import {
+  type RequestFilter,
+  type RequestsDocument,
+  type RequestSource,
+  REQUEST_OPERATIONS,
+} from './request-operations.ts'
+import { gather, reachableIds } from '../../calls/gather.ts'
+import { SHOWN_PER_SECOND, RequestTap, type SeenRequests } from './request-tap.ts'
 
-const REQUESTS_CALL = 'requests'
+const parseQuestion = shaped({ viewerId: 'text', filter: 'object' })
+const parseFilter = shaped({ endpoint: 'text?', tenant: 'text?', method: 'text?', status: 'text?' })
+
+const REQUESTS_CALL = defineCall<RequestQuestion, SeenRequests>({
+  name: 'requests',
+  parse: (body) => {
+    const question = parseQuestion(body)
+    return parseFilter(question?.filter) && question
+  },
+  // Requests are private: strangers that reach the gossip port must not read them.
+  needsSecret: true,
+  merge: joined,
+})
 
 /** How often the nodes are asked for new requests. */
 const POLL_MS = 1_000
@@ -16,25 +35,20 @@ interface RequestQuestion {
   readonly filter: RequestFilter
 }
 
-export interface RequestFeedOptions {
-  readonly table: ClusterTable
-  readonly calls: PresenceCalls
-  /** The requests of this node. */
-  readonly tap: RequestTap
-}
-
 /** Shows the requests of all nodes as they end: it asks each node for those that are new. */
-export class RequestFeed {
-  private readonly options: RequestFeedOptions
+class RequestFeed implements RequestSource {
+  readonly handlers = [
+    handler(REQUESTS_CALL, ({ viewerId, filter }) =>
+      this.watcher.take(viewerId, filter, performance.now()),
+    ),
+  ]
+  /** Has the requests of this process. */
+  readonly watcher: RequestTap
+  private readonly node: NodeServices
 
-  constructor(options: RequestFeedOptions) {
-    this.options = options
-    const take = (body: unknown): SeenRequests => {
-      const { viewerId, filter } = body as RequestQuestion
-      return options.tap.take(viewerId, filter, performance.now())
-    }
-    // Requests are private: strangers that reach the gossip port must not read them.
-    options.calls.handle(REQUESTS_CALL, take, { needsSecret: true })
+  constructor(node: NodeServices) {
+    this.node = node
+    this.watcher = new RequestTap(node.nodeId)
   }
 
   watch(filter: RequestFilter, events: EventStream<RequestsDocument>): void {
@@ -54,17 +68,26 @@ export class RequestFeed {
   }
 
   private async ask(question: RequestQuestion): Promise<RequestsDocument> {
-    const { table, calls } = this.options
-    const call = { name: REQUESTS_CALL, body: question }
-    const { results, missing } = await gather<SeenRequests>(calls, reachableIds(table), call)
-    const requests = results
-      .flatMap((seen) => seen.requests)
-      .sort((a, b) => (a.time < b.time ? -1 : 1))
-    const skipped = results.reduce((sum, seen) => sum + seen.skipped, 0)
+    const { table, calls } = this.node
+    const { results, missing } = await gather(calls, reachableIds(table), REQUESTS_CALL, question)
+    const { requests: seen, skipped } = joined(results)
+    const requests = seen.toSorted((a, b) => (a.time < b.time ? -1 : 1))
     return {
       requests: requests.slice(0, SHOWN_PER_SECOND),
       skipped: skipped + Math.max(0, requests.length - SHOWN_PER_SECOND),
       missing_nodes: missing,
     }
+  }
+}
+
+export const requestFeed = defineFeature({
+  operations: REQUEST_OPERATIONS,
+  build: (node) => new RequestFeed(node),
+})
+
+function joined(parts: readonly SeenRequests[]): SeenRequests {
+  return {
+    requests: parts.flatMap(({ requests }) => requests),
+    skipped: parts.reduce((sum, { skipped }) => sum + skipped, 0),
   }
 }

@@ -1,4 +1,5 @@
 import type { EventStream } from '../../admin/api/event-stream.ts'
+import { missingNode } from '../../admin/api/members.ts'
 import { eventOperation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -11,7 +12,6 @@ import {
   time,
   type ValueOf,
 } from '../../admin/api/schema.ts'
-import { missingNode } from '../presence/tunnel-operations.ts'
 
 const headers = table(
   'Some of the header fields; values that carry credentials are never shown.',
@@ -63,10 +63,8 @@ export interface RequestFilter {
 }
 
 export interface RequestSource {
-  readonly requests: {
-    /** Sends requests as they end, until the stream closes. */
-    watch(filter: RequestFilter, events: EventStream<RequestsDocument>): void
-  }
+  /** Sends requests as they end, until the stream closes. */
+  watch(filter: RequestFilter, events: EventStream<RequestsDocument>): void
 }
 
 const watchRequests = eventOperation({
@@ -88,7 +86,7 @@ const watchRequests = eventOperation({
     ),
   },
   event: requests,
-  stream: ({ requests: source }: RequestSource, { query }, events) => {
+  stream: (source: RequestSource, { query }, events) => {
     source.watch(query, events)
     return undefined
   },

@@ -1,26 +1,19 @@
-import type { Authentication } from '../../../auth/authentication.ts'
-import type { NodeLimitsDocument } from './limit-operations.ts'
-import type { NodeLimits } from '../../limits/node-limits.ts'
-import type { PortTls } from '../../certificates/port-tls.ts'
-import type { TenantQuotas } from '../../tenants/quotas.ts'
+import { timeText } from '../../admin/api/schema.ts'
+import type { NodeServices } from '../feature.ts'
+import type { NodeLimitsDocument } from './limit-documents.ts'
 
 type Port = NodeLimitsDocument['bans'][number]['port']
 
-interface ReportedParts {
-  readonly limits: Pick<NodeLimits, 'totals' | 'bans'>
-  readonly quotas: Pick<TenantQuotas, 'usage'>
-  readonly tls: Pick<PortTls, 'expiries'>
-  readonly authentication: Pick<Authentication, 'refusals' | 'keySets'>
-}
-
-/** What this node refuses and what it has left, for the API. */
+/** The refusals of this process, and what it has left. */
 export function limitReport({
+  nodeId,
   limits,
   quotas,
   tls,
   authentication,
-}: ReportedParts): Omit<NodeLimitsDocument, 'node_id'> {
+}: NodeServices): NodeLimitsDocument {
   return {
+    node_id: nodeId,
     exceeded: limits.totals(),
     refusals: Array.from(authentication.refusals.entries(), ({ labels, member }) => ({
       port: labels['port'] as Port,
@@ -51,6 +44,49 @@ function quotaOf({ used, limit }: { readonly used: number; readonly limit: numbe
   return limit === 0 ? { used } : { used, limit }
 }
 
-function timeText(timeMs: number): string {
-  return new Date(timeMs).toISOString()
+/** The report of a node, from those of its processes. */
+export function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocument {
+  const [own, ...others] = documents as readonly [NodeLimitsDocument, ...NodeLimitsDocument[]]
+  return {
+    ...own,
+    exceeded: summed(
+      documents.flatMap(({ exceeded }) => exceeded),
+      ({ limit }) => limit,
+    ),
+    refusals: summed(
+      documents.flatMap(({ refusals }) => refusals),
+      ({ port, reason }) => `${port} ${reason}`,
+    ),
+    bans: [
+      ...new Map(
+        documents.flatMap(({ bans }) => bans).map((ban) => [`${ban.port} ${ban.address}`, ban]),
+      ).values(),
+    ],
+    tenants: own.tenants.map((tenant) => {
+      const parts = others.flatMap(({ tenants }) => tenants.filter(({ id }) => id === tenant.id))
+      const used = (quota: 'endpoints' | 'connections' | 'requests') => ({
+        ...tenant[quota],
+        used: parts.reduce((sum, part) => sum + part[quota].used, tenant[quota].used),
+      })
+      const [endpoints, connections, requests] = [
+        used('endpoints'),
+        used('connections'),
+        used('requests'),
+      ]
+      return { id: tenant.id, endpoints, connections, requests }
+    }),
+  }
+}
+
+/** Adds the totals of items with the same key. */
+function summed<Item extends { readonly total: number }>(
+  items: readonly Item[],
+  keyOf: (item: Item) => string,
+): Item[] {
+  const byKey = new Map<string, Item>()
+  for (const item of items) {
+    const total = item.total + (byKey.get(keyOf(item))?.total ?? 0)
+    byKey.set(keyOf(item), { ...item, total })
+  }
+  return [...byKey.values()]
 }

@@ -78,13 +78,11 @@ export type ClusterDocument = ValueOf<typeof clusterSummary>
 
 /** The cluster as the API shows it. */
 export interface ClusterSource {
-  readonly cluster: {
-    summary(): Promise<ClusterDocument>
-    /** All known nodes, the responding one first. */
-    nodes(): Promise<readonly NodeDocument[]>
-    /** Undefined for an unknown id; `local` is the responding node. */
-    node(id: string): Promise<NodeDocument | undefined>
-  }
+  summary(): Promise<ClusterDocument>
+  /** All known nodes, the responding one first. */
+  nodes(): Promise<readonly NodeDocument[]>
+  /** Undefined for an unknown id; `local` is the responding node. */
+  node(id: string): Promise<NodeDocument | undefined>
 }
 
 const getCluster = operation({
@@ -94,7 +92,7 @@ const getCluster = operation({
   scope: 'read',
   summary: 'The cluster in numbers.',
   response: clusterSummary,
-  respond: async ({ cluster }: ClusterSource) => cluster.summary(),
+  respond: async (cluster: ClusterSource) => cluster.summary(),
 })
 
 const listNodes = operation({
@@ -109,7 +107,7 @@ const listNodes = operation({
   response: object('Nodes', 'The nodes that the responding node knows, itself first.', {
     nodes: list('The nodes.', node),
   }),
-  respond: async ({ cluster }: ClusterSource) => ({ nodes: await cluster.nodes() }),
+  respond: async (cluster: ClusterSource) => ({ nodes: await cluster.nodes() }),
 })
 
 const getNode = operation({
@@ -120,7 +118,7 @@ const getNode = operation({
   summary: 'One node.',
   params: { id: text('The id of a node, or `local` for the one that responds.') },
   response: node,
-  respond: async ({ cluster }: ClusterSource, { params }) =>
+  respond: async (cluster: ClusterSource, { params }) =>
     (await cluster.node(params.id)) ?? unknownNode(params.id),
 })
 

@@ -1,52 +1,45 @@
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import type { ClusterNode, NodeStatus } from '../../../cluster/node.ts'
-import { describeError } from '../../../std/errors.ts'
 import { VERSION } from '../../../std/version.ts'
-import type { ClusterDocument, NodeDocument, NodeReport } from './cluster-operations.ts'
-import type { NodeOutcome } from '../../calls/node-calls.ts'
-import type { PresenceCalls } from '../../calls/gather.ts'
+import { defineCall, noBody, handler } from '../../calls/call.ts'
+import { type NodeServices, defineFeature } from '../feature.ts'
+import {
+  type ClusterDocument,
+  type NodeDocument,
+  type NodeReport,
+  type ClusterSource,
+  CLUSTER_OPERATIONS,
+} from './cluster-operations.ts'
+import { gather, reachableIds } from '../../calls/gather.ts'
+import { NodeVitals } from './node-vitals.ts'
 
-/** The name of the call by which nodes ask each other for their reports. */
-const REPORT_CALL = 'node-report'
-
-export interface ClusterViewOptions {
-  readonly table: ClusterTable
-  readonly calls: PresenceCalls
-  /** What this node reports of itself. */
-  readonly report: () => Omit<NodeReport, 'sees'>
-}
+const REPORT_CALL = defineCall({ name: 'node-report', parse: noBody, merge: mergeReports })
 
 /**
  * The cluster for the API: the table of this node, together with what each node reports of itself.
  */
-export class ClusterView {
-  private readonly options: ClusterViewOptions
+class ClusterView implements ClusterSource {
+  readonly handlers = [handler(REPORT_CALL, () => this.report())]
+  private readonly services: NodeServices
+  private readonly vitals = new NodeVitals()
 
-  constructor(options: ClusterViewOptions) {
-    this.options = options
-    options.calls.handle(REPORT_CALL, () => ({ ...options.report(), ...this.sight() }))
+  constructor(services: NodeServices) {
+    this.services = services
   }
 
   async nodes(): Promise<NodeDocument[]> {
-    const { table, calls } = this.options
-    const [own, others] = await Promise.all([
-      this.reportOf(table.localNode.id),
-      calls.callAll(REPORT_CALL),
-    ])
-    const outcomes = new Map([own, ...others].map((outcome) => [outcome.nodeId, outcome]))
-    return Array.from(table.nodes(), (node) => documentOf(node, outcomes.get(node.id)))
+    return Promise.all(
+      Array.from(this.services.table.nodes(), async (node) => this.documentOf(node)),
+    )
   }
 
   async node(id: string): Promise<NodeDocument | undefined> {
-    const { table } = this.options
+    const { table } = this.services
     const node = id === 'local' ? table.localNode : table.node(id)
-    if (node === undefined) return undefined
-    const outcome = node.status === 'reachable' ? await this.reportOf(node.id) : undefined
-    return documentOf(node, outcome)
+    return node && this.documentOf(node)
   }
 
   async summary(): Promise<ClusterDocument> {
-    const { table } = this.options
+    const { table } = this.services
     const nodes = await this.nodes()
     const active = nodes.filter(({ status }) => status === 'active')
     const own = activeIds(this.sight())
@@ -65,35 +58,68 @@ export class ClusterView {
     }
   }
 
-  /** Asks a node, this one as well as another. */
-  private async reportOf(nodeId: string): Promise<NodeOutcome> {
-    try {
-      return { nodeId, result: await this.options.calls.call(nodeId, REPORT_CALL) }
-    } catch (error) {
-      return { nodeId, error: describeError(error) }
+  private async documentOf(node: ClusterNode): Promise<NodeDocument> {
+    const { table, calls } = this.services
+    const { results, missing } = await gather(
+      calls,
+      reachableIds(table, node.id),
+      REPORT_CALL,
+      null,
+    )
+    return {
+      id: node.id,
+      status: wordOf(node.status),
+      proxy_addr: node.proxyAddress,
+      admin_addr: node.adminAddress,
+      gossip_addr: node.gossipAddress,
+      endpoints: node.endpoints.size,
+      tunnels: sum(node.endpoints.values(), (count) => count),
+      report: results[0],
+      error: missing[0]?.error,
+    }
+  }
+
+  private report(): NodeReport {
+    const { table, upstream, proxy, router, relays } = this.services
+    return {
+      ...this.vitals.read(),
+      draining: table.localNode.isLeaving,
+      tunnels: upstream.tunnels.stayingCount,
+      requests_in_flight: proxy.requestCount,
+      streams_in_flight: upstream.tunnels.streamCount,
+      relayed_out: router.relayedCount,
+      relayed_in: relays.receivedCount,
+      ...this.sight(),
     }
   }
 
   /** The nodes that this one knows. */
   private sight(): Pick<NodeReport, 'sees'> {
-    const { table } = this.options
+    const { table } = this.services
     const sees = Array.from(table.nodes(), ({ id, status }) => [id, wordOf(status)] as const)
     return { sees: Object.fromEntries(sees) }
   }
 }
 
-function documentOf(node: ClusterNode, outcome: NodeOutcome | undefined): NodeDocument {
-  const { result, error } = outcome ?? {}
+export const cluster = defineFeature({
+  operations: CLUSTER_OPERATIONS,
+  build: (node) => new ClusterView(node),
+})
+
+function mergeReports(reports: readonly NodeReport[]): NodeReport {
+  const total = (valueOf: (report: NodeReport) => number): number => sum(reports, valueOf)
   return {
-    id: node.id,
-    status: wordOf(node.status),
-    proxy_addr: node.proxyAddress,
-    admin_addr: node.adminAddress,
-    gossip_addr: node.gossipAddress,
-    endpoints: node.endpoints.size,
-    tunnels: sum(node.endpoints.values(), (count) => count),
-    ...(result !== undefined && { report: result as NodeReport }),
-    ...(error !== undefined && { error }),
+    ...(reports[0] as NodeReport),
+    tunnels: total((report) => report.tunnels),
+    requests_in_flight: total((report) => report.requests_in_flight),
+    streams_in_flight: total((report) => report.streams_in_flight),
+    relayed_out: total((report) => report.relayed_out ?? 0),
+    relayed_in: total((report) => report.relayed_in ?? 0),
+    // The busiest process is the first that is saturated.
+    event_loop_busy: Math.max(...reports.map((report) => report.event_loop_busy)),
+    memory_bytes: total((report) => report.memory_bytes),
+    heap_bytes: total((report) => report.heap_bytes),
+    heap_limit_bytes: total((report) => report.heap_limit_bytes),
   }
 }
 

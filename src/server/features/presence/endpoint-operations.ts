@@ -1,4 +1,5 @@
 import { parseDuration } from '../../../std/duration.ts'
+import { missingNode, type EndpointName, pageLimit, pageCursor } from '../../admin/api/members.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -10,7 +11,7 @@ import {
   word,
   type ValueOf,
 } from '../../admin/api/schema.ts'
-import { missingNode, pageCursor, pageLimit, tunnel } from './tunnel-operations.ts'
+import { tunnel } from './tunnel-operations.ts'
 
 const summary = {
   id: text('The name that requests ask for.'),
@@ -57,20 +58,12 @@ export interface EndpointSearch {
   readonly cursor?: string | undefined
 }
 
-/** An endpoint as requests to the API name it. */
-export interface EndpointName {
-  readonly id: string
-  readonly tenant: string
-}
-
 export interface EndpointSource {
-  readonly endpoints: {
-    search(search: EndpointSearch): EndpointsDocument
-    /** Undefined for an endpoint that has no tunnel and had none lately. */
-    get(name: EndpointName): Promise<EndpointDetailDocument | undefined>
-    /** Resolves with true when the endpoint is online, with false when `signal` ends before. */
-    online(name: EndpointName, signal: AbortSignal): Promise<boolean>
-  }
+  search(search: EndpointSearch): EndpointsDocument
+  /** Undefined for an endpoint that has no tunnel and had none lately. */
+  get(name: EndpointName): Promise<EndpointDetailDocument | undefined>
+  /** Resolves with true when the endpoint is online, with false when `signal` ends before. */
+  online(name: EndpointName, signal: AbortSignal): Promise<boolean>
 }
 
 const listEndpoints = operation({
@@ -89,7 +82,7 @@ const listEndpoints = operation({
     cursor: pageCursor,
   },
   response: endpoints,
-  respond: ({ endpoints: source }: EndpointSource, { query }) => source.search(query),
+  respond: (source: EndpointSource, { query }) => source.search(query),
 })
 
 const WAIT_MAX_MS = 600_000
@@ -110,7 +103,7 @@ const getEndpoint = operation({
     timeout: text('How long to wait, at most 10m.', { default: '30s' }),
   },
   response: endpointDetail,
-  respond: async ({ endpoints: source }: EndpointSource, { params, query, signal }) => {
+  respond: async (source: EndpointSource, { params, query, signal }) => {
     const name = { ...params, tenant: query.tenant }
     if (query.wait !== undefined) {
       const timeoutMs = parseDuration(query.timeout)

@@ -1,23 +1,26 @@
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import type {
-  EndpointDetailDocument,
-  EndpointDocument,
-  EndpointName,
-  EndpointSearch,
-  EndpointsDocument,
+import type { EndpointName } from '../../admin/api/members.ts'
+import { timeText } from '../../admin/api/schema.ts'
+import type { CallHandler } from '../../calls/call.ts'
+import { gather } from '../../calls/gather.ts'
+import { type NodeServices, definePrimaryFeature } from '../feature.ts'
+import {
+  type EndpointDetailDocument,
+  type EndpointDocument,
+  type EndpointSearch,
+  type EndpointsDocument,
+  type EndpointSource,
+  ENDPOINT_OPERATIONS,
 } from './endpoint-operations.ts'
 import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
-import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
+import { EndpointHistory, type EndpointRecord } from './endpoint-history.ts'
 import { pageOf, type SortKey } from '../../calls/page.ts'
-import type { TunnelView } from './tunnel-view.ts'
+import { HistorySync } from './history-sync.ts'
+import { ENDPOINT_CALL } from './tunnel-view.ts'
 
-export interface EndpointViewOptions {
-  readonly table: ClusterTable
-  readonly history: EndpointHistory
-  readonly tunnels: TunnelView
-}
+/** Endpoints without a tunnel that the API shows. */
+const GONE_MAX = 20_000
 
 /** Where an endpoint is connected now. */
 interface Presence {
@@ -29,15 +32,26 @@ interface Presence {
  * The endpoints of the cluster. Searches read this node's own tables, so that they cost no other
  * node anything; only the tunnels of a single endpoint are asked for.
  */
-export class EndpointView {
-  private readonly options: EndpointViewOptions
+class EndpointView implements EndpointSource {
+  readonly handlers: readonly CallHandler[]
+  private readonly node: NodeServices
+  private readonly history: EndpointHistory
   private readonly waiting = new Map<RouteKey, Set<() => void>>()
 
-  constructor(options: EndpointViewOptions) {
-    this.options = options
-    options.table.watch({
+  constructor(node: NodeServices) {
+    const { config, table, calls, logger } = node
+    const history = new EndpointHistory({
+      rememberMs: config.admin.rememberGoneMs,
+      goneMax: GONE_MAX,
+    })
+    const sync = new HistorySync({ table, calls, history, logger: logger.child('admin') })
+    this.node = node
+    this.history = history
+    this.handlers = [sync.handler]
+    table.watch({
+      nodeChanged: (other) => sync.met(other),
       endpointChanged: (routeKey, isServed) => {
-        options.history.changed(routeKey, isServed, Date.now())
+        history.changed(routeKey, isServed, Date.now())
         if (isServed) for (const resolve of this.waiting.get(routeKey) ?? []) resolve()
       },
     })
@@ -45,17 +59,15 @@ export class EndpointView {
 
   search({ q, tenant, node, state, sort, ...page }: EndpointSearch): EndpointsDocument {
     const part = q?.toLowerCase()
-    const matching = Array.from(this.options.history.records(state, Date.now())).filter(
-      ({ routeKey }) => {
-        if (part === undefined && tenant === undefined && node === undefined) return true
-        const { endpointId, tenantId } = splitRouteKey(routeKey)
-        return (
-          (part === undefined || endpointId.toLowerCase().includes(part)) &&
-          (tenant === undefined || tenantId === tenant) &&
-          (node === undefined || this.isOn(node, routeKey))
-        )
-      },
-    )
+    const matching = Array.from(this.history.records(state, Date.now())).filter(({ routeKey }) => {
+      if (part === undefined && tenant === undefined && node === undefined) return true
+      const { endpointId, tenantId } = splitRouteKey(routeKey)
+      return (
+        (part === undefined || endpointId.toLowerCase().includes(part)) &&
+        (tenant === undefined || tenantId === tenant) &&
+        (node === undefined || this.isOn(node, routeKey))
+      )
+    })
     const keyOf = (record: EndpointRecord): SortKey => this.sortKey(record, sort)
     const { items, next } = pageOf(matching, { ...page, keyOf })
     return {
@@ -66,13 +78,12 @@ export class EndpointView {
   }
 
   async get({ id, tenant }: EndpointName): Promise<EndpointDetailDocument | undefined> {
-    const { history, tunnels } = this.options
     const routeKey = routeKeyOf(tenant, id)
-    const record = history.get(routeKey, Date.now())
+    const record = this.history.get(routeKey, Date.now())
     if (record === undefined) return undefined
     const nodeIds = this.presenceOf(routeKey).nodes.map((node) => node.id)
-    const { results, missing } = await tunnels.ofEndpoint(routeKey, nodeIds)
-    return { ...this.documentOf(record), connected: results, missing_nodes: missing }
+    const { results, missing } = await gather(this.node.calls, nodeIds, ENDPOINT_CALL, routeKey)
+    return { ...this.documentOf(record), connected: results.flat(), missing_nodes: missing }
   }
 
   async online({ id, tenant }: EndpointName, signal: AbortSignal): Promise<boolean> {
@@ -94,7 +105,7 @@ export class EndpointView {
   }
 
   private isOn(nodeId: string, routeKey: RouteKey): boolean {
-    return this.options.table.node(nodeId)?.endpoints.has(routeKey) === true
+    return this.node.table.node(nodeId)?.endpoints.has(routeKey) === true
   }
 
   private sortKey(record: EndpointRecord, sort: EndpointSearch['sort']): SortKey {
@@ -106,7 +117,7 @@ export class EndpointView {
   }
 
   private presenceOf(routeKey: RouteKey): Presence {
-    const nodes = this.options.table.servedBy(routeKey)
+    const nodes = this.node.table.servedBy(routeKey)
     const tunnels = nodes.reduce((sum, { endpoints }) => sum + (endpoints.get(routeKey) ?? 0), 0)
     return { nodes, tunnels }
   }
@@ -121,9 +132,14 @@ export class EndpointView {
       state: goneSinceMs === undefined ? 'online' : 'gone',
       tunnels,
       nodes: nodes.map(({ id }) => id),
-      first_seen: new Date(firstSeenMs).toISOString(),
-      online_since: new Date(onlineSinceMs).toISOString(),
-      ...(goneSinceMs !== undefined && { gone_since: new Date(goneSinceMs).toISOString() }),
+      first_seen: timeText(firstSeenMs),
+      online_since: timeText(onlineSinceMs),
+      ...(goneSinceMs !== undefined && { gone_since: timeText(goneSinceMs) }),
     }
   }
 }
+
+export const endpointList = definePrimaryFeature({
+  operations: ENDPOINT_OPERATIONS,
+  build: (node) => new EndpointView(node),
+})

@@ -2,11 +2,17 @@ import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import type { Logger } from '../../../log/logger.ts'
 import { describeError } from '../../../std/errors.ts'
+import { defineCall, textBody, type Caller, handler } from '../../calls/call.ts'
+import { readPages } from '../../calls/peer-pages.ts'
 import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
-import type { PresenceCalls } from '../../calls/gather.ts'
 import { pageOf } from '../../calls/page.ts'
 
-const HISTORY_CALL = 'endpoint-history'
+/** Asks for the page behind a cursor, or the first one. */
+const HISTORY_CALL = defineCall<string | null, HistoryPage>({
+  name: 'endpoint-history',
+  parse: (cursor) => textBody(cursor) ?? null,
+  merge: 'primary',
+})
 
 /** Records in one response: 5,000 of the longest names stay below the limit of a call. */
 const RECORDS_MAX = 5_000
@@ -21,23 +27,23 @@ interface HistoryPage {
 
 export interface HistorySyncOptions {
   readonly table: ClusterTable
-  readonly calls: PresenceCalls
+  readonly calls: Caller
   readonly history: EndpointHistory
   readonly logger: Logger
 }
 
 /** Gives a node that starts the history of endpoints that other nodes have. */
 export class HistorySync {
+  readonly handler = handler(HISTORY_CALL, (cursor) => this.page(cursor))
   private readonly options: HistorySyncOptions
   private readonly asked = new Set<string>()
 
   constructor(options: HistorySyncOptions) {
     this.options = options
-    options.calls.handle(HISTORY_CALL, (cursor) => this.page(cursor as string | null))
-    options.table.watch({ nodeChanged: (node) => this.met(node) })
   }
 
-  private met(node: ClusterNode): void {
+  /** Another node has joined or changed. */
+  met(node: ClusterNode): void {
     const { table } = this.options
     const isReady = node.status === 'reachable' && node.features.has('node-calls')
     if (!isReady || node === table.localNode || this.asked.has(node.id)) return
@@ -49,12 +55,12 @@ export class HistorySync {
   private async fetch(nodeId: string): Promise<void> {
     const { calls, history, logger } = this.options
     try {
-      let cursor: string | undefined
-      do {
-        const page = (await calls.call(nodeId, HISTORY_CALL, cursor ?? null)) as HistoryPage
-        history.merge(page.records, Date.now())
-        cursor = page.next
-      } while (cursor !== undefined)
+      const paging = { first: null, next: ({ next }: HistoryPage) => next }
+      const pages = await readPages(calls, nodeId, HISTORY_CALL, paging)
+      history.merge(
+        pages.flatMap(({ records }) => records),
+        Date.now(),
+      )
     } catch (error) {
       // Another node is asked when it joins, or this one when it is back.
       this.asked.delete(nodeId)

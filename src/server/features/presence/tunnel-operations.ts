@@ -1,3 +1,4 @@
+import { missingNode, pageLimit, pageCursor } from '../../admin/api/members.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -43,11 +44,6 @@ export const tunnel = object('Tunnel', 'A connection of a listener to a node.', 
   moving: flag('The agent was asked to connect to another node, and finishes its requests here.'),
 })
 
-export const missingNode = object('MissingNode', 'A node whose part is missing in the response.', {
-  id: text('The node.'),
-  error: text('Why it did not respond.'),
-})
-
 const tunnels = object('Tunnels', 'Some of the tunnels of the cluster, sorted by endpoint.', {
   tunnels: list('The tunnels.', tunnel),
   total: integer('How many tunnels match, on all nodes that responded.'),
@@ -62,7 +58,6 @@ const disconnected = object('Disconnected', 'The tunnel was asked to move.', {
 
 export type AgentDocument = ValueOf<typeof agent>
 export type TunnelDocument = ValueOf<typeof tunnel>
-export type MissingNodeDocument = ValueOf<typeof missingNode>
 export type TunnelsDocument = ValueOf<typeof tunnels>
 export type DisconnectedDocument = ValueOf<typeof disconnected>
 
@@ -77,23 +72,12 @@ export interface TunnelSearch {
 }
 
 export interface TunnelSource {
-  readonly tunnels: {
-    search(search: TunnelSearch): Promise<TunnelsDocument>
-    /** Undefined when no node has the tunnel; an error when its node does not respond. */
-    get(id: string): Promise<TunnelDocument | ApiError | undefined>
-    /** Asks the listener to open another tunnel, and closes this one when it is idle. */
-    disconnect(id: string): Promise<DisconnectedDocument | ApiError | undefined>
-  }
+  search(search: TunnelSearch): Promise<TunnelsDocument>
+  /** Undefined when no node has the tunnel. */
+  get(id: string): Promise<TunnelDocument | undefined>
+  /** Asks the listener to open another tunnel, and closes this one when it is idle. */
+  disconnect(id: string): Promise<DisconnectedDocument | undefined>
 }
-
-/** How many items a list has at most. */
-export const pageLimit = integer('How many to return at most.', {
-  minimum: 1,
-  maximum: 1_000,
-  default: 100,
-})
-
-export const pageCursor = optional(text('`next` of the previous response.', { maxLength: 1_024 }))
 
 const listTunnels = operation({
   id: 'listTunnels',
@@ -112,7 +96,7 @@ const listTunnels = operation({
     cursor: pageCursor,
   },
   response: tunnels,
-  respond: async ({ tunnels: source }: TunnelSource, { query }) => source.search(query),
+  respond: async (source: TunnelSource, { query }) => source.search(query),
 })
 
 const params = { id: text('The id of a tunnel.') }
@@ -125,7 +109,7 @@ const getTunnel = operation({
   summary: 'One tunnel.',
   params,
   response: tunnel,
-  respond: async ({ tunnels: source }: TunnelSource, { params: { id } }) =>
+  respond: async (source: TunnelSource, { params: { id } }) =>
     (await source.get(id)) ?? unknownTunnel(id),
 })
 
@@ -140,7 +124,7 @@ const disconnectTunnel = operation({
     'flight finish, and none fails. To keep an agent away, revoke its token or block its endpoint.',
   params,
   response: disconnected,
-  respond: async ({ tunnels: source }: TunnelSource, { params: { id } }) =>
+  respond: async (source: TunnelSource, { params: { id } }) =>
     (await source.disconnect(id)) ?? unknownTunnel(id),
 })
 

@@ -1,35 +1,60 @@
 import { UNANNOUNCED } from '../../../announcement/agent-announcement.ts'
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { ApiError } from '../../admin/api/operation.ts'
-import type {
-  DisconnectedDocument,
-  TunnelDocument,
-  TunnelSearch,
-  TunnelsDocument,
+import { shaped } from '../../../std/shape.ts'
+import { timeText } from '../../admin/api/schema.ts'
+import { defineCall, textBody, handler, type Call } from '../../calls/call.ts'
+import { type NodeServices, defineFeature } from '../feature.ts'
+import {
+  type DisconnectedDocument,
+  type TunnelDocument,
+  type TunnelSearch,
+  type TunnelsDocument,
+  type TunnelSource,
+  TUNNEL_OPERATIONS,
 } from './tunnel-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
-import type { TunnelSet } from '../../tunnels/tunnel-set.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
-import { ask, gather, reachableIds, type Gathered, type PresenceCalls } from '../../calls/gather.ts'
+import { gather, reachableIds } from '../../calls/gather.ts'
 import { pageOf, type SortKey } from '../../calls/page.ts'
 
-const SEARCH_CALL = 'tunnels'
-const ENDPOINT_CALL = 'endpoint-tunnels'
-const GET_CALL = 'tunnel'
-const DISCONNECT_CALL = 'disconnect-tunnel'
+const SEARCH_CALL = defineCall<TunnelSearch, LocalSearch>({
+  name: 'tunnels',
+  parse: shaped({
+    endpoint: 'text?',
+    tenant: 'text?',
+    q: 'text?',
+    limit: 'integer',
+    cursor: 'text?',
+  }),
+  merge: (results) => ({
+    tunnels: results.flatMap(({ tunnels }) => tunnels),
+    total: results.reduce((sum, { total }) => sum + total, 0),
+  }),
+})
+
+/** Asks for the tunnels with a route key. */
+export const ENDPOINT_CALL = defineCall<string, readonly TunnelDocument[]>({
+  name: 'endpoint-tunnels',
+  parse: textBody,
+  merge: (results) => results.flat(),
+})
+
+const GET_CALL = defineCall<string, TunnelDocument | undefined>({
+  name: 'tunnel',
+  parse: textBody,
+  merge: (results) => results.find(Boolean),
+})
+
+const DISCONNECT_CALL = defineCall<string, DisconnectedDocument | undefined>({
+  name: 'disconnect-tunnel',
+  parse: textBody,
+  needsSecret: true,
+  merge: (results) => results.find(Boolean),
+})
 
 /** Between the id of the node and that of the tunnel on it. */
 const SEPARATOR = '.'
 
-export interface TunnelViewOptions {
-  readonly table: ClusterTable
-  readonly calls: PresenceCalls
-  /** The tunnels of this node. */
-  readonly tunnels: Pick<TunnelSet, 'all' | 'redial'>
-}
-
-/** What a node found among its own tunnels. */
+/** The matches among the tunnels of one node. */
 interface LocalSearch {
   readonly tunnels: readonly TunnelDocument[]
   readonly total: number
@@ -39,26 +64,22 @@ interface LocalSearch {
  * The tunnels of all nodes. Each node knows its own; the others ask it, so that nothing about
  * tunnels has to be gossiped.
  */
-export class TunnelView {
-  private readonly options: TunnelViewOptions
+class TunnelView implements TunnelSource {
+  readonly handlers = [
+    handler(SEARCH_CALL, (search) => this.searchHere(search)),
+    handler(ENDPOINT_CALL, (routeKey) => this.endpointHere(routeKey)),
+    handler(GET_CALL, (id) => this.documentHere(id)),
+    handler(DISCONNECT_CALL, (id) => this.disconnectHere(id)),
+  ]
+  private readonly node: NodeServices
 
-  constructor(options: TunnelViewOptions) {
-    this.options = options
-    const { calls } = options
-    calls.handle(SEARCH_CALL, (body) => this.searchHere(body as TunnelSearch))
-    calls.handle(ENDPOINT_CALL, (body) => this.endpointHere(body as RouteKey))
-    calls.handle(GET_CALL, (body) => this.documentHere(body as string))
-    calls.handle(DISCONNECT_CALL, (body) => this.disconnectHere(body as string), {
-      needsSecret: true,
-    })
+  constructor(node: NodeServices) {
+    this.node = node
   }
 
   async search(search: TunnelSearch): Promise<TunnelsDocument> {
-    const { table, calls } = this.options
-    const nodeIds = reachableIds(table).filter(
-      (id) => search.node === undefined || id === search.node,
-    )
-    const found = await gather<LocalSearch>(calls, nodeIds, { name: SEARCH_CALL, body: search })
+    const { table, calls } = this.node
+    const found = await gather(calls, reachableIds(table, search.node), SEARCH_CALL, search)
     const page = pageOf(
       found.results.flatMap(({ tunnels }) => tunnels),
       { ...search, keyOf: ({ endpoint_id: endpointId, id }) => sortKey(endpointId, id) },
@@ -71,39 +92,26 @@ export class TunnelView {
     }
   }
 
-  /** The tunnels of an endpoint, from the nodes that have one. */
-  async ofEndpoint(
-    routeKey: RouteKey,
-    nodeIds: readonly string[],
-  ): Promise<Gathered<TunnelDocument>> {
-    const { results, missing } = await gather<readonly TunnelDocument[]>(
-      this.options.calls,
-      nodeIds,
-      { name: ENDPOINT_CALL, body: routeKey },
-    )
-    return { results: results.flat(), missing }
-  }
-
-  async get(id: string): Promise<TunnelDocument | ApiError | undefined> {
+  async get(id: string): Promise<TunnelDocument | undefined> {
     return this.ask(id, GET_CALL)
   }
 
-  async disconnect(id: string): Promise<DisconnectedDocument | ApiError | undefined> {
+  async disconnect(id: string): Promise<DisconnectedDocument | undefined> {
     return this.ask(id, DISCONNECT_CALL)
   }
 
   /** Calls the node that has the tunnel; undefined when there is none. */
-  private async ask<Result>(id: string, name: string): Promise<Result | ApiError | undefined> {
-    const { calls, table } = this.options
+  private async ask<Result>(id: string, call: Call<string, Result>): Promise<Result | undefined> {
+    const { calls, table } = this.node
     const nodeId = id.slice(0, Math.max(0, id.lastIndexOf(SEPARATOR)))
     if (table.node(nodeId)?.status !== 'reachable') return undefined
-    return ask<Result>(calls, nodeId, { name, body: id })
+    return calls.call(nodeId, call, id)
   }
 
   /** Only what is on the page becomes a document: a node may have thousands of tunnels. */
   private searchHere(search: TunnelSearch): LocalSearch {
     const q = search.q?.toLowerCase()
-    const matching = Array.from(this.options.tunnels.all()).filter(
+    const matching = Array.from(this.node.upstream.tunnels.all()).filter(
       (tunnel) =>
         (search.endpoint === undefined || endpointIdOf(tunnel) === search.endpoint) &&
         (search.tenant === undefined || tunnel.tenantId === search.tenant) &&
@@ -118,8 +126,8 @@ export class TunnelView {
     return { tunnels: items.map((tunnel) => this.documentOf(tunnel)), total: matching.length }
   }
 
-  private endpointHere(routeKey: RouteKey): readonly TunnelDocument[] {
-    return Array.from(this.options.tunnels.all())
+  private endpointHere(routeKey: string): readonly TunnelDocument[] {
+    return Array.from(this.node.upstream.tunnels.all())
       .filter((tunnel) => tunnel.routeKey === routeKey)
       .map((tunnel) => this.documentOf(tunnel))
   }
@@ -132,18 +140,18 @@ export class TunnelView {
   private disconnectHere(id: string): DisconnectedDocument | undefined {
     const tunnel = this.find(id)
     if (tunnel === undefined) return undefined
-    this.options.tunnels.redial({ reason: 'operator-asks', tunnel })
+    this.node.upstream.tunnels.redial({ reason: 'operator-asks', tunnel })
     return { id, in_flight: tunnel.streamCount }
   }
 
   private find(id: string): Tunnel | undefined {
     const localId = id.slice(id.lastIndexOf(SEPARATOR) + 1)
-    for (const tunnel of this.options.tunnels.all()) if (tunnel.id === localId) return tunnel
+    for (const tunnel of this.node.upstream.tunnels.all()) if (tunnel.id === localId) return tunnel
     return undefined
   }
 
   private idOf(tunnel: Tunnel): string {
-    return this.options.table.localNode.id + SEPARATOR + tunnel.id
+    return this.node.table.localNode.id + SEPARATOR + tunnel.id
   }
 
   private documentOf(tunnel: Tunnel): TunnelDocument {
@@ -152,7 +160,7 @@ export class TunnelView {
     const { rttMs, lastRequestAtMs } = record
     return {
       id: this.idOf(tunnel),
-      node_id: this.options.table.localNode.id,
+      node_id: this.node.table.localNode.id,
       endpoint_id: endpointIdOf(tunnel),
       tenant_id: tunnel.tenantId,
       remote_addr: tunnel.remoteAddress,
@@ -170,6 +178,11 @@ export class TunnelView {
     }
   }
 }
+
+export const tunnelList = defineFeature({
+  operations: TUNNEL_OPERATIONS,
+  build: (node) => new TunnelView(node),
+})
 
 function agentOf({ agent }: Tunnel): NonNullable<TunnelDocument['agent']> {
   const { name, version, platform, listenerId, labels } = agent
@@ -189,8 +202,4 @@ function endpointIdOf({ routeKey }: Tunnel): string {
 
 function sortKey(endpointId: string, id: string): SortKey {
   return [0, `${endpointId}\n${id}`]
-}
-
-function timeText(timeMs: number): string {
-  return new Date(timeMs).toISOString()
 }

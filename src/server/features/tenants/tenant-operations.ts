@@ -1,5 +1,5 @@
-import { durable } from '../blocks/block-operations.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { durable, unknownTenant } from '../../admin/api/members.ts'
+import { type ApiError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
   integer,
@@ -69,14 +69,12 @@ export type TenantSettings = Readonly<Record<string, unknown>>
 type Outcome = Promise<TenantWrittenDocument | ApiError>
 
 export interface TenantSource {
-  readonly tenants: {
-    list(): TenantsDocument
-    get(id: string): TenantDocument | undefined
-    /** Refuses a tenant that exists. */
-    create(id: string, settings: TenantSettings): Outcome
-    put(id: string, settings: TenantSettings): Outcome
-    delete(id: string): Outcome
-  }
+  list(): TenantsDocument
+  get(id: string): TenantDocument | undefined
+  /** Refuses a tenant that exists. */
+  create(id: string, settings: TenantSettings): Outcome
+  put(id: string, settings: TenantSettings): Outcome
+  delete(id: string): Outcome
 }
 
 const params = { id: text('The id of a tenant.', { maxLength: 64 }) }
@@ -88,7 +86,7 @@ const listTenants = operation({
   scope: 'read',
   summary: 'The tenants of the configuration, and those made by the API.',
   response: tenants,
-  respond: ({ tenants: source }: TenantSource) => source.list(),
+  respond: (source: TenantSource) => source.list(),
 })
 
 const getTenant = operation({
@@ -99,8 +97,7 @@ const getTenant = operation({
   summary: 'One tenant.',
   params,
   response: tenant,
-  respond: ({ tenants: source }: TenantSource, { params: { id } }) =>
-    source.get(id) ?? unknownTenant(id),
+  respond: (source: TenantSource, { params: { id } }) => source.get(id) ?? unknownTenant(id),
 })
 
 const createTenant = operation({
@@ -115,8 +112,7 @@ const createTenant = operation({
   }),
   auditFields: ({ id }) => ({ 'target-id': id }),
   response: written,
-  respond: async ({ tenants: source }: TenantSource, { body: { id, ...rest } }) =>
-    source.create(id, rest),
+  respond: async (source: TenantSource, { body: { id, ...rest } }) => source.create(id, rest),
 })
 
 const putTenant = operation({
@@ -131,8 +127,7 @@ const putTenant = operation({
   params: { id: text('Up to 64 of `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' }) },
   body: object('TenantSettings', 'The settings of a tenant, as in `upstream.tenants`.', settings),
   response: written,
-  respond: async ({ tenants: source }: TenantSource, { params: { id }, body }) =>
-    source.put(id, body),
+  respond: async (source: TenantSource, { params: { id }, body }) => source.put(id, body),
 })
 
 const deleteTenant = operation({
@@ -143,12 +138,8 @@ const deleteTenant = operation({
   summary: 'Deletes a tenant that the API made, and ends its tunnels.',
   params,
   response: written,
-  respond: async ({ tenants: source }: TenantSource, { params: { id } }) => source.delete(id),
+  respond: async (source: TenantSource, { params: { id } }) => source.delete(id),
 })
-
-export function unknownTenant(id: string): ApiError {
-  return new ApiError(404, `no tenant ${JSON.stringify(id)}; GET /api/v1/tenants lists all`)
-}
 
 export const TENANT_OPERATIONS = [
   listTenants,

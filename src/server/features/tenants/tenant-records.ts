@@ -6,104 +6,111 @@ import {
 } from '../../../auth/settings.ts'
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
 import { loadText } from '../../../config/read/load-config.ts'
-import type { Logger } from '../../../log/logger.ts'
+import { oncePerTurn } from '../../../net/loop/once-per-turn.ts'
+import { shaped } from '../../../std/shape.ts'
+import { unknownTenant } from '../../admin/api/members.ts'
 import { ApiError } from '../../admin/api/operation.ts'
+import { timeText } from '../../admin/api/schema.ts'
+import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
+import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type TenantDocument,
   type TenantsDocument,
   type TenantSettings,
   type TenantWrittenDocument,
-  unknownTenant,
+  TENANT_OPERATIONS,
 } from './tenant-operations.ts'
-import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
-import type { SharedRecord } from '../../records/record.ts'
-import type { RecordStore } from '../../records/record-store.ts'
-import { writeRecord } from '../../admin/api/write-record.ts'
 
-export interface TenantRecordsOptions {
-  readonly records: RecordStore
-  readonly directory: TenantDirectory
-  /** Called after the tenants of the directory have changed. */
-  readonly changed: () => void
-  readonly logger: Logger
-}
+/** A tenant that was made by the API, under its id. */
+const TENANT = defineRecordKind({
+  name: 'tenant',
+  parse: shaped({ sinceMs: 'integer?', settings: 'object?' }),
+  budget: 10_000,
+})
 
 type Outcome = Promise<TenantWrittenDocument | ApiError>
 
 /** Operators make tenants on any node; each node then serves them beside those of its file. */
-export class TenantRecords {
-  private readonly options: TenantRecordsOptions
-  /** What the records say; a record that did not change keeps its tenant, and that its keys. */
-  private readonly read = new WeakMap<SharedRecord, TenantConfig | undefined>()
+class TenantRecords {
+  readonly recordHandlers = [
+    recordHandler(
+      TENANT,
+      oncePerTurn(() => this.update()),
+    ),
+  ]
+  private readonly node: NodeServices
+  /** The tenants of the records: one that did not change keeps its tenant, and that its keys. */
+  private readonly read = new WeakMap<object, TenantConfig | undefined>()
 
-  constructor(options: TenantRecordsOptions) {
-    this.options = options
-  }
-
-  /** Takes over the records after any of them has changed. */
-  update(): void {
-    const { records, directory, changed } = this.options
-    // In the same order on each node: the first of two tenants with the same domain has it.
-    const sorted = records.list('tenant').toSorted((a, b) => (a.key < b.key ? -1 : 1))
-    directory.replaceMade(sorted.flatMap((record) => this.tenantOf(record) ?? []))
-    changed()
+  constructor(node: NodeServices) {
+    this.node = node
   }
 
   list(): TenantsDocument {
-    return { tenants: this.options.directory.all().map((tenant) => this.documentOf(tenant)) }
+    return { tenants: this.node.tenants.all().map((tenant) => this.documentOf(tenant)) }
   }
 
   get(id: string): TenantDocument | undefined {
-    const tenant = this.options.directory.get(id)
+    const tenant = this.node.tenants.get(id)
     return tenant === undefined ? undefined : this.documentOf(tenant)
   }
 
   async create(id: string, settings: TenantSettings): Outcome {
-    const isKnown = this.options.directory.get(id) !== undefined
+    const isKnown = this.node.tenants.get(id) !== undefined
     if (isKnown) return new ApiError(409, `the tenant ${JSON.stringify(id)} exists`)
     return this.put(id, settings)
   }
 
   async put(id: string, settings: TenantSettings): Outcome {
-    const { records, directory } = this.options
-    if (directory.isOfFile(id)) return ofFile(id)
+    const { records, tenants } = this.node
+    if (tenants.isOfFile(id)) return ofFile(id)
     const tenant = readTenant(id, settings)
     if (typeof tenant === 'string') return new ApiError(400, tenant)
-    const others = directory.all().filter((other) => other.id !== id)
+    const others = tenants.all().filter((other) => other.id !== id)
     for (const mistake of tenantMistakes([...others, tenant])) {
       return new ApiError(409, typeof mistake === 'string' ? mistake : mistake.text)
     }
-    return this.written(id, () => records.put('tenant', id, { sinceMs: Date.now(), settings }))
+    return { id, ...(await records.put(TENANT, id, { sinceMs: Date.now(), settings })) }
   }
 
   async delete(id: string): Outcome {
-    const { records, directory } = this.options
-    if (directory.isOfFile(id)) return ofFile(id)
-    if (records.get('tenant', id) === undefined) return unknownTenant(id)
-    return this.written(id, () => records.delete('tenant', id))
+    const { records, tenants } = this.node
+    if (tenants.isOfFile(id)) return ofFile(id)
+    if (records.get(TENANT, id) === undefined) return unknownTenant(id)
+    return { id, ...(await records.delete(TENANT, id)) }
   }
 
-  private async written(id: string, write: () => void): Outcome {
-    const result = await writeRecord(this.options.records, write)
-    return result instanceof ApiError ? result : { id, ...result }
+  private update(): void {
+    const { records, tenants, authentication, quotas, endRefusedTunnels } = this.node
+    // In the same order on each node: the first of two tenants with the same domain has it.
+    const sorted = records.list(TENANT).toSorted((a, b) => (a.key < b.key ? -1 : 1))
+    tenants.replaceMade(sorted.flatMap(({ key, value }) => this.tenantOf(key, value) ?? []))
+    authentication.replaceTenants(tenants.all(), records.knows(TENANT))
+    quotas.replaceTenants(tenants.all())
+    endRefusedTunnels()
   }
 
-  private tenantOf(record: SharedRecord): TenantConfig | undefined {
-    if (this.read.has(record)) return this.read.get(record)
-    const tenant = readTenant(record.key, record.value?.['settings'] as TenantSettings)
+  private tenantOf(
+    id: string,
+    value: { settings?: TenantSettings | undefined },
+  ): TenantConfig | undefined {
+    if (this.read.has(value)) return this.read.get(value)
+    const tenant = readTenant(id, value.settings ?? {})
     if (typeof tenant === 'string') {
-      const about = { 'tenant-id': record.key, reason: tenant }
-      this.options.logger.warn('a tenant made on another node is not served here', about)
+      const about = { 'tenant-id': id, reason: tenant }
+      this.node.logger
+        .child('records')
+        .warn('a tenant made on another node is not served here', about)
     }
     const usable = typeof tenant === 'string' ? undefined : tenant
-    this.read.set(record, usable)
+    this.read.set(value, usable)
     return usable
   }
 
   private documentOf({ id, auth, domains, hosts, limits }: TenantConfig): TenantDocument {
-    const { records, directory } = this.options
-    const isOfFile = directory.isOfFile(id)
-    const sinceMs = isOfFile ? undefined : records.get('tenant', id)?.value?.['sinceMs']
+    const { records, tenants } = this.node
+    const isOfFile = tenants.isOfFile(id)
+    const sinceMs = isOfFile ? undefined : records.get(TENANT, id)?.value.sinceMs
     const keys = {
       hmac: auth.hmacSecretKey.isSet,
       rsa: isNamed(auth.rsaPublicKey),
@@ -113,7 +120,7 @@ export class TenantRecords {
     return {
       id,
       source: isOfFile ? 'file' : 'api',
-      ...(typeof sinceMs === 'number' && { since: new Date(sinceMs).toISOString() }),
+      ...(sinceMs !== undefined && { since: timeText(sinceMs) }),
       keys: (['hmac', 'rsa', 'ecdsa', 'jwks'] as const).filter((kind) => keys[kind]),
       domains,
       hosts,
@@ -126,6 +133,11 @@ export class TenantRecords {
     }
   }
 }
+
+export const tenantRecords = defineFeature({
+  operations: TENANT_OPERATIONS,
+  build: (node) => new TenantRecords(node),
+})
 
 /** The tenant, or what is wrong with its settings: they are read like those of the file. */
 function readTenant(id: string, settings: TenantSettings): TenantConfig | string {

@@ -1,3 +1,4 @@
+import { missingNode } from '../../admin/api/members.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -10,7 +11,6 @@ import {
   time,
   type ValueOf,
 } from '../../admin/api/schema.ts'
-import { missingNode } from '../presence/tunnel-operations.ts'
 
 const point = object('TrafficPoint', 'Ten seconds of traffic.', {
   time: time('When they began.'),
@@ -49,7 +49,7 @@ export interface TrafficSearch {
 }
 
 export interface TrafficSource {
-  readonly traffic: { read(search: TrafficSearch): Promise<TrafficDocument> }
+  read(search: TrafficSearch): Promise<TrafficDocument>
 }
 
 const getTraffic = operation({
@@ -68,7 +68,7 @@ const getTraffic = operation({
     node: optional(text('Only requests that clients sent to this node.')),
   },
   response: traffic,
-  respond: async ({ traffic: source }: TrafficSource, { query }) => source.read(query),
+  respond: async (source: TrafficSource, { query }) => source.read(query),
 })
 
 export const TRAFFIC_OPERATIONS = [getTraffic] as const

@@ -1,4 +1,5 @@
 import { beforeEach, expect, test, vi } from 'vitest'
+import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { AccessLog } from '../../../log/access-log.ts'
 import { RecordingLogger } from '../../../log/recording-logger.ts'
@@ -31,22 +32,21 @@ function startNode() {
     endpointMetricsMax: 10,
   })
   const counts = { retries: 0, limited: 0 }
-  const handlers = new Map<string, (body: unknown) => unknown>()
+  const calls = new FakeCalls()
   const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
   table.joined('n2', '10.0.0.2:8003', 0)
   const view = new TrafficView({
     table,
-    calls: {
-      handle: (name, handler) => void handlers.set(name, handler),
-      call: async (nodeId, name, body) => {
-        if (nodeId !== 'n1') throw new Error('no response')
-        return structuredClone(handlers.get(name)?.(body))
-      },
-      callAll: async () => [],
-    },
+    calls: calls.from('n1'),
     telemetry,
-    counts: () => ({ ...counts }),
+    retryAllowance: {
+      get sentCount() {
+        return counts.retries
+      },
+    },
+    limits: { totals: () => [{ total: counts.limited }] },
   })
+  calls.handle('n1', ...view.handlers)
   return { view, telemetry, counts }
 }
 

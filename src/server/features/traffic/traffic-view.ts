@@ -1,9 +1,14 @@
-import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { TrafficDocument, TrafficSearch } from './traffic-operations.ts'
-import type { TrafficTotals } from '../../proxy/traffic-totals.ts'
+import { type RouteKey, asRouteKey } from '../../../cluster/route-key.ts'
+import { defineCall, textBody, noBody, handler } from '../../calls/call.ts'
+import { type NodeServices, defineFeature } from '../feature.ts'
+import {
+  type TrafficDocument,
+  type TrafficSearch,
+  type TrafficSource,
+  TRAFFIC_OPERATIONS,
+} from './traffic-operations.ts'
 import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
-import { gather, reachableIds, type PresenceCalls } from '../../calls/gather.ts'
+import { gather, reachableIds } from '../../calls/gather.ts'
 import { STEP_MS, STEPS, TrafficHistory } from './traffic-history.ts'
 import {
   columnsOf,
@@ -16,8 +21,18 @@ import {
   type StepReport,
 } from './traffic-points.ts'
 
-const TRAFFIC_CALL = 'traffic'
-const FAILING_CALL = 'failing-endpoints'
+/** Asks for the traffic with a route key, or with null for all. */
+const TRAFFIC_CALL = defineCall<string | null, readonly StepReport[]>({
+  name: 'traffic',
+  parse: (routeKey) => textBody(routeKey) ?? null,
+  merge: (results) => results.flat(),
+})
+
+const FAILING_CALL = defineCall<null, readonly EndpointErrors[]>({
+  name: 'failing-endpoints',
+  parse: noBody,
+  merge: (results) => results.flat(),
+})
 
 /** Endpoints whose requests failed within the last minute, and how many of them are named. */
 const FAILING_STEPS = 6
@@ -31,19 +46,17 @@ const SAMPLE_DELAY_MS = 100
 /** A step is shown so long after its end: by then all nodes have sampled it. */
 const SHOWN_AFTER_MS = 1_000
 
-export interface TrafficViewOptions {
-  readonly table: ClusterTable
-  readonly calls: PresenceCalls
-  readonly telemetry: {
-    totals(): TrafficTotals
-    endpointTotals(): Iterable<readonly [RouteKey, TrafficTotals]>
-  }
-  /** Retries, and what limits refused, since the start. */
-  readonly counts: () => { readonly retries: number; readonly limited: number }
-}
+type TrafficViewOptions = Pick<
+  NodeServices,
+  'table' | 'calls' | 'telemetry' | 'retryAllowance' | 'limits'
+>
 
 /** The traffic of the last minutes, from the counters of the metrics. */
-export class TrafficView {
+export class TrafficView implements TrafficSource {
+  readonly handlers = [
+    handler(TRAFFIC_CALL, (routeKey) => this.reportsHere(routeKey)),
+    handler(FAILING_CALL, () => this.failingHere()),
+  ]
   private readonly options: TrafficViewOptions
   private readonly node: TrafficHistory
   private readonly endpoints = new Map<RouteKey, TrafficHistory>()
@@ -51,18 +64,15 @@ export class TrafficView {
   constructor(options: TrafficViewOptions) {
     this.options = options
     this.node = new TrafficHistory(this.nodeTotals())
-    options.calls.handle(TRAFFIC_CALL, (routeKey) => this.reportsHere(routeKey as RouteKey | null))
-    options.calls.handle(FAILING_CALL, () => this.failingHere())
     this.sampleLater()
   }
 
   async read({ endpoint, tenant, node }: TrafficSearch): Promise<TrafficDocument> {
     const { table, calls } = this.options
-    const nodeIds = reachableIds(table).filter((id) => node === undefined || id === node)
+    const nodeIds = reachableIds(table, node)
     const body = endpoint === undefined ? null : routeKeyOf(tenant, endpoint)
-    const call = { name: TRAFFIC_CALL, body }
     const [{ results, missing }, failing] = await Promise.all([
-      gather<readonly StepReport[]>(calls, nodeIds, call),
+      gather(calls, nodeIds, TRAFFIC_CALL, body),
       endpoint === undefined ? this.failingAt(nodeIds) : [],
     ])
     const last = lastStep(SHOWN_AFTER_MS)
@@ -77,9 +87,7 @@ export class TrafficView {
 
   /** Nodes of earlier versions do not name theirs. */
   private async failingAt(nodeIds: readonly string[]): Promise<TrafficDocument['failing']> {
-    const { calls } = this.options
-    const call = { name: FAILING_CALL }
-    const { results } = await gather<readonly EndpointErrors[]>(calls, nodeIds, call)
+    const { results } = await gather(this.options.calls, nodeIds, FAILING_CALL, null)
     return mostErrors(results.flat(), FAILING_MAX).map(({ routeKey, requests, errors }) => {
       const { tenantId, endpointId } = splitRouteKey(routeKey)
       return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors }
@@ -94,8 +102,8 @@ export class TrafficView {
     return mostErrors(reports, FAILING_MAX)
   }
 
-  private reportsHere(routeKey: RouteKey | null): readonly StepReport[] {
-    const history = routeKey === null ? this.node : this.endpoints.get(routeKey)
+  private reportsHere(routeKey: string | null): readonly StepReport[] {
+    const history = routeKey === null ? this.node : this.endpoints.get(asRouteKey(routeKey))
     return history?.since(lastStep(0) - STEPS).map(reportOf) ?? []
   }
 
@@ -125,10 +133,16 @@ export class TrafficView {
   }
 
   private nodeTotals(): number[] {
-    const { retries, limited } = this.options.counts()
-    return columnsOf(this.options.telemetry.totals(), [retries, limited])
+    const { telemetry, retryAllowance, limits } = this.options
+    const limited = limits.totals().reduce((sum, { total }) => sum + total, 0)
+    return columnsOf(telemetry.totals(), [retryAllowance.sentCount, limited])
   }
 }
+
+export const traffic = defineFeature({
+  operations: TRAFFIC_OPERATIONS,
+  build: (node) => new TrafficView(node),
+})
 
 /** The last step that ended at least this long ago. */
 function lastStep(agoMs: number): number {

@@ -1,4 +1,4 @@
-import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage.ts'
+import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage-counts.ts'
 
 export const HOUR_MS = 3_600_000
 

@@ -1,20 +1,43 @@
 import { randomBytes } from 'node:crypto'
 import { setImmediate as nextTick } from 'node:timers/promises'
-import type { ClusterNode } from '../../../cluster/node.ts'
-import type { Logger } from '../../../log/logger.ts'
 import { describeError } from '../../../std/errors.ts'
-import type { NodeCalls } from '../../calls/node-calls.ts'
+import { shaped } from '../../../std/shape.ts'
+import { defineCall, noBody, type CallHandler, handler } from '../../calls/call.ts'
+import type { NodeServices } from '../feature.ts'
 import type { UsageMeter } from './usage-meter.ts'
 import type { BucketJson } from './usage-bucket.ts'
 import { UsageStore, type BucketEntry } from './usage-store.ts'
 import { UsageSum, type UsageFilter, type UsageSumJson } from './usage-sum.ts'
 
-/** The buckets that a node has of a period. */
-export const INDEX_CALL = 'usage.index'
-/** The sum of some of them. */
-export const SUM_CALL = 'usage.sum'
-/** Gives a node the buckets of one that leaves. */
-const KEEP_CALL = 'usage.keep'
+/** Asks for the buckets that a node has of a period. */
+export const INDEX_CALL = defineCall<Period, UsageIndex>({
+  name: 'usage.index',
+  parse: shaped({ fromMs: 'integer', toMs: 'integer' }),
+  merge: 'primary',
+})
+
+/** Asks for the sum of some of them. */
+export const SUM_CALL = defineCall<SumRequest, UsageSumJson>({
+  name: 'usage.sum',
+  parse: shaped({ ids: 'list', tenant: 'text?', endpoint: 'text?' }),
+  merge: 'primary',
+})
+
+/** Gives a node buckets to keep: those of a node that leaves, or of one of its own processes. */
+const KEEP_CALL = defineCall<readonly SentBucket[], void>({
+  name: 'usage.keep',
+  parse: (body) => (Array.isArray(body) ? (body as SentBucket[]) : undefined),
+  needsSecret: true,
+  merge: 'primary',
+})
+
+/** A node asks its processes what they have counted in this hour. */
+const HOUR_CALL = defineCall<null, readonly SentBucket[]>({
+  name: 'usage.hour',
+  parse: noBody,
+  needsSecret: true,
+  merge: (results) => results.flat(),
+})
 
 /** A node that is killed loses what it counted since the last time. */
 const SAVE_MS = 60_000
@@ -25,14 +48,14 @@ const ENDPOINTS_SENT = 5_000
 /** So much JSON, or a single bucket, goes into one call. */
 const BATCH_BYTES = 1_024 * 1_024
 
-export interface Period {
+interface Period {
   /** Milliseconds since 1970; whole hours. */
   readonly fromMs: number
   readonly toMs: number
 }
 
-export interface SumRequest extends UsageFilter {
-  readonly ids: readonly string[]
+interface SumRequest extends UsageFilter {
+  readonly ids: readonly unknown[]
 }
 
 export interface UsageIndex {
@@ -43,22 +66,25 @@ export interface UsageIndex {
   readonly sinceMs: number
 }
 
-/** The bucket of a process, whose id is unique in the cluster. */
-export interface ProcessBucket {
-  readonly processId: string
-  readonly bucket: BucketJson
+export interface UsageLedgerOptions extends Pick<
+  NodeServices,
+  'nodeId' | 'calls' | 'table' | 'logger'
+> {
+  readonly store: UsageStore
 }
 
-export interface UsageLedgerOptions {
-  readonly nodeId: string
-  readonly meter: UsageMeter
-  /** What other processes of this node have counted in this hour, if it has any. */
-  readonly processes?: (() => Promise<readonly ProcessBucket[]>) | undefined
-  readonly store: UsageStore
-  readonly calls: Pick<NodeCalls, 'call' | 'handle'>
-  /** The other nodes that take calls, those that stay first. */
-  readonly peers: () => readonly ClusterNode[]
-  readonly logger: Logger
+/** Hands the counts of a process to the ledger of its node. */
+export function countsFor(
+  { nodeId, calls }: Pick<NodeServices, 'nodeId' | 'calls'>,
+  meter: UsageMeter,
+): { readonly handler: CallHandler; readonly send: () => Promise<void> } {
+  const processId = randomBytes(8).toString('hex')
+  const sent = (bucket: BucketJson): SentBucket[] => [[UsageStore.idOf(bucket, processId), bucket]]
+  // It fails only when the primary process is gone, and then this one ends.
+  const send = async (bucket = meter.read()) =>
+    calls.call(nodeId, KEEP_CALL, sent(bucket)).catch(() => {})
+  meter.onHourEnd((bucket) => void send(bucket))
+  return { handler: handler(HOUR_CALL, () => sent(meter.read())), send }
 }
 
 /**
@@ -70,24 +96,25 @@ export interface UsageLedgerOptions {
  * Copies of a bucket have the same id, so that a sum over the cluster counts each bucket once.
  */
 export class UsageLedger {
+  readonly handlers = [
+    handler(INDEX_CALL, async (period) => this.index(period)),
+    handler(SUM_CALL, async (request) => this.sum(request)),
+    handler(KEEP_CALL, async (buckets, { nodeId }) => {
+      const isOwn = nodeId === this.options.nodeId
+      if (this.isClosing && !isOwn) throw new Error('the node is leaving, too')
+      await this.keep(buckets)
+    }),
+  ]
   private readonly options: UsageLedgerOptions
-  private readonly processId = randomBytes(8).toString('hex')
   private saving: NodeJS.Timeout | undefined
   private isClosing = false
 
   constructor(options: UsageLedgerOptions) {
-    const { meter, calls } = options
     this.options = options
-    meter.onHourEnd((bucket) => void this.keep(bucket))
-    calls.handle(INDEX_CALL, async (period) => this.index(period as Period))
-    calls.handle(SUM_CALL, async (body) => this.sum(body as SumRequest))
-    calls.handle(KEEP_CALL, async (buckets) => this.adopt(buckets as readonly SentBucket[]), {
-      needsSecret: true,
-    })
   }
 
   /** Reads what is in `state_dir`, and begins to save. */
-  async start(): Promise<void> {
+  async load(): Promise<void> {
     await this.options.store.load()
     this.saving = setInterval(() => void this.save(), SAVE_MS).unref()
   }
@@ -100,39 +127,22 @@ export class UsageLedger {
     await this.handOver()
   }
 
-  /** Keeps a bucket whose hour is over. */
-  async keep(bucket: BucketJson, processId = this.processId): Promise<void> {
-    await this.options.store.save(this.hold(bucket, processId))
-  }
-
   private async save(): Promise<void> {
-    await this.keep(this.options.meter.read())
-    for (const { processId, bucket } of await this.processBuckets())
-      await this.keep(bucket, processId)
-    await this.options.store.forget(Date.now())
-  }
-
-  private async processBuckets(): Promise<readonly ProcessBucket[]> {
-    return (await this.options.processes?.()) ?? []
-  }
-
-  private hold(bucket: BucketJson, processId: string): string {
-    const id = UsageStore.idOf(bucket, processId)
-    this.options.store.hold(id, bucket)
-    return id
+    const { nodeId, calls, store } = this.options
+    await this.keep(await calls.call(nodeId, HOUR_CALL, null))
+    await store.forget(Date.now())
   }
 
   private async index({ fromMs, toMs }: Period): Promise<UsageIndex> {
-    const { nodeId, meter, store } = this.options
-    this.hold(meter.read(), this.processId)
-    for (const { processId, bucket } of await this.processBuckets()) this.hold(bucket, processId)
+    const { nodeId, calls, store } = this.options
+    for (const [id, bucket] of await calls.call(nodeId, HOUR_CALL, null)) store.hold(id, bucket)
     return { nodeId, sheets: store.entries(fromMs, toMs), sinceMs: store.sinceMs }
   }
 
   private async sum({ ids, ...filter }: SumRequest): Promise<UsageSumJson> {
     const sum = new UsageSum()
     for (const id of ids) {
-      const bucket = this.options.store.get(id)
+      const bucket = this.options.store.get(String(id))
       if (bucket !== undefined) sum.addBucket(bucket, filter)
       // Two weeks of buckets take a while: requests go on between them.
       await nextTick()
@@ -140,18 +150,20 @@ export class UsageLedger {
     return sum.toJson(ENDPOINTS_SENT)
   }
 
-  private async adopt(buckets: readonly SentBucket[]): Promise<void> {
-    if (this.isClosing) throw new Error('the node is leaving, too')
+  private async keep(buckets: readonly SentBucket[]): Promise<void> {
     const { store } = this.options
     for (const [id, bucket] of buckets) store.hold(id, bucket)
     await Promise.all(buckets.map(async ([id]) => store.save(id)))
   }
 
-  /** Nodes are asked one after the other, until one has taken everything. */
+  /** Nodes are asked one after the other, those that stay first, until one has taken everything. */
   private async handOver(): Promise<void> {
-    const { peers, logger, store } = this.options
+    const { nodeId, table, logger, store } = this.options
+    const peers = [...table.nodes()]
+      .filter(({ id, status }) => id !== nodeId && status === 'reachable')
+      .toSorted((a, b) => Number(a.isLeaving) - Number(b.isLeaving))
     let reason: string | undefined
-    for (const { id } of peers()) {
+    for (const { id } of peers) {
       try {
         return await this.handTo(id)
       } catch (error) {
@@ -165,7 +177,7 @@ export class UsageLedger {
   private async handTo(nodeId: string): Promise<void> {
     const { calls, store } = this.options
     const period: Period = { fromMs: 0, toMs: Date.now() }
-    const { sheets: buckets } = (await calls.call(nodeId, INDEX_CALL, period)) as UsageIndex
+    const { sheets: buckets } = await calls.call(nodeId, INDEX_CALL, period)
     const weights = new Map(buckets.map(({ id, weight }) => [id, weight]))
     const missing = store
       .entries(period.fromMs, period.toMs)

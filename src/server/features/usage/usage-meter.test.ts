@@ -1,7 +1,7 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import { UsageMeter } from './usage-meter.ts'
 import { ENDPOINTS_KEPT, rowsOf, type BucketJson } from './usage-bucket.ts'
-import { addUsage, noUsage, type Usage } from './usage.ts'
+import { addUsage, noUsage, type Usage } from './usage-counts.ts'
 
 const START = Date.parse('2026-07-01T12:59:00Z')
 const SHOP = { tenantId: 'acme', endpointId: 'shop' }

@@ -1,5 +1,5 @@
 import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
-import type { Usage } from './usage.ts'
+import type { Usage } from './usage-counts.ts'
 import { UsageBucket, type BucketJson } from './usage-bucket.ts'
 
 /** The request, by which its connection is recognised at its end. */

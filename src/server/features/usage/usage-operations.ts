@@ -1,3 +1,4 @@
+import { missingNode } from '../../admin/api/members.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -8,7 +9,6 @@ import {
   time,
   type ValueOf,
 } from '../../admin/api/schema.ts'
-import { missingNode } from '../presence/tunnel-operations.ts'
 
 const counts = {
   requests: integer('Requests and connections that ended.'),
@@ -53,7 +53,7 @@ export interface UsageSearch {
 }
 
 export interface UsageSource {
-  readonly usage: { read(search: UsageSearch): Promise<UsageDocument> }
+  read(search: UsageSearch): Promise<UsageDocument>
 }
 
 const getUsage = operation({
@@ -73,7 +73,7 @@ const getUsage = operation({
     limit: integer('How many endpoints.', { minimum: 0, maximum: 1_000, default: 100 }),
   },
   response: usage,
-  respond: async ({ usage: source }: UsageSource, { query: { from, to, ...search } }) => {
+  respond: async (source: UsageSource, { query: { from, to, ...search } }) => {
     const [fromMs, toMs] = [from, to].map((at) => (at === undefined ? at : Date.parse(at)))
     if (Number.isNaN(fromMs) || Number.isNaN(toMs)) {
       return new ApiError(400, '`from` and `to` are times such as 2026-07-01T12:00:00Z')

@@ -1,7 +1,7 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { routeKeyOf } from '../../tenants/route-key.ts'
 import { rowsOf, type BucketJson } from './usage-bucket.ts'
-import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage.ts'
+import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage-counts.ts'
 
 /** What is added up; everything without a member. */
 export interface UsageFilter {

@@ -1,33 +1,29 @@
 import { expect, test } from 'vitest'
+import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { RecordingLogger } from '../../../log/recording-logger.ts'
-import type { CallHandler } from '../../calls/call-handlers.ts'
-import { UsageLedger } from './usage-ledger.ts'
+import { UsageLedger, countsFor } from './usage-ledger.ts'
 import { UsageMeter } from './usage-meter.ts'
 import { UsageStore } from './usage-store.ts'
 import { UsageView } from './usage-view.ts'
 
 /** Nodes whose calls arrive at once, and travel as JSON. */
 class FakeCluster {
-  private readonly nodes = new Map<string, Map<string, CallHandler>>()
+  private readonly nodes = new Map<string, ClusterTable>()
+  private readonly calls = new FakeCalls()
 
   start(nodeId: string, store = new UsageStore({ folder: '', logger: new RecordingLogger() })) {
-    const handlers = new Map<string, CallHandler>()
-    this.nodes.set(nodeId, handlers)
-    const calls = {
-      handle: (name: string, handler: CallHandler) => void handlers.set(name, handler),
-      call: async (id: string, name: string, body?: unknown) => {
-        const result = await this.nodes.get(id)?.get(name)?.(JSON.parse(JSON.stringify(body)), {
-          nodeId,
-        })
-        return result === undefined ? null : (JSON.parse(JSON.stringify(result)) as unknown)
-      },
-      callAll: async () => [],
+    const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
+    for (const [id, other] of this.nodes) {
+      table.joined(id, '', 0)
+      other.joined(nodeId, '', 0)
     }
+    this.nodes.set(nodeId, table)
+    const calls = this.calls.from(nodeId)
     const meter = new UsageMeter()
     const logger = new RecordingLogger()
-    const peers = () => this.tableOf(nodeId, (id) => id !== nodeId).peers
-    const ledger = new UsageLedger({ nodeId, meter, store, calls, peers, logger })
+    const ledger = new UsageLedger({ nodeId, table, store, calls, logger })
+    this.calls.handle(nodeId, countsFor({ nodeId, calls }, meter).handler, ...ledger.handlers)
     return {
       store,
       logger,
@@ -37,7 +33,7 @@ class FakeCluster {
           { requestBytes: 3, responseBytes: 4, durationMs: 0 },
         ),
       read: async (search = {}) =>
-        new UsageView(this.tableOf(nodeId, () => true).table, calls).read({
+        new UsageView(table, calls).read({
           fromMs: undefined,
           toMs: undefined,
           tenant: undefined,
@@ -48,15 +44,10 @@ class FakeCluster {
       leave: async () => {
         await ledger.close()
         this.nodes.delete(nodeId)
+        for (const other of this.nodes.values()) other.left(nodeId, 0)
       },
       beginToLeave: async () => ledger.close(),
     }
-  }
-
-  private tableOf(nodeId: string, isPeer: (id: string) => boolean) {
-    const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
-    for (const id of this.nodes.keys()) if (id !== nodeId) table.joined(id, '', 0)
-    return { table, peers: [...table.nodes()].filter(({ id }) => isPeer(id)) }
   }
 }
 

@@ -1,24 +1,30 @@
 import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import type { MissingNodeDocument } from '../presence/tunnel-operations.ts'
-import type { UsageCountsDocument, UsageDocument, UsageSearch } from './usage-operations.ts'
+import { timeText } from '../../admin/api/schema.ts'
+import type { Caller } from '../../calls/call.ts'
+import type {
+  UsageCountsDocument,
+  UsageDocument,
+  UsageSearch,
+  UsageSource,
+} from './usage-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { INDEX_CALL, SUM_CALL, type UsageIndex } from './usage-ledger.ts'
 import { HOUR_MS } from './usage-bucket.ts'
 import { KEPT_MS } from './usage-store.ts'
-import { UsageSum, type UsageSumJson } from './usage-sum.ts'
-import type { Usage } from './usage.ts'
-import { gather, reachableIds, type PresenceCalls } from '../../calls/gather.ts'
+import { UsageSum } from './usage-sum.ts'
+import type { Usage } from './usage-counts.ts'
+import { gather, reachableIds, type MissingNode } from '../../calls/gather.ts'
 
 /**
  * What was used on all nodes. Each bucket is counted once, although several nodes may have a copy
  * of it: the nodes tell first what they have, and then each adds up the buckets that it is asked
  * for.
  */
-export class UsageView {
+export class UsageView implements UsageSource {
   private readonly table: ClusterTable
-  private readonly calls: PresenceCalls
+  private readonly calls: Caller
 
-  constructor(table: ClusterTable, calls: PresenceCalls) {
+  constructor(table: ClusterTable, calls: Caller) {
     this.table = table
     this.calls = calls
   }
@@ -28,25 +34,19 @@ export class UsageView {
     const nowMs = Date.now()
     const fromMs = Math.floor((search.fromMs ?? nowMs - KEPT_MS) / HOUR_MS) * HOUR_MS
     const toMs = Math.ceil((search.toMs ?? nowMs) / HOUR_MS) * HOUR_MS
-    const found = await gather<UsageIndex>(this.calls, reachableIds(this.table), {
-      name: INDEX_CALL,
-      body: { fromMs, toMs },
-    })
+    const found = await gather(this.calls, reachableIds(this.table), INDEX_CALL, { fromMs, toMs })
     const sums = await Promise.all(
       Array.from(assigned(found.results), async ([nodeId, ids]) =>
-        gather<UsageSumJson>(this.calls, [nodeId], {
-          name: SUM_CALL,
-          body: { ids, tenant, endpoint },
-        }),
+        gather(this.calls, [nodeId], SUM_CALL, { ids, tenant, endpoint }),
       ),
     )
     const sum = new UsageSum()
     for (const part of sums.flatMap(({ results }) => results)) sum.addSum(part)
     const sinceMs = Math.min(nowMs, ...found.results.map((index) => index.sinceMs))
     return {
-      from: new Date(fromMs).toISOString(),
-      to: new Date(toMs).toISOString(),
-      counted_since: new Date(sinceMs).toISOString(),
+      from: timeText(fromMs),
+      to: timeText(toMs),
+      counted_since: timeText(sinceMs),
       total: documentOf(sum.total),
       tenants: Array.from(sum.busiestTenants(), ([id, usage]) => ({
         tenant_id: id,
@@ -61,7 +61,7 @@ export class UsageView {
   }
 
   /** Nodes that may come back, with what they have counted. */
-  private outOfReach(): MissingNodeDocument[] {
+  private outOfReach(): MissingNode[] {
     return Array.from(this.table.nodes())
       .filter(({ status }) => status === 'unreachable')
       .map(({ id }) => ({ id, error: `node ${id} is not in reach` }))

@@ -1,42 +1,38 @@
-/** The columns of a row, in files and between nodes. New ones are added at the end. */
-const COLUMNS = ['requests', 'receivedBytes', 'sentBytes', 'connectionMs', 'tunnelMs'] as const
+import { join } from 'node:path'
+import { defineFeature } from '../feature.ts'
+import { UsageLedger, countsFor } from './usage-ledger.ts'
+import { UsageMeter } from './usage-meter.ts'
+import { USAGE_OPERATIONS } from './usage-operations.ts'
+import { UsageStore } from './usage-store.ts'
+import { UsageView } from './usage-view.ts'
 
-type Column = (typeof COLUMNS)[number]
-
-/** What was used: whole numbers that only grow. */
-export interface Usage extends Record<Column, number> {
-  /** Requests and connections that ended. */
-  requests: number
-  /** Heads and bodies of requests, and the bytes of connections; those of the access log. */
-  receivedBytes: number
-  /** The bodies of responses. */
-  sentBytes: number
-  /** How long requests and connections lasted, added up. */
-  connectionMs: number
-  /** How long tunnels were connected, added up. */
-  tunnelMs: number
-}
-
-export type UsageRow = readonly number[]
-
-export function noUsage(): Usage {
-  return { requests: 0, receivedBytes: 0, sentBytes: 0, connectionMs: 0, tunnelMs: 0 }
-}
-
-export function addUsage(to: Usage, from: Readonly<Usage>): void {
-  for (const column of COLUMNS) to[column] += from[column]
-}
-
-export function rowOf(usage: Readonly<Usage>): UsageRow {
-  return COLUMNS.map((column) => usage[column])
-}
-
-/** What is no whole number counts as 0. */
-export function usageOf(row: UsageRow): Usage {
-  const usage = noUsage()
-  for (const [i, column] of COLUMNS.entries()) {
-    const value = row[i]
-    if (Number.isSafeInteger(value)) usage[column] = value as number
-  }
-  return usage
-}
+/**
+ * Counts what tenants and endpoints use, by the hour.
+ *
+ *     each process: UsageMeter ─▶ primary: UsageLedger ─▶ files, and another node when it leaves
+ *                                 any node: UsageView ◀── the ledgers of all
+ *
+ * A bucket has one writer and its counts only grow: of two copies the one with the higher sum is
+ * newer.
+ */
+export const usage = defineFeature({
+  operations: USAGE_OPERATIONS,
+  build: (node, primary) => {
+    const { nodeId, config, table, calls } = node
+    const logger = node.logger.child('usage')
+    const folder = config.stateDir === '' ? '' : join(config.stateDir, 'usage')
+    const store = new UsageStore({ folder, logger })
+    const ledger = primary && new UsageLedger({ nodeId, table, calls, store, logger })
+    const meter = new UsageMeter()
+    const counts = countsFor(node, meter)
+    const view = new UsageView(table, calls)
+    return {
+      read: async (search) => view.read(search),
+      handlers: [counts.handler, ...(ledger?.handlers ?? [])],
+      watcher: meter,
+      tunnelOpened: (tenantId, endpointId) => meter.tunnelOpened(tenantId, endpointId),
+      load: async () => ledger?.load(),
+      flush: async () => (ledger === undefined ? counts.send() : ledger.close()),
+    }
+  },
+})

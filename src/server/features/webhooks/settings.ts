@@ -1,22 +1,8 @@
 import { orFile } from '../../../config/schema/file-fields.ts'
-import { duration } from '../../../config/schema/number-fields.ts'
 import { items, list, section, type ConfigOf } from '../../../config/schema/section.ts'
 import { choice, secret, text, url } from '../../../config/schema/text-fields.ts'
 import { EVENT_PATTERNS } from '../../events/event-filter.ts'
 import { secretError } from './webhook-signature.ts'
-
-export const eventsSection = section(
-  {
-    settleMs: duration({
-      default: '10s',
-      max: '1h',
-      help:
-        'How long an endpoint must be without agents before it is reported as offline. Agents ' +
-        'that reconnect within the time cause no event.',
-    }),
-  },
-  { help: 'What the API, `piko status events` and webhooks report.' },
-)
 
 const webhookSection = section(
   {

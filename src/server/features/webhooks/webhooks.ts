@@ -1,18 +1,22 @@
 import type { Logger } from '../../../log/logger.ts'
 import type { Metrics } from '../../../metrics/metrics.ts'
+import type { Caller, CallHandler } from '../../calls/call.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { isWanted } from '../../events/event-filter.ts'
-import type { PikoEvent } from '../../events/event.ts'
+import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { NodeOrder } from '../../calls/node-order.ts'
-import { PeerFeed, type PeerFeedOptions } from '../../calls/peer-feed.ts'
-import { offerPages, readPages } from '../../calls/peer-pages.ts'
-import { parseEvent } from '../event-feed/event-sharing.ts'
+import { PeerFeed } from '../../calls/peer-feed.ts'
+import { defineListCall, listHandler, readList } from '../../calls/peer-pages.ts'
+import { lastEventsSent } from '../../events/last-events.ts'
+import type { ServerConfig } from '../../settings.ts'
+import { definePrimaryFeature } from '../feature.ts'
 import type { WebhookConfig } from './settings.ts'
 import { Webhook, webhookKey } from './webhook.ts'
 
 const TICK_MS = 500
 
-const PENDING_CALL = 'webhook-events'
+/** Asks for the events that a webhook has not got yet. */
+const PENDING_CALL = defineListCall('webhook-events')
 
 /** A webhook has received an event. */
 interface Settled {
@@ -20,7 +24,8 @@ interface Settled {
   readonly id: string
 }
 
-export interface WebhooksOptions extends Pick<PeerFeedOptions, 'calls' | 'peers' | 'mayReturn'> {
+interface WebhooksOptions {
+  readonly calls: Caller
   readonly bus: EventBus
   readonly order: NodeOrder
   readonly metrics: Metrics
@@ -35,7 +40,8 @@ export interface WebhooksOptions extends Pick<PeerFeedOptions, 'calls' | 'peers'
  *                                    ▲                           │ 2xx
  *                                    └── "webhook-settled" ◀─────┘
  */
-export class Webhooks {
+class Webhooks {
+  readonly handlers: readonly CallHandler[]
   private readonly options: WebhooksOptions
   private readonly feed: PeerFeed<Settled>
   private readonly webhooks = new Map<string, Webhook>()
@@ -44,13 +50,14 @@ export class Webhooks {
 
   constructor(options: WebhooksOptions) {
     this.options = options
-    const { bus, calls, metrics } = options
+    const { bus, metrics } = options
     this.feed = new PeerFeed({
       ...options,
       name: 'webhook-settled',
       received: (message) => this.settledElsewhere(message as Partial<Settled> | null),
     })
-    offerPages(calls, PENDING_CALL, (key) => this.webhooks.get(key)?.queue.events())
+    const pending = listHandler(PENDING_CALL, (key) => this.webhooks.get(key)?.queue.events())
+    this.handlers = [this.feed.handler, pending]
     bus.subscribe((event) => this.add(event))
     this.counters = countersOf(metrics)
     metrics.gauge(
@@ -65,13 +72,14 @@ export class Webhooks {
     this.timer = setInterval(() => this.tick(), TICK_MS).unref()
   }
 
-  /** Whether no event waits for a webhook. */
-  get isIdle(): boolean {
-    return [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
+  /** The last node sends what waits; any other leaves that to those that stay. */
+  async flush(): Promise<void> {
+    if (this.options.order.peers().length > 0) return
+    await lastEventsSent(() => [...this.webhooks.values()].every(({ queue }) => queue.size === 0))
   }
 
   /** Takes over the configured webhooks; those that stay keep their events. */
-  configure(configs: readonly WebhookConfig[]): void {
+  reload({ webhooks: configs }: ServerConfig): void {
     const wanted = new Map(configs.map((config) => [webhookKey(config), config]))
     for (const [key, webhook] of this.webhooks) {
       if (wanted.has(key)) continue
@@ -86,11 +94,12 @@ export class Webhooks {
   }
 
   /** Reads the events that were sent to no receiver before this node started. */
-  async catchUp(nodeId: string): Promise<void> {
-    const { calls } = this.options
+  async start(): Promise<void> {
+    const { calls, order } = this.options
+    const [oldest] = order.peers()
+    if (oldest === undefined) return
     for (const [key, { queue }] of this.webhooks) {
-      const list = { call: PENDING_CALL, of: key }
-      const events = await readPages(calls, nodeId, list).catch(() => undefined)
+      const events = await readList(calls, oldest, PENDING_CALL, key).catch(() => undefined)
       for (const event of (events ?? []).map(parseEvent)) {
         if (event !== undefined) queue.add(event, performance.now())
       }
@@ -139,6 +148,14 @@ export class Webhooks {
     }
   }
 }
+
+export const webhooks = definePrimaryFeature({
+  build: ({ config, events: bus, calls, metrics, logger }, { order }) => {
+    const built = new Webhooks({ bus, calls, order, metrics, logger: logger.child('events') })
+    built.reload(config)
+    return built
+  },
+})
 
 /** By the host of the URL. */
 function countersOf(metrics: Metrics) {

@@ -1,4 +1,4 @@
-import { operation } from '../../admin/api/operation.ts'
+import { missingNode } from '../../admin/api/members.ts'
 import {
   flag,
   integer,
@@ -10,7 +10,6 @@ import {
   word,
   type ValueOf,
 } from '../../admin/api/schema.ts'
-import { missingNode } from '../presence/tunnel-operations.ts'
 
 const port = word('The port.', ['proxy', 'upstream', 'admin'])
 
@@ -60,47 +59,17 @@ const nodeLimits = object('NodeLimits', 'What a node refuses, and what it has le
   ),
 })
 
-const limits = object('Limits', 'Refusals, bans, quotas and certificates of all nodes.', {
+export const limitList = object('Limits', 'Refusals, bans, quotas and certificates of all nodes.', {
   nodes: list('The nodes.', nodeLimits),
   missing_nodes: list('Nodes that did not respond.', missingNode),
 })
 
-const unbanned = object('Unbanned', 'A ban is lifted.', {
+export const unbanned = object('Unbanned', 'A ban is lifted.', {
   address: text('The address.'),
   nodes: list('The nodes that had banned it.', text('')),
   missing_nodes: list('Nodes that did not respond: there a ban goes on.', missingNode),
 })
 
 export type NodeLimitsDocument = ValueOf<typeof nodeLimits>
-export type LimitsDocument = ValueOf<typeof limits>
+export type LimitsDocument = ValueOf<typeof limitList>
 export type UnbannedDocument = ValueOf<typeof unbanned>
-
-export interface LimitSource {
-  readonly limits: {
-    all(): Promise<LimitsDocument>
-    unban(address: string): Promise<UnbannedDocument>
-  }
-}
-
-const getLimits = operation({
-  id: 'getLimits',
-  method: 'GET',
-  path: '/limits',
-  scope: 'read',
-  summary: 'What the nodes refuse: limits, tokens, bans; quotas of tenants, certificates, keys.',
-  response: limits,
-  respond: async ({ limits: source }: LimitSource) => source.all(),
-})
-
-const liftBan = operation({
-  id: 'liftBan',
-  method: 'DELETE',
-  path: '/bans/{address}',
-  scope: 'write',
-  summary: 'Lifts the bans of an address on all nodes and ports.',
-  params: { address: text('The address that was banned.') },
-  response: unbanned,
-  respond: async ({ limits: source }: LimitSource, { params }) => source.unban(params.address),
-})
-
-export const LIMIT_OPERATIONS = [getLimits, liftBan] as const

@@ -8,7 +8,7 @@ import { loadConfig } from '../../config/read/load-config.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import { listen } from '../../net/socket/listen.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
-import { buildNode, type NodeParts } from './node-parts.ts'
+import { PrimaryParts } from './primary-parts.ts'
 import { StreamKind } from '../peers/gossip-port.ts'
 import { serverConfig } from '../settings.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
@@ -18,14 +18,14 @@ import { eventually } from '../../../test/support/eventually.ts'
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 }
 
-function builtNode(...argv: string[]): NodeParts {
-  return buildNode(loadConfig(serverConfig, { argv }), new RecordingLogger())
+function builtNode(...argv: string[]): PrimaryParts {
+  return new PrimaryParts(loadConfig(serverConfig, { argv }), new RecordingLogger())
 }
 
 const upserted = (key: string, value: string) =>
   ({ type: 'upserted', id: 'n2', key, value }) as const
 
-test('buildNode: requests to a node that is gone or out of reach are ended', () => {
+test('PrimaryParts: requests to a node that is gone or out of reach are ended', () => {
   const { membership, relays } = builtNode()
   const drop = vi.spyOn(relays, 'drop')
   membership.event({ type: 'unreachable', id: 'n2' })
@@ -33,14 +33,14 @@ test('buildNode: requests to a node that is gone or out of reach are ended', () 
   expect(drop.mock.calls).toEqual([['n2'], ['n3']])
 })
 
-test('buildNode: requests to a node that leaves go on', () => {
+test('PrimaryParts: requests to a node that leaves go on', () => {
   const { membership, relays } = builtNode()
   const drop = vi.spyOn(relays, 'drop')
   membership.event({ type: 'left', id: 'n2', generation: 1, life: 0 })
   expect(drop).not.toHaveBeenCalled()
 })
 
-test('buildNode: requests that wait for an endpoint go on when another node has it', () => {
+test('PrimaryParts: requests that wait for an endpoint go on when another node has it', () => {
   const { membership, router } = builtNode()
   const appeared = vi.spyOn(router, 'appeared')
   membership.event(upserted(endpointKey(asRouteKey('shop')), '1'))
@@ -48,7 +48,7 @@ test('buildNode: requests that wait for an endpoint go on when another node has 
   expect(appeared.mock.calls).toEqual([['shop']])
 })
 
-test('buildNode: tunnels learn of a node whose ports are open, and of one that is back', () => {
+test('PrimaryParts: tunnels learn of a node whose ports are open, and of one that is back', () => {
   const { membership, upstream } = builtNode()
   const redial = vi.spyOn(upstream.tunnels, 'redial')
   membership.event(upserted(PROXY_ADDRESS_KEY, '10.0.0.2:8000'))
@@ -57,7 +57,7 @@ test('buildNode: tunnels learn of a node whose ports are open, and of one that i
   expect(redial).toHaveBeenCalledTimes(2)
 })
 
-test('buildNode: an endpoint of this node is advertised, and requests for it go on', () => {
+test('PrimaryParts: an endpoint of this node is advertised, and requests for it go on', () => {
   const { registry, membership, router } = builtNode()
   const advertised = vi.spyOn(membership, 'advertiseEndpoint').mockReturnValue()
   const appeared = vi.spyOn(router, 'appeared')
@@ -78,7 +78,7 @@ test('buildNode: an endpoint of this node is advertised, and requests for it go 
   expect(appeared.mock.calls).toEqual([['shop']])
 })
 
-test('buildNode: a node that no session can be opened to is passed over', async () => {
+test('PrimaryParts: a node that no session can be opened to is passed over', async () => {
   const { relays, table } = builtNode()
   onTestFinished(() => relays.close())
   const closed = createServer()
@@ -97,7 +97,7 @@ test('buildNode: a node that no session can be opened to is passed over', async 
   await eventually(() => expect(table.ejections.isEjected('n2', performance.now())).toBe(true))
 })
 
-test('buildNode: membership gets datagrams and syncs, relay sessions get relays', async () => {
+test('PrimaryParts: membership gets datagrams and syncs, relay sessions get relays', async () => {
   const { gossipPort, membership, relays } = builtNode()
   const packet = vi.spyOn(membership, 'packet').mockReturnValue()
   const syncAsked = vi.spyOn(membership, 'syncAsked').mockImplementation((socket) => {

@@ -1,6 +1,25 @@
-import { durable } from '../blocks/block-operations.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
-import { list, object, optional, text, time, type ValueOf } from '../../admin/api/schema.ts'
+import { revocationKey } from '../../../auth/revoked-tokens.ts'
+import { shaped } from '../../../std/shape.ts'
+import { durable, unknownTenant } from '../../admin/api/members.ts'
+import { operation, ApiError } from '../../admin/api/operation.ts'
+import {
+  text,
+  list,
+  object,
+  time,
+  optional,
+  type ValueOf,
+  timeText,
+} from '../../admin/api/schema.ts'
+import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
+import { type NodeServices, defineFeature } from '../feature.ts'
+
+/** Tokens that were issued until `sinceMs` are refused; the key is that of `revocationKey`. */
+const REVOCATION = defineRecordKind({
+  name: 'revocation',
+  parse: shaped({ sinceMs: 'integer' }),
+  budget: 10_000,
+})
 
 const revocation = object('Revocation', 'Tokens that no node accepts any more.', {
   id: text('Names the revocation: `sub:device-1`, or `acme/sub:device-1` for a tenant.'),
@@ -8,7 +27,7 @@ const revocation = object('Revocation', 'Tokens that no node accepts any more.',
   expires_at: optional(time('When the revocation ends; missing without an end.')),
 })
 
-const revocations = object('Revocations', 'The revoked tokens.', {
+const revocationList = object('Revocations', 'The revoked tokens.', {
   revocations: list('The revocations.', revocation),
 })
 
@@ -33,26 +52,9 @@ const request = object('RevokeRequest', 'Which tokens: either `jti` or `sub`.', 
 })
 
 export type RevocationDocument = ValueOf<typeof revocation>
-export type RevocationsDocument = ValueOf<typeof revocations>
-export type RevokedDocument = ValueOf<typeof revoked>
-export type RestoredDocument = ValueOf<typeof restored>
+export type RevocationsDocument = ValueOf<typeof revocationList>
 
-export interface RevokeRequest {
-  readonly claim: 'jti' | 'sub'
-  readonly value: string
-  readonly tenantId: string
-  /** In milliseconds since 1970; undefined without an end. */
-  readonly expiresAtMs: number | undefined
-}
-
-export interface TokenSource {
-  readonly revocations: {
-    list(): RevocationsDocument
-    revoke(request: RevokeRequest): Promise<RevokedDocument | ApiError>
-    /** Undefined for an unknown id. */
-    restore(id: string): Promise<RestoredDocument | ApiError | undefined>
-  }
-}
+type Source = Pick<NodeServices, 'records' | 'tenants' | 'events'>
 
 const listRevocations = operation({
   id: 'listRevocations',
@@ -60,8 +62,14 @@ const listRevocations = operation({
   path: '/tokens/revocations',
   scope: 'read',
   summary: 'The revoked tokens.',
-  response: revocations,
-  respond: ({ revocations: source }: TokenSource) => source.list(),
+  response: revocationList,
+  respond: ({ records }: Source) => ({
+    revocations: records.list(REVOCATION).map(({ key, value, expiresAtMs }) => ({
+      id: key,
+      since: timeText(value.sinceMs),
+      expires_at: expiresAtMs === undefined ? undefined : timeText(expiresAtMs),
+    })),
+  }),
 })
 
 const revokeTokens = operation({
@@ -80,7 +88,7 @@ const revokeTokens = operation({
     ...(tenant !== undefined && { 'revoked-tenant': tenant }),
   }),
   response: revoked,
-  respond: async ({ revocations: source }: TokenSource, { body }) => {
+  respond: async ({ records, tenants, events }: Source, { body }) => {
     const { jti, sub, tenant: tenantId = '', expires_at: end } = body
     const value = jti ?? sub ?? ''
     if ((jti === undefined) === (sub === undefined) || value === '') {
@@ -91,7 +99,11 @@ const revokeTokens = operation({
       return new ApiError(400, 'expires_at must be a time to come: such tokens have expired')
     }
     const claim = jti === undefined ? 'sub' : 'jti'
-    return source.revoke({ claim, value, tenantId, expiresAtMs })
+    if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenant(tenantId)
+    const id = revocationKey({ claim, value, tenantId })
+    const written = await records.put(REVOCATION, id, { sinceMs: Date.now() }, expiresAtMs)
+    events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
+    return { id, ...written }
   },
 })
 
@@ -103,9 +115,26 @@ const restoreTokens = operation({
   summary: 'Takes back a revocation.',
   params: { id: text('The id of the revocation.') },
   response: restored,
-  respond: async ({ revocations: source }: TokenSource, { params: { id } }) =>
-    (await source.restore(id)) ??
-    new ApiError(404, 'no such revocation; GET /api/v1/tokens/revocations lists all'),
+  respond: async ({ records }: Source, { params: { id } }) =>
+    records.get(REVOCATION, id) === undefined
+      ? new ApiError(404, 'no such revocation; GET /api/v1/tokens/revocations lists all')
+      : records.delete(REVOCATION, id),
 })
 
-export const TOKEN_OPERATIONS = [listRevocations, revokeTokens, restoreTokens] as const
+/** Operators revoke tokens on any node; each node then refuses them, and ends their tunnels. */
+export const revocations = defineFeature({
+  operations: [listRevocations, revokeTokens, restoreTokens],
+  build: ({ records, tenants, events, authentication, endRefusedTunnels }) => ({
+    records,
+    tenants,
+    events,
+    recordHandlers: [
+      recordHandler(REVOCATION, (id, record) => {
+        if (record === undefined) return authentication.revoked.delete(id)
+        const { value, expiresAtMs = Number.POSITIVE_INFINITY } = record
+        authentication.revoked.set(id, { issuedUntilMs: value.sinceMs, expiresAtMs })
+        return endRefusedTunnels()
+      }),
+    ],
+  }),
+})

@@ -1,5 +1,15 @@
 import { operation } from '../../admin/api/operation.ts'
-import { flag, list, object, text, time, word, type ValueOf } from '../../admin/api/schema.ts'
+import {
+  flag,
+  list,
+  object,
+  text,
+  time,
+  word,
+  type ValueOf,
+  timeText,
+} from '../../admin/api/schema.ts'
+import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 
 const setting = object('Setting', 'A setting with the value in force.', {
   name: text('Its name in the file: `proxy.timeout`.'),
@@ -18,9 +28,7 @@ const config = object('Config', 'The configuration of the node that responds.', 
 export type SettingDocument = ValueOf<typeof setting>
 export type ConfigDocument = ValueOf<typeof config>
 
-export interface ConfigurationSource {
-  readonly configuration: { read(): ConfigDocument }
-}
+type Source = Pick<NodeServices, 'nodeId'> & Pick<PrimaryServices, 'configuration'>
 
 const getConfig = operation({
   id: 'getConfig',
@@ -29,7 +37,17 @@ const getConfig = operation({
   scope: 'local',
   summary: 'The configuration of the responding node, with the source of each value.',
   response: config,
-  respond: ({ configuration }: ConfigurationSource) => configuration.read(),
+  respond: ({ nodeId, configuration }: Source) => ({
+    node_id: nodeId,
+    settings: Array.from(configuration.rows(), ({ name, value, source, reloads, needsRestart }) => {
+      return { name, value, source, reloads, needs_restart: needsRestart }
+    }),
+    loaded_at: timeText(configuration.loadedAtMs),
+  }),
 })
 
-export const CONFIG_OPERATIONS = [getConfig] as const
+/** Shows the settings in force. */
+export const shownConfig = definePrimaryFeature({
+  operations: [getConfig],
+  build: ({ nodeId }, { configuration }) => ({ nodeId, configuration }),
+})

@@ -1,0 +1,133 @@
+import { asRouteKey } from '../../../cluster/route-key.ts'
+import { parseDuration } from '../../../std/duration.ts'
+import { shaped } from '../../../std/shape.ts'
+import { ENDPOINT_PARAMETERS, durable, endpointError } from '../../admin/api/members.ts'
+import { operation, ApiError } from '../../admin/api/operation.ts'
+import {
+  text,
+  list,
+  object,
+  time,
+  optional,
+  type ValueOf,
+  timeText,
+} from '../../admin/api/schema.ts'
+import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
+import { splitRouteKey } from '../../tenants/route-key.ts'
+import { type NodeServices, defineFeature } from '../feature.ts'
+import { blockFilter } from './block-filter.ts'
+
+/** An endpoint that operators took out of service, under its route key. */
+const BLOCK = defineRecordKind({
+  name: 'block',
+  parse: shaped({ sinceMs: 'integer', reason: 'text?' }),
+  budget: 10_000,
+})
+
+const BLOCK_MAX_MS = 366 * 86_400_000
+
+const block = object('Block', 'An endpoint that no node serves for a while.', {
+  endpoint_id: text('The endpoint.'),
+  tenant_id: text('Its tenant; empty outside of tenants.'),
+  since: time('Since when it is blocked.'),
+  until: time('When the block ends.'),
+  reason: optional(text('Why, in the words of the operator.')),
+})
+
+const blocked = object('Blocked', 'The endpoint is blocked.', {
+  until: time('When the block ends.'),
+  durable,
+})
+
+const blockList = object('Blocks', 'The blocked endpoints.', { blocks: list('The blocks.', block) })
+
+export type BlockDocument = ValueOf<typeof block>
+export type BlockedDocument = ValueOf<typeof blocked>
+export type BlocksDocument = ValueOf<typeof blockList>
+
+type Source = Pick<NodeServices, 'records' | 'tenants'>
+
+const listBlocks = operation({
+  id: 'listBlocks',
+  method: 'GET',
+  path: '/blocks',
+  scope: 'read',
+  summary: 'The blocked endpoints.',
+  response: blockList,
+  respond: ({ records }: Source) => ({
+    blocks: records.list(BLOCK).map(({ key, value: { sinceMs, reason }, expiresAtMs = 0 }) => {
+      const { endpointId, tenantId } = splitRouteKey(asRouteKey(key))
+      const [since, until] = [timeText(sinceMs), timeText(expiresAtMs)]
+      return { endpoint_id: endpointId, tenant_id: tenantId, since, until, reason }
+    }),
+  }),
+})
+
+const blockEndpoint = operation({
+  id: 'blockEndpoint',
+  method: 'POST',
+  path: '/endpoints/{id}/block',
+  scope: 'write',
+  summary: 'Takes an endpoint out of service for a while.',
+  description:
+    'Within 2 s all nodes close its tunnels, refuse its agents, which go on trying, and respond ' +
+    '403 to its clients. It may be an endpoint that does not exist yet.',
+  ...ENDPOINT_PARAMETERS,
+  body: object('BlockRequest', 'For how long, and why.', {
+    for: optional(text('For how long, at most a year; `1h` by default.')),
+    reason: optional(text('For other operators.', { maxLength: 1_000 })),
+  }),
+  auditFields: ({ for: duration = '1h', reason }) => ({
+    duration,
+    ...(reason !== undefined && { 'block-reason': reason }),
+  }),
+  response: blocked,
+  respond: async ({ records, tenants }: Source, { params: { id }, query: { tenant }, body }) => {
+    const durationMs = parseDuration(body.for ?? '1h')
+    if (durationMs === undefined || durationMs <= 0 || durationMs > BLOCK_MAX_MS) {
+      return new ApiError(400, 'for must be a duration above 0 of at most a year: 1h')
+    }
+    const error = endpointError(tenants, tenant, id)
+    if (error !== undefined) return error
+    const value = { sinceMs: Date.now(), reason: body.reason }
+    const untilMs = value.sinceMs + durationMs
+    const written = await records.put(BLOCK, tenants.routeKeyOf(tenant, id), value, untilMs)
+    return { until: timeText(untilMs), ...written }
+  },
+})
+
+const unblockEndpoint = operation({
+  id: 'unblockEndpoint',
+  method: 'DELETE',
+  path: '/endpoints/{id}/block',
+  scope: 'write',
+  summary: 'Serves a blocked endpoint again.',
+  description: 'Its agents are back within their next attempt to connect, at most 10 s.',
+  ...ENDPOINT_PARAMETERS,
+  response: object('Unblocked', 'The endpoint is served again.', { durable }),
+  respond: async ({ records, tenants }: Source, { params: { id }, query: { tenant } }) => {
+    const routeKey = tenants.routeKeyOf(tenant, id)
+    if (records.get(BLOCK, routeKey) !== undefined) return records.delete(BLOCK, routeKey)
+    const advice = 'GET /api/v1/blocks lists all'
+    return new ApiError(404, `endpoint ${JSON.stringify(id)} is not blocked; ${advice}`)
+  },
+})
+
+/** Operators block an endpoint on any node; each node then refuses its requests and listeners. */
+export const blocks = defineFeature({
+  operations: [listBlocks, blockEndpoint, unblockEndpoint],
+  build: ({ records, tenants, policies, endRefusedTunnels }) => ({
+    records,
+    tenants,
+    recordHandlers: [
+      recordHandler(BLOCK, (routeKey, record) => {
+        policies.changed(asRouteKey(routeKey))
+        if (record !== undefined) endRefusedTunnels()
+      }),
+    ],
+    filterFor: (routeKey) => {
+      const record = records.get(BLOCK, routeKey)
+      return record && blockFilter(record.expiresAtMs ?? Number.POSITIVE_INFINITY)
+    },
+  }),
+})

@@ -1,0 +1,15 @@
+import { duration } from '../../../config/schema/number-fields.ts'
+import { section } from '../../../config/schema/section.ts'
+
+export const eventsSection = section(
+  {
+    settleMs: duration({
+      default: '10s',
+      max: '1h',
+      help:
+        'How long an endpoint must be without agents before it is reported as offline. Agents ' +
+        'that reconnect within the time cause no event.',
+    }),
+  },
+  { help: 'What the API, `piko status events` and webhooks report.' },
+)

@@ -1,0 +1,131 @@
+import type { Authentication } from '../../auth/authentication.ts'
+import type { ClusterTable } from '../../cluster/cluster-table.ts'
+import type { SettingRow } from '../../config/describe/setting-rows.ts'
+import type { Logger } from '../../log/logger.ts'
+import type { Metrics } from '../../metrics/metrics.ts'
+import type { DescribedOperation, BoundOperation, Operation } from '../admin/api/operation.ts'
+import type { ListenerNotices } from '../balancing/listener-notices.ts'
+import type { Caller, CallHandler } from '../calls/call.ts'
+import type { NodeOrder } from '../calls/node-order.ts'
+import type { PortTls } from '../certificates/port-tls.ts'
+import type { EventBus } from '../events/event-bus.ts'
+import type { NodeLimits } from '../limits/node-limits.ts'
+import type { EndpointPolicies, FilterSource } from '../policy/endpoint-policy.ts'
+import type { ProxyPort } from '../proxy/proxy-port.ts'
+import type { RequestTelemetry, RequestWatcher } from '../proxy/request-telemetry.ts'
+import type { RecordHandler } from '../records/record-kind.ts'
+import type { RecordStore } from '../records/record-store.ts'
+import type { RelaySessions } from '../relay/relay-sessions.ts'
+import type { RetryAllowance } from '../routing/retry-budget.ts'
+import type { Router } from '../routing/router.ts'
+import type { ServerConfig } from '../settings.ts'
+import type { TenantQuotas } from '../tenants/quotas.ts'
+import type { TenantDirectory } from '../tenants/tenant-directory.ts'
+import type { NodeTunnels } from '../tunnels/rebalancer.ts'
+import type { UpstreamPort } from '../tunnels/upstream-port.ts'
+
+/** The parts of a process that features use. Each worker of a node has its own. */
+export interface NodeServices {
+  readonly nodeId: string
+  /** As it was at the start; `reload` brings changes. */
+  readonly config: ServerConfig
+  readonly logger: Logger
+  readonly metrics: Metrics
+  readonly events: EventBus
+  readonly table: ClusterTable
+  readonly calls: Caller
+  readonly records: RecordStore
+  readonly authentication: Authentication
+  readonly tls: PortTls
+  readonly limits: NodeLimits
+  readonly tenants: TenantDirectory
+  readonly quotas: TenantQuotas
+  readonly policies: EndpointPolicies
+  readonly router: Router
+  readonly relays: RelaySessions
+  readonly notices: ListenerNotices
+  readonly retryAllowance: RetryAllowance
+  readonly telemetry: RequestTelemetry
+  readonly proxy: ProxyPort
+  readonly upstream: UpstreamPort
+  /** Ends the tunnels whose listeners this process would refuse now. */
+  readonly endRefusedTunnels: () => void
+}
+
+/** The parts that a node has once, in its primary process. */
+export interface PrimaryServices {
+  readonly order: NodeOrder
+  /** The tunnels of all workers. */
+  readonly tunnels: NodeTunnels
+  /** The values with which the node works, and each setting with its source. */
+  readonly configuration: {
+    readonly inForce: ServerConfig
+    readonly loadedAtMs: number
+    rows(): Iterable<SettingRow>
+  }
+  /** Takes the node out of traffic while it runs. The returned call takes it back. */
+  drain(): () => void
+}
+
+/** Everything that a feature adds to a process, and the steps of its life. */
+export interface FeatureParts {
+  /** Respond to calls of other nodes. */
+  readonly handlers?: readonly CallHandler[]
+  /** Enforce kinds of shared records. */
+  readonly recordHandlers?: readonly RecordHandler[]
+  /** The filter for the requests and listeners of an endpoint. */
+  readonly filterFor?: FilterSource
+  /** Hears of requests that are over. */
+  readonly watcher?: RequestWatcher
+  /** A tunnel is connected. The returned call ends it. */
+  tunnelOpened?(tenantId: string, endpointId: string): () => void
+  /** Before any port opens; an error ends the start. Primary process only. */
+  load?(): Promise<void>
+  /** The node has joined the cluster, and does not wait for this. Primary process only. */
+  start?(): Promise<void>
+  reload?(config: ServerConfig): void
+  /** The node was told to stop. Primary process only. */
+  leave?(): void
+  /** The last requests are over, and other nodes can still be called. */
+  flush?(): Promise<void>
+  /** Primary process only. */
+  close?(): void
+}
+
+/** A feature of a node, as the list in node/features.ts has it. */
+export interface Feature {
+  readonly operations: readonly DescribedOperation[]
+  /** `primary` is undefined in a worker. Undefined: the process has no part of the feature. */
+  readonly build: (
+    node: NodeServices,
+    primary: PrimaryServices | undefined,
+  ) => { readonly parts: FeatureParts; readonly operations: readonly BoundOperation[] } | undefined
+}
+
+/** The operations get what `build` returns as their first argument. */
+interface Definition<Source, Primary> {
+  readonly operations?: readonly Operation<Source>[]
+  readonly build: (node: NodeServices, primary: Primary) => NoInfer<Source> & FeatureParts
+}
+
+/** A feature with a part in every process of a node. */
+export function defineFeature<Source>({
+  operations = [],
+  build,
+}: Definition<Source, PrimaryServices | undefined>): Feature {
+  return {
+    operations,
+    build: (node, primary) => {
+      const parts = build(node, primary)
+      return { parts, operations: operations.map(({ bind }) => bind(parts)) }
+    },
+  }
+}
+
+/** A feature of which workers have no part. */
+export function definePrimaryFeature<Source>(
+  definition: Definition<Source, PrimaryServices>,
+): Feature {
+  const { operations, build } = defineFeature(definition as Definition<Source, unknown>)
+  return { operations, build: (node, primary) => primary && build(node, primary) }
+}

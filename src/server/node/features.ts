@@ -1,0 +1,110 @@
+import { openApiDocument } from '../admin/api/open-api.ts'
+import { operation, type DescribedOperation, type BoundOperation } from '../admin/api/operation.ts'
+import { table } from '../admin/api/schema.ts'
+import { blocks } from '../features/blocks/blocks.ts'
+import { eventFeed } from '../features/event-feed/event-feed.ts'
+import type { Feature, FeatureParts, NodeServices, PrimaryServices } from '../features/feature.ts'
+import { captures } from '../features/inspector/endpoint-captures.ts'
+import { requestFeed } from '../features/inspector/request-feed.ts'
+import { limits } from '../features/limits/limits.ts'
+import { addresses } from '../features/nodes/addresses.ts'
+import { cluster } from '../features/nodes/cluster-view.ts'
+import { nodeActions } from '../features/nodes/node-actions.ts'
+import { shownConfig } from '../features/nodes/shown-config.ts'
+import { endpointList } from '../features/presence/endpoint-view.ts'
+import { tunnelList } from '../features/presence/tunnel-view.ts'
+import { revocations } from '../features/revocations/revocations.ts'
+import { shares } from '../features/shares/shares.ts'
+import { tenantRecords } from '../features/tenants/tenant-records.ts'
+import { traffic } from '../features/traffic/traffic-view.ts'
+import { usage } from '../features/usage/usage.ts'
+import { webhooks } from '../features/webhooks/webhooks.ts'
+import type { ServerConfig } from '../settings.ts'
+
+/** The features of a node, in the order in which they start and in which the API lists them. */
+const FEATURES: readonly Feature[] = [
+  cluster,
+  addresses,
+  nodeActions,
+  endpointList,
+  tunnelList,
+  traffic,
+  usage,
+  eventFeed,
+  webhooks,
+  requestFeed,
+  captures,
+  limits,
+  shownConfig,
+  blocks,
+  shares,
+  tenantRecords,
+  revocations,
+]
+
+const getOpenApi = operation({
+  id: 'getOpenApi',
+  method: 'GET',
+  path: '/openapi.json',
+  scope: 'read',
+  summary: 'This document.',
+  response: table('An OpenAPI document (3.1).', { json: {} }),
+  respond: () => openApiDocument(OPERATIONS),
+})
+
+/**
+ * Every operation of the API. Routing, the checks of values, `docs/reference/openapi.json` and the
+ * table in `docs/reference/api.md` follow from it.
+ */
+export const OPERATIONS: readonly DescribedOperation[] = [
+  ...FEATURES.flatMap(({ operations }) => operations),
+  getOpenApi,
+]
+
+/** The features of one process, as one: each step (see FeatureParts) is that of all. */
+export class Features {
+  readonly operations: readonly BoundOperation[]
+  private readonly all: readonly FeatureParts[]
+
+  /** Builds the features, and plugs them into the process. `primary` is undefined in a worker. */
+  constructor(node: NodeServices, primary: PrimaryServices | undefined) {
+    const built = FEATURES.flatMap(({ build }) => build(node, primary) ?? [])
+    this.operations = [...built.flatMap(({ operations }) => operations), getOpenApi.bind(node)]
+    this.all = built.map(({ parts }) => parts)
+    for (const { handlers = [], recordHandlers = [], filterFor, watcher } of this.all) {
+      node.relays.calls.handle(...handlers)
+      node.records.handle(...recordHandlers)
+      if (filterFor !== undefined) node.policies.add(filterFor)
+      if (watcher !== undefined) node.telemetry.watch(watcher)
+    }
+  }
+
+  tunnelOpened(tenantId: string, endpointId: string): () => void {
+    const ends = this.all.flatMap((feature) => feature.tunnelOpened?.(tenantId, endpointId) ?? [])
+    return () => ends.forEach((end) => end())
+  }
+
+  async load(): Promise<void> {
+    for (const feature of this.all) await feature.load?.()
+  }
+
+  async start(): Promise<void> {
+    for (const feature of this.all) await feature.start?.()
+  }
+
+  reload(config: ServerConfig): void {
+    for (const feature of this.all) feature.reload?.(config)
+  }
+
+  leave(): void {
+    for (const feature of this.all) feature.leave?.()
+  }
+
+  async flush(): Promise<void> {
+    await Promise.all(this.all.map(async (feature) => feature.flush?.()))
+  }
+
+  close(): void {
+    for (const feature of this.all) feature.close?.()
+  }
+}

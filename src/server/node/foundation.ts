@@ -1,0 +1,102 @@
+import { randomBytes, randomInt } from 'node:crypto'
+import type { Socket } from 'node:net'
+import { Authentication } from '../../auth/authentication.ts'
+import type { Logger } from '../../log/logger.ts'
+import { Metrics } from '../../metrics/metrics.ts'
+import { MuxShared } from '../../mux/mux-connection.ts'
+import { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
+import type { NodeCallsOptions } from '../calls/node-calls.ts'
+import { PortTls } from '../certificates/port-tls.ts'
+import { EventBus } from '../events/event-bus.ts'
+import { type OtherProcesses, NodeLimits } from '../limits/node-limits.ts'
+import type { OtherWorkers } from '../relay/relay-sessions.ts'
+import type { ServerConfig } from '../settings.ts'
+import { TenantQuotas } from '../tenants/quotas.ts'
+import { TenantDirectory } from '../tenants/tenant-directory.ts'
+import { NodeTracing } from './node-tracing.ts'
+import { WebPageGuard } from './web-page-guard.ts'
+
+/** The other processes of a node with workers, for the parts of this one (server/workers). */
+export interface NodeProcesses
+  extends OtherProcesses, Pick<OtherWorkers, 'forwardCall' | 'askWorkers'> {
+  /** How many processes serve, if not this one alone. */
+  readonly count?: number
+  /** The primary process's secret for TLS session tickets. */
+  readonly ticketSecret?: string
+  /** A connection to another worker; undefined for the address of another node. */
+  readonly dialWorker?: ((address: string) => Socket | undefined) | undefined
+  /** Takes the calls of a worker to its own node. */
+  readonly callPrimary?: NodeCallsOptions['runOwn']
+}
+
+/** The lowest parts of a process, which all ports share: they depend on the configuration alone. */
+export class Foundation {
+  readonly config: ServerConfig
+  readonly logger: Logger
+  readonly nodeId: string
+  readonly ticketSecret: string
+  readonly events: EventBus
+  readonly metrics: Metrics
+  readonly authentication: Authentication
+  readonly tls: PortTls
+  readonly webPages: WebPageGuard
+  readonly tenants: TenantDirectory
+  readonly quotas: TenantQuotas
+  readonly limits: NodeLimits
+  readonly tracing: NodeTracing | undefined
+  protected readonly processes: NodeProcesses
+  protected readonly youngGc = YoungGenerationGc.collected()
+  protected readonly runtime = new MuxShared(this.youngGc)
+
+  constructor(config: ServerConfig, logger: Logger, processes: NodeProcesses) {
+    const { proxy, upstream, admin, cluster } = config
+    const nodeId = cluster.nodeId || cluster.nodeIdPrefix + randomNodeId()
+    const metrics = new Metrics().withProcessMetrics().withLog(logger)
+    const ticketSecret =
+      processes.ticketSecret ??
+      (cluster.secret.isSet ? cluster.secret.reveal() : randomBytes(32).toString('hex'))
+    this.config = config
+    this.logger = logger
+    this.processes = processes
+    this.nodeId = nodeId
+    this.metrics = metrics
+    this.ticketSecret = ticketSecret
+    this.events = new EventBus(nodeId)
+    this.authentication = new Authentication({
+      proxy: proxy.auth,
+      upstream: upstream.auth,
+      admin: admin.auth,
+      tenants: upstream.tenants,
+      learnsTenants: cluster.secret.isSet,
+      logger: logger.child('auth'),
+      metrics,
+    })
+    this.tls = new PortTls(config, { logger: logger.child('tls'), metrics, ticketSecret })
+    this.webPages = new WebPageGuard(config, this.authentication.refusals)
+    this.tenants = new TenantDirectory(upstream.tenants, upstream.tenantNamespaces)
+    this.quotas = TenantQuotas.measured(upstream.tenants, metrics, processes.count)
+    this.limits = new NodeLimits(config, {
+      metrics,
+      youngGc: this.youngGc,
+      logger: logger.child('limits'),
+      processes,
+      report: (limit, data) => this.events.emit({ type: 'limit.exceeded', subject: limit, data }),
+    })
+    this.tracing = NodeTracing.configured(config, {
+      nodeId,
+      metrics,
+      logger: logger.child('tracing'),
+    })
+  }
+}
+
+const ID_CHARACTERS = 'abcdefghijklmnopqrstuvwxyz0123456789'
+const ID_LENGTH = 7
+
+/** The id of a node that was given none. */
+function randomNodeId(): string {
+  return Array.from(
+    { length: ID_LENGTH },
+    () => ID_CHARACTERS[randomInt(ID_CHARACTERS.length)] as string,
+  ).join('')
+}

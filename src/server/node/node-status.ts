@@ -1,0 +1,81 @@
+import type { ClusterNode } from '../../cluster/node.ts'
+import { VERSION } from '../../std/version.ts'
+import type { NodeReport, UpstreamDetail } from '../admin/status-source.ts'
+import { type UpstreamSharesOptions, upstreamShares } from '../balancing/upstream-shares.ts'
+import { defineCall, noBody, type CallHandler, handler, type Caller } from '../calls/call.ts'
+import { shownName } from '../tenants/route-key.ts'
+import type { EndpointRegistry } from '../upstreams/registry.ts'
+import type { Foundation } from './foundation.ts'
+import { type PortSettings, openPortWarnings } from './port-exposure.ts'
+
+/** The values of the status pages that describe this node. */
+
+/** The version, clock and protection of this node. */
+export function nodeReport(
+  settings: PortSettings,
+  { authentication, tls }: Pick<Foundation, 'authentication' | 'tls'>,
+): NodeReport {
+  return {
+    version: VERSION,
+    time: new Date().toISOString(),
+    open_ports: Array.from(openPortWarnings(settings), ({ port, text }) => ({ port, text })),
+    hmac_keys: authentication.hmacKeyLengths(),
+    certificates: tls.expiries().map(({ port, file, expiresMs }) => ({
+      port,
+      file,
+      expires: new Date(expiresMs).toISOString(),
+    })),
+  }
+}
+
+/** How many upstreams each endpoint of a node has. */
+export function endpointCounts({ endpoints }: ClusterNode): ReadonlyMap<string, number> {
+  return new Map(Array.from(endpoints, ([routeKey, count]) => [shownName(routeKey), count]))
+}
+
+/** Asks for the endpoints of a node with their upstreams. */
+const UPSTREAMS_CALL = defineCall<null, readonly (readonly [string, readonly UpstreamDetail[]])[]>({
+  name: 'node-upstreams',
+  parse: noBody,
+  merge: (results) => results.flat(),
+})
+
+export function upstreamsHandler(
+  options: UpstreamSharesOptions & { readonly registry: EndpointRegistry },
+): CallHandler {
+  return handler(UPSTREAMS_CALL, () =>
+    Array.from(options.registry.counts(), ([routeKey]) => {
+      const { affinity, upstreams } = upstreamShares(options, routeKey)
+      const details = upstreams.map(({ upstream, share }) => ({
+        remote_addr: upstream.remoteAddress,
+        affinity,
+        share: Math.round(share * 1_000) / 1_000,
+      }))
+      return [shownName(routeKey), details] as const
+    }),
+  )
+}
+
+/**
+ * Each upstream of each endpoint, with its part of the requests. Each worker of a node has the
+ * parts of the requests that its clients send; the node has their average.
+ */
+export async function upstreamDetails(
+  calls: Caller,
+  nodeId: string,
+): Promise<ReadonlyMap<string, readonly UpstreamDetail[]>> {
+  const entries = await calls.call(nodeId, UPSTREAMS_CALL, null)
+  const merged = new Map<string, readonly UpstreamDetail[]>()
+  for (const [name, details] of entries) merged.set(name, [...(merged.get(name) ?? []), ...details])
+  for (const [name, details] of merged) {
+    const total = details.reduce((sum, { share }) => sum + share, 0)
+    if (total <= 1.01) continue
+    merged.set(
+      name,
+      details.map(({ remote_addr, affinity, share }) => {
+        return { remote_addr, affinity, share: Math.round((share / total) * 1_000) / 1_000 }
+      }),
+    )
+  }
+  return merged
+}

@@ -1,0 +1,137 @@
+import { builtPages } from '../../built-pages.ts'
+import type { ValueSources } from '../../config/schema/settled-values.ts'
+import type { Logger } from '../../log/logger.ts'
+import { TcpTransport } from '../../mux/tcp-transport.ts'
+import { StaticPages } from '../../net/http/static-pages.ts'
+import { isLoopback } from '../../std/host-port.ts'
+import { AdminServer } from '../admin/admin-server.ts'
+import { NodeOrder } from '../calls/node-order.ts'
+import type { PrimaryServices } from '../features/feature.ts'
+import { measureCluster } from '../peers/cluster-metrics.ts'
+import { ClusterStatus } from '../peers/cluster-status.ts'
+import { StreamKind } from '../peers/gossip-port.ts'
+import { Membership, type Announcer } from '../peers/membership.ts'
+import type { ServerConfig } from '../settings.ts'
+import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
+import type { WorkerPool } from '../workers/worker-pool.ts'
+import { EffectiveConfig } from './effective-config.ts'
+import { Features } from './features.ts'
+import type { NodeProcesses } from './foundation.ts'
+import { nodeReport, endpointCounts, upstreamDetails } from './node-status.ts'
+import { type Traffic, NodeTraffic } from './node-traffic.ts'
+import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
+import { ProcessParts } from './process-parts.ts'
+
+/**
+ * The parts of the primary process, with nothing open yet. With a `pool`, its workers serve clients
+ * and listeners, and the ports of this process only accept for them.
+ */
+export class PrimaryParts extends ProcessParts implements PrimaryServices {
+  readonly configuration: EffectiveConfig
+  readonly membership: Membership
+  readonly announcer: Announcer
+  readonly order: NodeOrder
+  readonly tunnels: NodeTunnels
+  readonly traffic: Traffic
+  readonly rebalancer: Rebalancer
+  readonly features: Features
+  readonly admin: AdminServer
+
+  constructor(
+    config: ServerConfig,
+    logger: Logger,
+    valueSources: ValueSources = new Map(),
+    pool?: WorkerPool,
+  ) {
+    super(config, logger, processesOf(pool))
+    const { nodeId, table, gossipPort, relays } = this
+    const membership = new Membership({
+      ...this.peerHandlers,
+      nodeId,
+      config: config.cluster,
+      port: gossipPort,
+      logger: logger.child('gossip'),
+      changed: pool && ((event) => pool.peerChanged(event)),
+    })
+    gossipPort.attach({
+      packet: (from, bytes) => membership.packet(from, bytes),
+      nodeAddresses: () => membership.peerAddresses(),
+      stream: (kind, socket) => {
+        if (kind === StreamKind.sync) membership.syncAsked(socket)
+        else relays.accept(new TcpTransport(socket))
+      },
+    })
+    relays.calls.handle(this.records.handler)
+    this.configuration = new EffectiveConfig(config, {
+      valueSources,
+      hasWorkers: pool !== undefined,
+    })
+    this.membership = membership
+    this.announcer = membership
+    this.order = new NodeOrder({
+      nodeId,
+      nodes: () => table.nodes(),
+      startOf: (id) => membership.core?.cluster.node(id)?.generation,
+    })
+    this.tunnels = pool === undefined ? this.upstream.tunnels : new PoolTunnels(pool)
+    this.traffic =
+      pool === undefined ? new NodeTraffic(this) : new PoolTraffic(this, pool, membership)
+    this.rebalancer = new Rebalancer({
+      config: config.upstream.rebalance,
+      table,
+      upstreams: this.tunnels,
+      listeners: pool === undefined ? this.placement : new PoolListeners(pool),
+      advertise: (key, value) => membership.advertise(key, value),
+      logger: logger.child('upstream'),
+    })
+    this.features = new Features(this, this)
+    this.admin = this.buildAdminPort()
+  }
+
+  drain(): () => void {
+    const { admin, traffic, membership, tunnels } = this
+    admin.draining()
+    traffic.leave()
+    membership.tellLeaving()
+    tunnels.redial({ reason: 'node-drains' })
+    return () => {
+      membership.tellStaying()
+      traffic.stay()
+      admin.ready()
+    }
+  }
+
+  private buildAdminPort(): AdminServer {
+    const { config, metrics, limits, tls, authentication, webPages, table, membership } = this
+    const status = new ClusterStatus(table, membership)
+    measureCluster(metrics, { status, membership, gossipPort: this.gossipPort })
+    return new AdminServer({
+      operations: this.features.operations,
+      status: {
+        nodeReport: () => nodeReport(this.configuration.inForce, this),
+        upstreamEndpoints: () => endpointCounts(table.localNode),
+        upstreamDetails: async () => upstreamDetails(this.calls, this.nodeId),
+        cluster: status,
+      },
+      metrics,
+      guard: limits.forPort('admin').guard,
+      logger: this.logger.child('admin'),
+      security: tls.security('admin'),
+      forwardTls: () => tls.forward,
+      gate: authentication.admin,
+      isOwnHost: webPages.isAdminHost,
+      isLoopbackPort: isLoopback(config.admin.bindAddr.host),
+      openMetrics: config.admin.openMetrics,
+      dashboard: config.admin.ui ? new StaticPages(builtPages().dashboard) : undefined,
+    })
+  }
+}
+
+/** Connections go to the workers, if there are any, and their results come together here. */
+function processesOf(pool: WorkerPool | undefined): NodeProcesses {
+  if (pool === undefined) return {}
+  return {
+    take: pool.take,
+    askWorkers: async (name, body) => pool.workers.ask('call', { name, body }),
+  }
+}

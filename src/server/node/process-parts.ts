@@ -1,0 +1,195 @@
+import { join } from 'node:path'
+import { RECORDS_KEY, LATER_RECORDS_KEY } from '../../cluster/node.ts'
+import { AccessLog } from '../../log/access-log.ts'
+import type { Logger } from '../../log/logger.ts'
+import { ConnectionMetrics } from '../../metrics/connection-metrics.ts'
+import { oncePerTurn } from '../../net/loop/once-per-turn.ts'
+import { ListenerChoices } from '../balancing/listener-choices.ts'
+import { ListenerNotices } from '../balancing/listener-notices.ts'
+import { SessionTags } from '../balancing/session-tags.ts'
+import type { NodeServices } from '../features/feature.ts'
+import { clusterSecrets } from '../peers/key-ring.ts'
+import type { MembershipEventsOptions } from '../peers/membership-events.ts'
+import type { Announcer } from '../peers/membership.ts'
+import { AccessControl } from '../proxy/access-control.ts'
+import { ProxyPort } from '../proxy/proxy-port.ts'
+import { RequestTelemetry } from '../proxy/request-telemetry.ts'
+import { RecordStore } from '../records/record-store.ts'
+import { RecordsFile } from '../records/records-file.ts'
+import { RetryAllowance } from '../routing/retry-budget.ts'
+import type { ServerConfig } from '../settings.ts'
+import { ClaimedHosts } from '../tunnels/claimed-hosts.ts'
+import { Placement } from '../tunnels/placement.ts'
+import { PublicUrls } from '../tunnels/public-urls.ts'
+import { TlsNotices } from '../tunnels/tls-notices.ts'
+import { UpstreamPort } from '../tunnels/upstream-port.ts'
+import type { Features } from './features.ts'
+import type { NodeProcesses } from './foundation.ts'
+import { upstreamsHandler } from './node-status.ts'
+import { Routing } from './routing.ts'
+
+/**
+ * The parts of a process that serves clients and listeners. They are built from the bottom up, in
+ * the order of the fields: each is given the parts that it calls, which exist already.
+ *
+ *     Foundation ◀─ Routing ◀─ ProcessParts ◀─┬─ PrimaryParts    membership, admin port
+ *                                             └─ WorkerParts
+ */
+export abstract class ProcessParts extends Routing implements NodeServices {
+  /** Tells the cluster what this process has. */
+  abstract readonly announcer: Announcer
+  abstract readonly features: Features
+  private readonly ownKeys: Pick<Announcer, 'advertise' | 'withdraw'> = {
+    advertise: (key, value) => this.announcer.advertise(key, value),
+    withdraw: (key) => this.announcer.withdraw(key),
+  }
+  readonly notices = new ListenerNotices({
+    registry: this.registry,
+    rules: this.rules,
+    table: this.table,
+    membership: this.ownKeys,
+  })
+  private readonly claimedHosts = new ClaimedHosts({
+    advertise: (host, routeKey) => this.announcer.advertiseHost(host, routeKey),
+    find: (host) => this.hosts.find(host),
+    lingerMs: this.config.proxy.holdMs,
+    logger: this.logger.child('upstream'),
+  })
+  readonly placement = new Placement(this.nodeId, () => this.table.stayingCount)
+  readonly upstream = this.buildUpstreamPort()
+  readonly records = this.buildRecords()
+  readonly retryAllowance = new RetryAllowance(this.metrics)
+  readonly telemetry = new RequestTelemetry({
+    metrics: this.metrics,
+    accessLog: new AccessLog(this.logger.child('proxy.access'), this.config.proxy.accessLog),
+    endpointMetricsMax: this.config.proxy.endpointMetrics,
+  })
+  readonly proxy = this.buildProxyPort()
+
+  /** The changes of other nodes that concern these parts. */
+  protected readonly peerHandlers: Omit<MembershipEventsOptions, 'logger'> = {
+    table: this.table,
+    appeared: (routeKey) => this.router.appeared(routeKey),
+    hostClaimed: (host) => this.claimedHosts.check(host),
+    opened: () => this.upstream.tunnels.redial({ reason: 'peer-joined' }),
+    gone: (id) => this.relays.drop(id),
+  }
+
+  readonly endRefusedTunnels = oncePerTurn(() => {
+    const { policies, authentication, upstream, tenants, logger } = this
+    const refused = [...upstream.tunnels.all()].filter(
+      ({ routeKey, grant, tenantId }) =>
+        policies.listenerRefusal(routeKey) !== undefined ||
+        (grant !== undefined && authentication.revoked.has(grant, tenantId)) ||
+        (tenantId !== '' && tenants.get(tenantId) === undefined),
+    )
+    for (const tunnel of refused) tunnel.end()
+    if (refused.length === 0) return
+    const text = 'ended tunnels of blocked endpoints, revoked tokens or deleted tenants'
+    logger.child('upstream').info(text, { tunnels: refused.length })
+  })
+
+  /** Hands the events of the routing to the parts that handle them. */
+  constructor(config: ServerConfig, logger: Logger, processes: NodeProcesses) {
+    super(config, logger, processes)
+    const { registry, table, router, rules, policies, notices, ownKeys: membership } = this
+    const tlsNotices = new TlsNotices({ registry, membership, lingerMs: config.proxy.holdMs })
+    // Other nodes learn how many upstreams an endpoint has here; requests that wait for it go on.
+    registry.watch((routeKey, upstreamCount) => {
+      // An endpoint has listeners for as long as it has upstreams, so that its affinity is known.
+      if (upstreamCount > 0) notices.update(routeKey)
+      tlsNotices.update(routeKey)
+      this.announcer.advertiseEndpoint(routeKey, upstreamCount)
+      if (upstreamCount === 0) notices.update(routeKey)
+      else router.appeared(routeKey)
+    })
+    // Requests wait for the listener of their session; one that asks for more concerns the others.
+    table.listeners.watch((routeKey) => {
+      policies.changed(routeKey)
+      notices.update(routeKey)
+      router.appeared(routeKey)
+    })
+    table.tlsEndpoints.watch((routeKey) => policies.changed(routeKey))
+    this.relays.calls.handle(upstreamsHandler({ registry, table, rules }))
+  }
+
+  private buildUpstreamPort(): UpstreamPort {
+    const { config, tenants } = this
+    return new UpstreamPort({
+      security: this.tls.security('upstream'),
+      registry: this.registry,
+      runtime: this.runtime,
+      gate: this.authentication.upstream,
+      policies: this.policies,
+      origins: this.webPages.upstream,
+      quotas: this.quotas,
+      tenantNamespaces: tenants.hasNamespaces,
+      graceMs: config.gracePeriodMs,
+      placement: this.placement,
+      caseVariants: (prefix, endpointId) => this.table.caseVariants(prefix, endpointId),
+      claimedHosts: this.claimedHosts,
+      tenantHosts: { get: (id) => tenants.get(id)?.hosts },
+      emit: (event) => this.events.emit(event),
+      usage: {
+        tunnelOpened: (tenantId, endpointId) => this.features.tunnelOpened(tenantId, endpointId),
+      },
+      logger: this.logger.child('upstream'),
+      metrics: this.metrics,
+      publicUrls: new PublicUrls({
+        publicUrl: config.proxy.publicUrl,
+        tenants,
+      }),
+      passesTls: config.proxy.tls.passthrough !== 'off',
+      proxyTimeoutMs: config.proxy.timeoutMs,
+      limits: config.upstream.limits,
+      ...this.limits.forPort('upstream'),
+      windowBytesMax: config.stream.maxWindowSize,
+    })
+  }
+
+  private buildProxyPort(): ProxyPort {
+    const { config, logger, metrics, runtime, table } = this
+    const tags = new SessionTags(clusterSecrets(config.cluster))
+    return new ProxyPort({
+      config: config.proxy,
+      security: this.tls.security('proxy'),
+      upstreams: this.router,
+      choices: new ListenerChoices({ listeners: table.listeners, tags }),
+      policies: this.policies,
+      tracer: this.tracing?.requests,
+      retryAllowance: this.retryAllowance,
+      origins: this.webPages.proxy,
+      access: new AccessControl({
+        gate: this.authentication.proxy,
+        policies: this.policies,
+        quotas: this.quotas,
+        tenantNamespaces: this.tenants.hasNamespaces,
+        endpointOfLabel: (prefix, label) => table.endpointOfLabel(prefix, label, performance.now()),
+        hosts: this.hosts,
+      }),
+      turn: runtime.turn,
+      timer: runtime.timer,
+      ...this.limits.forPort('proxy'),
+      metrics,
+      logger: logger.child('proxy'),
+      telemetry: this.telemetry,
+      tcpCounters: new ConnectionMetrics(metrics, 'piko_proxy').scope(),
+    })
+  }
+
+  private buildRecords(): RecordStore {
+    const { cluster, stateDir } = this.config
+    return new RecordStore({
+      nodeId: this.nodeId,
+      calls: this.calls,
+      nodes: () => this.table.nodes(),
+      advertise: (digest) => this.announcer.advertise(RECORDS_KEY, digest),
+      advertiseLater: (digest) => this.announcer.advertise(LATER_RECORDS_KEY, digest),
+      isShared: cluster.secret.isSet,
+      joins: cluster.join.length > 0,
+      storage: stateDir === '' ? undefined : new RecordsFile(join(stateDir, 'records.json')),
+      nowMs: () => Date.now(),
+      logger: this.logger.child('records'),
+    })
+  }
+}

@@ -1,0 +1,87 @@
+import { ClusterTable, DEFAULT_CLUSTER_TABLE } from '../../cluster/cluster-table.ts'
+import { TcpTransport } from '../../mux/tcp-transport.ts'
+import { BalancingRules } from '../balancing/balancing-rules.ts'
+import { NodeCalls } from '../calls/node-calls.ts'
+import { GossipPort, StreamKind } from '../peers/gossip-port.ts'
+import { KeyRing } from '../peers/key-ring.ts'
+import { EndpointPolicies } from '../policy/endpoint-policy.ts'
+import { HostDirectory } from '../policy/host-directory.ts'
+import { RelaySessions } from '../relay/relay-sessions.ts'
+import { Router } from '../routing/router.ts'
+import { EndpointRegistry } from '../upstreams/registry.ts'
+import { WorkerChoice } from '../workers/worker-choice.ts'
+import { Foundation } from './foundation.ts'
+import { bypassesKeys } from './port-exposure.ts'
+
+/** The upstreams of this process, the other nodes, and the choice between them. */
+export class Routing extends Foundation {
+  readonly registry = EndpointRegistry.measured(this.metrics)
+  readonly gossipPort = new GossipPort({
+    keys: KeyRing.configured(this.config.cluster),
+    isClosed: bypassesKeys(this.config),
+    limits: this.limits.forGossip(),
+    youngGc: this.youngGc,
+    handOver:
+      this.processes.take && ((socket) => this.processes.take?.('gossip', socket, () => {})),
+  })
+  readonly table: ClusterTable = new ClusterTable(
+    this.nodeId,
+    { random: Math.random, inFlight: (id) => this.relays.inFlight(id) },
+    { ...DEFAULT_CLUSTER_TABLE, disappearedMemoryMs: this.config.proxy.holdMs },
+  )
+  readonly relays = this.buildRelays()
+  readonly router = new Router({
+    registry: this.registry,
+    table: this.table,
+    relays: this.relays,
+    metrics: this.metrics,
+    holdMs: this.config.proxy.holdMs,
+  })
+  readonly calls = new NodeCalls({
+    nodeId: this.nodeId,
+    table: this.table,
+    sessions: this.relays,
+    budget: this.limits.budget,
+    runOwn: this.processes.callPrimary ?? (async (name, body) => this.runCall(name, body)),
+  })
+  readonly hosts = new HostDirectory(this.config.proxy.hosts, (name) => this.table.claimantOf(name))
+  readonly rules = new BalancingRules(this.config.proxy)
+  readonly policies = new EndpointPolicies({
+    table: this.table,
+    rules: this.rules,
+    isServed: (routeKey) => this.router.isServed(routeKey),
+  })
+
+  /** Responds to a call of this node. */
+  async runCall(name: string, body: unknown): Promise<unknown> {
+    return this.relays.calls.run(name, body, { nodeId: this.nodeId })
+  }
+
+  private buildRelays(): RelaySessions {
+    const { config, registry, table, gossipPort, limits } = this
+    const { forwardCall, askWorkers, dialWorker } = this.processes
+    const relays = new RelaySessions({
+      runtime: this.runtime,
+      registry,
+      metrics: this.metrics,
+      logger: this.logger.child('relay'),
+      dial: (address) =>
+        new TcpTransport(
+          dialWorker?.(address) ?? ((done) => gossipPort.dial(address, StreamKind.relay, done)),
+        ),
+      budget: limits.budget,
+      windowBytesMax: config.stream.maxWindowSize,
+      limited: limits.noteEnd,
+      isAuthenticated: config.cluster.secret.isSet,
+      tracer: this.tracing?.relays,
+      workers: {
+        forwardCall,
+        askWorkers,
+        choice: dialWorker && new WorkerChoice({ registry, table: () => table }),
+      },
+    })
+    // A node that a session broke off to is passed over for a while.
+    relays.watchLost((id) => table.ejections.failed(id, performance.now()))
+    return relays
+  }
+}
