@@ -22,6 +22,14 @@ export interface ServerTlsFiles extends CertificateFiles {
   readonly clientCas: string
 }
 
+/**
+ * The certificate for the host name that a client asks for; undefined leaves the choice to others.
+ * The same certificate is the same object. A handshake waits for it until its own time limit.
+ */
+export type CertificateSource = (
+  name: string,
+) => LoadedCertificate | undefined | Promise<LoadedCertificate | undefined>
+
 const SESSION_ID_CONTEXT = 'piko'
 
 /** A handshake that takes longer is ended. */
@@ -29,38 +37,34 @@ const HANDSHAKE_TIMEOUT_MS = 10_000
 
 /**
  * The TLS of a listening port, read from files that may be renewed while it listens.
- *
- * Each further certificate of the port is a ServerTls, too, which no server uses directly.
  */
 export class ServerTls {
   private readonly files: ServerTlsFiles
-  private readonly others: readonly ServerTls[]
+  private readonly certificateFor: CertificateSource
   private readonly tickets: TicketScope | undefined
   private readonly servers = new Set<Server>()
   /** The period of the ticket keys that all servers have. */
   private ticketPeriod = 0
   private current: Loaded
-  private context: SecureContext | undefined
+  private contexts = new WeakMap<LoadedCertificate, SecureContext>()
 
   /**
-   * `others` are for the host names in their certificates. Without `tickets` a server resumes only
-   * its own sessions. Throws a TlsError when a file cannot be used.
+   * Clients for whose name `certificateFor` has none get the certificate of `files`. Without
+   * `tickets` a server resumes only its own sessions. Throws a TlsError when a file cannot be used.
    */
-  constructor(files: ServerTlsFiles, others: readonly ServerTls[] = [], tickets?: TicketScope) {
+  constructor(
+    files: ServerTlsFiles,
+    certificateFor: CertificateSource = () => undefined,
+    tickets?: TicketScope,
+  ) {
     this.files = files
-    this.others = others
+    this.certificateFor = certificateFor
     this.tickets = tickets
     this.current = load(files)
   }
 
-  /** The host names that the certificate is for, in lower case; some are wildcards. */
-  get names(): ReadonlySet<string> {
-    return this.current.names
-  }
-
-  /** The certificate's end of validity, in milliseconds since the epoch. */
-  get expiresMs(): number {
-    return this.current.expiresMs
+  get certificate(): LoadedCertificate {
+    return this.current
   }
 
   /** The options for creating a server, which must then be handed to `keep`. */
@@ -72,22 +76,20 @@ export class ServerTls {
       rejectUnauthorized: asksForCertificate,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       ALPNProtocols: ['http/1.1'],
-      ...(this.others.length > 0 && {
-        SNICallback: (name, done) => done(null, this.contextFor(name)),
-      }),
+      SNICallback: (name, done) => {
+        this.contextFor(hostNameOf(name)).then((context) => done(null, context), done)
+      },
     }
   }
 
-  /** The context for the name that a client asks for; undefined is that of the port. */
-  private contextFor(host: string): SecureContext | undefined {
-    const name = hostNameOf(host)
-    const all = [this, ...this.others]
-    const found =
-      all.find(({ names }) => names.has(name)) ??
-      all.find(({ names }) => names.has(name.replace(/^[^.]+/, '*')))
-    if (found === undefined || found === this) return undefined
-    found.context ??= createSecureContext(contextOf(found.current))
-    return found.context
+  /** Undefined is the context of the port. Every other asks for the same client certificates. */
+  private async contextFor(name: string): Promise<SecureContext | undefined> {
+    const found = await this.certificateFor(name)
+    if (found === undefined || found === this.current) return undefined
+    const context =
+      this.contexts.get(found) ?? createSecureContext(contextOf({ ...found, ca: this.current.ca }))
+    this.contexts.set(found, context)
+    return context
   }
 
   /** Makes the server use renewed certificates, and the ticket keys of the present period. */
@@ -114,7 +116,7 @@ export class ServerTls {
       throw new TlsError('certificate', `cert ${this.files.cert} has expired on ${date}`)
     }
     this.current = next
-    this.context = undefined
+    this.contexts = new WeakMap()
     for (const server of this.servers) server.setSecureContext(contextOf(next))
     this.setTicketKeys()
     return true

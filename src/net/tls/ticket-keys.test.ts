@@ -14,7 +14,8 @@ const named = { ...authority.issue({ names: ['DNS:a.org'] }), clientCas: authori
 const scope = { secret: 'secret', port: 'proxy' }
 
 async function listen(changed = {}, changedScope = {}) {
-  const others = [new ServerTls(named)]
+  const { certificate } = new ServerTls(named)
+  const others = (name: string) => (certificate.names.has(name) ? certificate : undefined)
   const tls = new ServerTls({ ...files, ...changed }, others, { ...scope, ...changedScope })
   const server = createServer(tls.serverOptions, (socket) => socket.resume().end('hello'))
   tls.keep(server)

@@ -4,12 +4,13 @@ import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
 import type { CertificateFiles } from '../../net/tls/pem-files.ts'
-import { ServerTls, type ServerTlsFiles } from '../../net/tls/server-tls.ts'
+import { ServerTls, type ServerTlsFiles, type CertificateSource } from '../../net/tls/server-tls.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { ClientTlsFiles, type ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
 import { inPlace, TlsError } from '../../net/tls/tls-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
+import { CertificateStore } from './certificate-store.ts'
 
 /** The ports that can have TLS of their own. */
 const PORTS = ['proxy', 'upstream', 'admin'] as const
@@ -48,6 +49,7 @@ export interface PortTlsOptions {
 export class PortTls {
   private readonly ports = new Map<SecuredPort, ServerTls>()
   private certificates: PortCertificate[] = []
+  private readonly sources: CertificateSource[] = []
   private readonly client: ClientTlsFiles
   private readonly logger: Logger
   private readonly failures: Family<Counter>
@@ -77,6 +79,11 @@ export class PortTls {
     )
   }
 
+  /** Adds certificates for host names that the files of a port do not have. */
+  add(source: CertificateSource): void {
+    this.sources.push(source)
+  }
+
   /** The TLS of a port; undefined when the port is plain. */
   security(port: SecuredPort): PortSecurity | undefined {
     const tls = this.ports.get(port)
@@ -94,7 +101,10 @@ export class PortTls {
 
   /** When each certificate expires; `file` is the path of one of `certs`. */
   expiries(): { port: SecuredPort; file?: string; expiresMs: number }[] {
-    return this.certificates.map(({ tls, ...place }) => ({ ...place, expiresMs: tls.expiresMs }))
+    return this.certificates.map(({ tls, ...place }) => ({
+      ...place,
+      expiresMs: tls.certificate.expiresMs,
+    }))
   }
 
   /** TLS towards the admin ports of other nodes, where they speak it. */
@@ -134,15 +144,21 @@ export class PortTls {
       file: pair.cert,
       tls: inPlace(`${port}: tls: certs`, () => namedTls({ ...pair, clientCas })),
     }))
-    const others = further.map(({ tls }) => tls)
+    const store = new CertificateStore(
+      () => [tls, ...further.map((other) => other.tls)].map(({ certificate }) => certificate),
+      this.sources,
+    )
     const tickets = { secret: this.ticketSecret, port }
-    const tls = inPlace(`${port}: tls`, () => new ServerTls(files, others, tickets))
+    const tls: ServerTls = inPlace(
+      `${port}: tls`,
+      () => new ServerTls(files, store.certificateFor, tickets),
+    )
     this.ports.set(port, tls)
     this.certificates.push({ port, tls }, ...further)
   }
 
   private warnOfExpiry(certificate: PortCertificate): void {
-    if (certificate.tls.expiresMs > Date.now()) return
+    if (certificate.tls.certificate.expiresMs > Date.now()) return
     this.logger.warn('certificate has expired', aboutOf(certificate))
   }
 
@@ -154,10 +170,10 @@ export class PortTls {
 /** The TLS of a certificate that is chosen by its host names. Throws a TlsError if it has none. */
 function namedTls(files: ServerTlsFiles): ServerTls {
   const tls = new ServerTls(files)
-  if (tls.names.size > 0) return tls
+  if (tls.certificate.names.size > 0) return tls
   throw new TlsError('certificate', `cert ${files.cert} is for no host name`)
 }
 
 function aboutOf({ tls, ...place }: PortCertificate): Record<string, string> {
-  return { ...place, expires: new Date(tls.expiresMs).toISOString() }
+  return { ...place, expires: new Date(tls.certificate.expiresMs).toISOString() }
 }

@@ -3,6 +3,7 @@ import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import type { SettingRow } from '../../config/describe/setting-rows.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
+import type { CertificateSource } from '../../net/tls/server-tls.ts'
 import type { DescribedOperation, BoundOperation, Operation } from '../admin/api/operation.ts'
 import type { ListenerNotices } from '../balancing/listener-notices.ts'
 import type { Caller, CallHandler } from '../calls/call.ts'
@@ -77,6 +78,8 @@ export interface FeatureParts {
   readonly filterFor?: FilterSource
   /** Hears of requests that are over. */
   readonly watcher?: RequestWatcher
+  /** Certificates of the ports, beside those of their files. */
+  readonly certificateFor?: CertificateSource
   /** A tunnel is connected. The returned call ends it. */
   tunnelOpened?(tenantId: string, endpointId: string): () => void
   /** Before any port opens; an error ends the start. Primary process only. */

@@ -71,11 +71,13 @@ export class Features {
     const built = FEATURES.flatMap(({ build }) => build(node, primary) ?? [])
     this.operations = [...built.flatMap(({ operations }) => operations), getOpenApi.bind(node)]
     this.all = built.map(({ parts }) => parts)
-    for (const { handlers = [], recordHandlers = [], filterFor, watcher } of this.all) {
+    for (const feature of this.all) {
+      const { handlers = [], recordHandlers = [], filterFor, watcher, certificateFor } = feature
       node.relays.calls.handle(...handlers)
       node.records.handle(...recordHandlers)
       if (filterFor !== undefined) node.policies.add(filterFor)
       if (watcher !== undefined) node.telemetry.watch(watcher)
+      if (certificateFor !== undefined) node.tls.add(certificateFor)
     }
   }
 

@@ -3,7 +3,8 @@ import { copyFileSync } from 'node:fs'
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
-import { ServerTls } from './server-tls.ts'
+import { ServerTls, type ServerTlsFiles, type CertificateSource } from '../../net/tls/server-tls.ts'
+import { CertificateStore } from './certificate-store.ts'
 
 const authority = new TestAuthority()
 const ca = authority.pem
@@ -29,6 +30,12 @@ async function visit(port: number, options: ConnectionOptions): Promise<TLSSocke
   return socket
 }
 
+function portWith(files: ServerTlsFiles, others: ServerTls[], sources: CertificateSource[] = []) {
+  const all = () => [tls, ...others].map(({ certificate }) => certificate)
+  const tls: ServerTls = new ServerTls(files, new CertificateStore(all, sources).certificateFor)
+  return tls
+}
+
 /** The names in the certificate that a client gets, which checks it as browsers do. */
 async function namesFor(port: number, servername?: string): Promise<string | undefined> {
   const check = servername === undefined && { checkServerIdentity: () => undefined }
@@ -36,13 +43,13 @@ async function namesFor(port: number, servername?: string): Promise<string | und
   return socket.getPeerX509Certificate()?.subjectAltName
 }
 
-test('ServerTls: a client gets the certificate for the name that it asks for', async () => {
+test('CertificateStore: a client gets the certificate for the name that it asks for', async () => {
   const issue = (name: string) => ({
     ...authority.issue({ names: [`DNS:${name}`] }),
     clientCas: '',
   })
   const others = ['*.customer.com', 'app.customer.com', 'App.Other.org'].map(issue)
-  const tls = new ServerTls(
+  const tls = portWith(
     issue('www.customer.com'),
     others.map((files) => new ServerTls(files)),
   )
@@ -55,10 +62,10 @@ test('ServerTls: a client gets the certificate for the name that it asks for', a
   expect(await namesFor(port)).toBe('DNS:www.customer.com')
 })
 
-test('ServerTls: a further certificate is renewed while the server listens', async () => {
+test('CertificateStore: a further certificate is renewed while the server listens', async () => {
   const files = { ...authority.issue({ names: ['DNS:a.org'] }), clientCas: '' }
   const other = new ServerTls(files)
-  const port = await listen(new ServerTls({ ...authority.issue(), clientCas: '' }, [other]))
+  const port = await listen(portWith({ ...authority.issue(), clientCas: '' }, [other]))
   expect(await namesFor(port, 'a.org')).toBe('DNS:a.org')
   const next = authority.issue({ names: ['DNS:a.org', 'DNS:b.org'] })
   copyFileSync(next.cert, files.cert)
@@ -70,11 +77,11 @@ test('ServerTls: a further certificate is renewed while the server listens', asy
 })
 
 test.each(['TLSv1.2', 'TLSv1.3'] as const)(
-  'ServerTls: clients with certificates resume their sessions under every name (%s)',
+  'CertificateStore: clients with certificates resume their sessions under every name (%s)',
   async (maxVersion) => {
     const clientCas = authority.cert
     const other = new ServerTls({ ...authority.issue({ names: ['DNS:a.org'] }), clientCas })
-    const port = await listen(new ServerTls({ ...authority.issue(), clientCas }, [other]))
+    const port = await listen(portWith({ ...authority.issue(), clientCas }, [other]))
     const { cert, key } = readCertificate(authority.issue({ names: ['DNS:client'] }))
     for (const servername of ['a.org', 'localhost']) {
       let session: Buffer | undefined
@@ -98,3 +105,17 @@ test.each(['TLSv1.2', 'TLSv1.3'] as const)(
     )
   },
 )
+
+test('CertificateStore: a handshake waits for a source that came after the start', async () => {
+  const sources: CertificateSource[] = []
+  const port = await listen(portWith({ ...authority.issue(), clientCas: '' }, [], sources))
+  const issued = readCertificate(authority.issue({ names: ['DNS:a.org'] }))
+  sources.push(async (name) => {
+    await new Promise(setImmediate)
+    if (name === 'broken.org') throw new Error('no certificate')
+    return name === 'a.org' ? issued : undefined
+  })
+  // The connection ends before any certificate.
+  expect(await namesFor(port, 'broken.org')).toBeUndefined()
+  expect(await namesFor(port, 'A.org')).toBe('DNS:a.org')
+})
