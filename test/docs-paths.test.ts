@@ -58,7 +58,7 @@ test('names of code in ARCHITECTURE, CONTRIBUTING and the READMEs of src exist',
   const words = new Set(code.match(/\w+/g))
   const identifier = /^(?:[A-Z]\w*[a-z]\w*|[A-Z]+_[A-Z_]+|[a-z]+[A-Z]\w*)(?:\.\w+)?(?:\(.*\))?$/
   const unknown = [...pages]
-    .filter(([path]) => /^(ARCHITECTURE|CONTRIBUTING|src\/\w+\/README)\.md$/.test(path))
+    .filter(([path]) => /^(ARCHITECTURE|CONTRIBUTING|src\/[\w/-]+\/README)\.md$/.test(path))
     .flatMap(([path, page]) =>
       codeSpans(page)
         .filter((span) => identifier.test(span))
@@ -69,17 +69,17 @@ test('names of code in ARCHITECTURE, CONTRIBUTING and the READMEs of src exist',
   expect(unknown).toEqual([])
 })
 
-test('the map of ARCHITECTURE has one line for each folder', () => {
-  const rows = part(architecture, 'Map').matchAll(/^\| `([\w./-]+)` \| \S/gm)
-  const folders = new Set(
-    tracked.flatMap((path) => {
-      const [top = '', second] = path.split('/')
-      if (second === undefined || top.startsWith('.')) return []
-      if (top === 'test') return [dirname(path).split('/').slice(0, 2).join('/')]
-      if (top !== 'src') return [top]
-      const folder = dirname(path).replace(/(?<=\/features)\/.*/, '')
-      return folder === 'src' || path.endsWith('.test.ts') ? [] : [folder]
-    }),
-  )
-  expect(Array.from(rows, ([, folder = '']) => folder).toSorted()).toEqual([...folders].toSorted())
+/** The folders that have a row in the tables of a text, and those that the files are in. */
+function rowsAndFolders(text: string, folder: RegExp): [string[], string[]] {
+  const rows = Array.from(text.matchAll(/^\| `([\w./-]+)` \| \S/gm), ([, name = '']) => name)
+  const folders = new Set(tracked.flatMap((path) => folder.exec(path)?.[0] ?? []))
+  return [rows.toSorted(), [...folders].toSorted()]
+}
+
+test.each([
+  ['ARCHITECTURE', part(architecture, 'Map'), /^(src\/((net|server)\/)?|(?!src\/))\w[\w-]*(?=\/)/],
+  ['the tests', pages.get('test/README.md') ?? '', /^test\/[\w-]+(?=\/)/],
+])('the map of %s has one line for each folder', (_, text, folder) => {
+  const [rows, folders] = rowsAndFolders(text, folder)
+  expect(rows).toEqual(folders)
 })

@@ -5,6 +5,7 @@ import {
   type Server,
   type TlsOptions,
 } from 'node:tls'
+import { callbackify } from 'node:util'
 import { hostNameOf } from '../../std/host-name.ts'
 import { TlsError } from './tls-error.ts'
 import {
@@ -76,9 +77,7 @@ export class ServerTls {
       rejectUnauthorized: asksForCertificate,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       ALPNProtocols: ['http/1.1'],
-      SNICallback: (name, done) => {
-        this.contextFor(hostNameOf(name)).then((context) => done(null, context), done)
-      },
+      SNICallback: callbackify(async (name: string) => this.contextFor(hostNameOf(name))),
     }
   }
 
