@@ -1,0 +1,75 @@
+import { expect, test, vi } from 'vitest'
+import { ClusterTable } from '../../cluster/cluster-table.ts'
+import { asRouteKey } from '../../cluster/route-key.ts'
+import { BalancingRules } from '../balancing/balancing-rules.ts'
+import { EndpointPolicies, type FilterSource, REMEMBERED_MAX } from './endpoint-policy.ts'
+
+const SHOP = asRouteKey('shop')
+const WIKI = asRouteKey('wiki')
+
+/** Endpoints have upstreams unless their names begin with `made-up`. */
+function policiesOf(...sources: FilterSource[]) {
+  const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  const rules = new BalancingRules({ affinity: [{ endpoint: 'mcp-*', mode: 'mcp' }], routes: [] })
+  const isServed = (routeKey: string) => !routeKey.startsWith('made-up')
+  const policies = new EndpointPolicies({ table, rules, isServed })
+  for (const source of sources) policies.add(source)
+  return { table, policies }
+}
+
+test('EndpointPolicies: with everything off, nothing holds for an endpoint', () => {
+  const { policies } = policiesOf(() => undefined)
+  expect(policies.of(SHOP)).toEqual({ filters: [], passesTls: false, balancing: undefined })
+  expect(policies.listenerRefusal(SHOP)).toBeUndefined()
+})
+
+test('EndpointPolicies: a policy has the rules, the listeners and the TLS of its endpoint', () => {
+  const { table, policies } = policiesOf()
+  table.tlsEndpoints.add('n2', SHOP)
+  table.listeners.upserted('n2', { routeKey: WIKI, listenerId: 'a' }, '')
+  expect(policies.of(SHOP)).toMatchObject({ passesTls: true, balancing: undefined })
+  expect(policies.of(WIKI).balancing).toEqual({ affinity: undefined, routes: [] })
+  expect(policies.of(asRouteKey('mcp-a')).balancing?.affinity?.kind).toBe('mcp')
+})
+
+test('EndpointPolicies: sources are asked again only after a change', () => {
+  const source = vi.fn<FilterSource>()
+  const { policies } = policiesOf(source)
+  const asked = () => {
+    source.mockClear()
+    for (const routeKey of [SHOP, WIKI, SHOP]) policies.of(routeKey)
+    return source.mock.calls.flat()
+  }
+  expect(asked()).toEqual([SHOP, WIKI])
+  expect(asked()).toEqual([])
+  policies.changed(WIKI)
+  expect(asked()).toEqual([WIKI])
+  policies.changed()
+  expect(asked()).toEqual([SHOP, WIKI])
+  policies.add(() => undefined)
+  expect(asked()).toEqual([SHOP, WIKI])
+})
+
+test('EndpointPolicies: made-up names get their filters, and push no endpoint out', () => {
+  const filter = {}
+  const { policies } = policiesOf(() => filter)
+  const ofShop = policies.of(SHOP)
+  for (let i = 0; i <= REMEMBERED_MAX; i++) policies.of(asRouteKey(`made-up-${i}`))
+  expect(policies.of(asRouteKey('made-up')).filters).toEqual([filter])
+  expect(policies.of(SHOP)).toBe(ofShop)
+})
+
+test('EndpointPolicies: the memory has a bound', () => {
+  const { policies } = policiesOf()
+  const ofShop = policies.of(SHOP)
+  for (let i = 0; i < REMEMBERED_MAX; i++) policies.of(asRouteKey(`served-${i}`))
+  expect(policies.of(SHOP)).not.toBe(ofShop)
+})
+
+test('EndpointPolicies: the first filter that refuses a listener counts', () => {
+  const refusing = (status: number) => () => ({
+    listener: () => ({ status, error: 'no', kind: 'request' }) as const,
+  })
+  const { policies } = policiesOf(() => ({}), refusing(503), refusing(403))
+  expect(policies.listenerRefusal(SHOP)?.status).toBe(503)
+})
