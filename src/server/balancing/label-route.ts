@@ -31,7 +31,7 @@ export function listenersFor(
   return (listener) => !routes.some((route) => leadsTo(route, listener))
 }
 
-/** Those of a listener's labels by which routes tell listeners apart. */
+/** The labels of a listener by which routes tell listeners apart. */
 export function routedLabels(
   routes: readonly LabelRoute[],
   labels: ReadonlyMap<string, string>,

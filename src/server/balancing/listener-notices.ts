@@ -26,9 +26,9 @@ export interface ListenerNoticesOptions {
  */
 export class ListenerNotices {
   private readonly options: ListenerNoticesOptions
-  /** What was told of each listener of an endpoint, by gossip key. */
+  /** The traits that were advertised for each listener of an endpoint, by gossip key. */
   private readonly told = new Map<RouteKey, ReadonlyMap<string, string>>()
-  /** What operators set for listeners, by their ids. */
+  /** The shares that operators set for listeners, by their ids. */
   private readonly shares = new Map<string, Partial<ListenerShare>>()
 
   constructor(options: ListenerNoticesOptions) {

@@ -1,5 +1,5 @@
 import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD } from '../../announcement/header-fields.ts'
-import { fieldValue, isField, type Fields } from '../../http/fields.ts'
+import { fieldValue, isField, listMembers, type Fields } from '../../http/fields.ts'
 import {
   DecidingFields,
   originForm,
@@ -15,7 +15,6 @@ import {
   type RequestIds,
   withoutRequestId,
 } from './request-ids.ts'
-import { loopRefusal } from './request-loop.ts'
 import { isIpAddress } from '../../std/host-port.ts'
 
 /**
@@ -48,6 +47,15 @@ export interface EdgeSettings {
   /** Whether `x-piko-endpoint` names the endpoint; otherwise only the host does. */
   readonly endpointHeader?: boolean
 }
+
+/**
+ * Each pass through Piko adds this field (RFC 8586). Via would do the same, but servers such as
+ * nginx stop compressing when they see it.
+ */
+export const LOOP_FIELD = ['CDN-Loop', 'piko'] as const
+
+/** A service may call other endpoints with the fields of its request, so one pass is no loop. */
+const PASSES_MAX = 10
 
 const TCP_NEEDS_UPGRADE: ErrorResponse = {
   status: 426,
@@ -118,6 +126,12 @@ export function refusalOf(
 ): ErrorResponse | undefined {
   if (expectation === 'unknown') return ERROR_RESPONSES.unknownExpectation
   return isTcp ? TCP_NEEDS_UPGRADE : loopRefusal(fields)
+}
+
+/** The response to a request that runs in a circle (RFC 9110 §7.6). */
+export function loopRefusal(fields: Readonly<Fields>): ErrorResponse | undefined {
+  const passes = listMembers(fields, 'cdn-loop').filter((member) => member === LOOP_FIELD[1])
+  return passes.length >= PASSES_MAX ? ERROR_RESPONSES.loop : undefined
 }
 
 /** A refused request, for the access log. */

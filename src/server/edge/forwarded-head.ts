@@ -1,11 +1,9 @@
-import { fieldValue, isField } from '../../http/fields.ts'
-import type { Fields } from '../../http/fields.ts'
+import { fieldValue, isField, type Fields } from '../../http/fields.ts'
 import { formatRequestHead } from '../../http1/head/head-writer.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { mayTrail } from '../../http1/body/trailers.ts'
-import type { EdgeRequest } from './edge-request.ts'
+import { type EdgeRequest, LOOP_FIELD } from './edge-request.ts'
 import { fieldKind } from './identity-fields.ts'
-import { LOOP_FIELD } from './request-loop.ts'
 
 /**
  * Which fields about its own identity a client may send to a service (`proxy.forwarded`): none of

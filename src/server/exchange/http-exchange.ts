@@ -205,7 +205,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   clientDone(): void {
     if (this.attempts.isClosed) return
     this.attempts.close()
-    this.options.slowBodies.forget(this)
+    if (this.upload !== undefined) this.options.slowBodies.forget(this)
   }
 
   private get isUploaded(): boolean {

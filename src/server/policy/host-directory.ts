@@ -3,7 +3,7 @@ import { findByHost, hostNameOf } from '../../std/host-name.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
 import { LABEL, type HostRule } from './host-settings.ts'
 
-/** What a host name leads to. */
+/** The endpoint that a host name leads to. */
 export interface HostTarget {
   readonly endpointId: string
   /** Part of the id is a label of the host, whose case has no meaning. */

@@ -14,8 +14,8 @@ import {
   type HandshakeRequest,
 } from '../../websocket/accept.ts'
 import { WEBSOCKET_VERSION } from '../../websocket/handshake.ts'
-import { loopRefusal } from '../edge/request-loop.ts'
 import {
+  loopRefusal,
   readEdgeRequest,
   refusalOf,
   type EdgeRequest,
@@ -133,7 +133,9 @@ export class Dispatch {
     const { routes, access, guard } = this.options
     const client = routes.clientOf(asked.socket, request.fields)
     const goOn = (decided: Decision): void => {
-      if (!guard.cutsOff(client.socket, decided.errorResponse)) carry(client, decided)
+      const { errorResponse } = decided
+      if (errorResponse !== undefined && guard.cutsOff(client.socket, errorResponse)) return
+      carry(client, decided)
     }
     const decision = access.decide(request, client)
     if (decision instanceof Promise) void onceDecided(asked, decision, goOn)

@@ -5,7 +5,6 @@ import { type Histogram, LATENCY_BUCKETS } from '../../metrics/histogram.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { ERROR_CAUSES, type ErrorCause } from '../../net/http/error-response.ts'
 import { shownName } from '../tenants/route-key.ts'
-import { errorCounts, type TrafficTotals } from './traffic-totals.ts'
 
 /** The label of all endpoints that have no series of their own. */
 const OTHER = 'other'
@@ -30,6 +29,14 @@ export interface EndpointRequest {
   readonly cause: ErrorCause | undefined
   /** Whether an upstream had the request. Clients can make up names that no upstream serves. */
   readonly hadUpstream: boolean
+}
+
+/** Counters since the start, for histories of traffic. */
+export interface TrafficTotals {
+  /** Requests by bucket of their latency (LATENCY_BUCKETS). */
+  readonly latency: readonly number[]
+  /** Errors in the order of ERROR_CAUSES. */
+  readonly errors: readonly number[]
 }
 
 interface Families {
@@ -163,7 +170,7 @@ class EndpointSeries {
   totals(): TrafficTotals {
     return {
       latency: Array.from(this.latency.counts),
-      errors: errorCounts((cause) => this.errors.get(cause) ?? 0),
+      errors: ERROR_CAUSES.map((cause) => this.errors.get(cause) ?? 0),
     }
   }
 

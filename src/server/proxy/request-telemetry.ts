@@ -8,8 +8,7 @@ import { type RequestCounters, RequestMetrics } from '../../metrics/request-metr
 import type { ClientProtocol } from '../../net/edge/client-request.ts'
 import { ERROR_CAUSES, type ErrorCause } from '../../net/http/error-response.ts'
 import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-exchange.ts'
-import { EndpointMetrics } from './endpoint-metrics.ts'
-import { errorCounts, sumOfBuckets, type TrafficTotals } from './traffic-totals.ts'
+import { EndpointMetrics, type TrafficTotals } from './endpoint-metrics.ts'
 
 /** The bytes and the time that a request has used so far, as the access log counts them. */
 export interface RequestUse {
@@ -82,9 +81,11 @@ export class RequestTelemetry implements RequestObserver {
 
   /** The counters of all requests. */
   totals(): TrafficTotals {
+    const histograms = [...this.counters.latencies()]
+    const sumAt = (i: number) => histograms.reduce((sum, { counts }) => sum + (counts[i] ?? 0), 0)
     return {
-      latency: sumOfBuckets(this.counters.latencies(), LATENCY_BUCKETS.length + 1),
-      errors: errorCounts((cause) => this.errors.get(cause)?.value ?? 0),
+      latency: Array.from({ length: LATENCY_BUCKETS.length + 1 }, (_, i) => sumAt(i)),
+      errors: ERROR_CAUSES.map((cause) => this.errors.get(cause)?.value ?? 0),
     }
   }
 

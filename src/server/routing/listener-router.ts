@@ -79,7 +79,7 @@ export class ListenerRouter {
 
   /**
    * The best listener that can be reached: one that the request is meant for, else another one.
-   * Those that failed a moment ago come last.
+   * Listeners that failed a moment ago come last.
    */
   private choose(request: Choosing, decision: Decision): Upstream | undefined {
     const { choice, listeners, search } = request

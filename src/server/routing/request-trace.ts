@@ -56,7 +56,7 @@ export class RequestTracer {
   }
 }
 
-/** What the spans of requests have in common: those of this node, and those of agents. */
+/** The attributes that the request spans of this node and of agents have in common. */
 interface Attributes {
   readonly node: RequestAttributes
   readonly agent: RequestAttributes
@@ -91,7 +91,7 @@ export class RequestTrace {
   /** When the upstream was sent the request; undefined: its agent has nothing more to tell. */
   private sentMs: number | undefined
   private endMs: number | undefined
-  /** What the agent sends behind the response. */
+  /** The agent's report of its call, which follows the response. */
   private returned: ReturnedCall | undefined
   private isOver = false
 

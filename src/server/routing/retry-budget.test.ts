@@ -1,33 +1,41 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Metrics } from '../../metrics/metrics.ts'
-import { RetryAllowance, RetryBudget } from './retry-budget.ts'
+import { RetryAllowance, SAVED_MAX } from './retry-budget.ts'
 
-test('RetryBudget: saved retries cover a burst, and no more', () => {
-  const budget = new RetryBudget({ share: 0.2, savedMax: 10 })
-  const granted = Array.from({ length: 15 }, () => budget.spend())
-  expect(granted.filter(Boolean)).toHaveLength(10)
+/** An allowance that has only so many of its saved retries left. */
+function allowanceWith(saved: number): RetryAllowance {
+  const allowance = new RetryAllowance(new Metrics())
+  for (let i = saved; i < SAVED_MAX; i++) allowance.grant()
+  return allowance
+}
+
+test('RetryAllowance: saved retries cover a burst, and no more', () => {
+  const allowance = allowanceWith(SAVED_MAX)
+  for (let i = 0; i < 100; i++) allowance.earn()
+  const granted = Array.from({ length: SAVED_MAX + 5 }, () => allowance.grant())
+  expect(granted.filter(Boolean)).toHaveLength(SAVED_MAX)
 })
 
-test('RetryBudget: in a long outage, retries stay a share of the requests', () => {
+test('RetryAllowance: in a long outage, retries stay a share of the requests', () => {
   fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 2_000 }), (failures) => {
-      const budget = new RetryBudget({ share: 0.2, savedMax: 10 })
+      const allowance = allowanceWith(10)
       let retries = 0
       for (const fails of failures) {
-        budget.earn()
-        if (fails && budget.spend()) retries += 1
+        allowance.earn()
+        if (fails && allowance.grant()) retries += 1
       }
       expect(retries).toBeLessThanOrEqual(failures.length * 0.2 + 10)
     }),
   )
 })
 
-test('RetryBudget: a failure of every fifth request always gets its retry', () => {
-  const budget = new RetryBudget({ share: 0.25, savedMax: 1 })
+test('RetryAllowance: a failure of every fifth request always gets its retry', () => {
+  const allowance = allowanceWith(1)
   const granted = Array.from({ length: 1_000 }, (_, i) => {
-    budget.earn()
-    return i % 5 !== 0 || budget.spend()
+    allowance.earn()
+    return i % 5 !== 0 || allowance.grant()
   })
   expect(granted).not.toContain(false)
 })

@@ -1,49 +1,21 @@
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 
-export interface RetryBudgetOptions {
-  /** Retries per request in the long run: 0.2 adds at most a fifth to the load. */
-  readonly share: number
-  /** The most retries that can be saved up, and the initial number. */
-  readonly savedMax: number
-}
+/** Retries per request in the long run: they add at most a fifth to the load. */
+const SHARE = 0.2
+
+/** The most retries that are saved up: as many as are commonly in flight to a node that dies. */
+export const SAVED_MAX = 1_000
 
 /**
  * Limits the load that retries add: each request earns a share of a retry, each retry costs one. A
  * short burst of failures is covered by the saved retries; in a long outage retries stay a fraction
  * of the requests instead of multiplying them. Needs no clock.
  */
-export class RetryBudget {
-  private readonly options: RetryBudgetOptions
-  private saved: number
-
-  constructor(options: RetryBudgetOptions) {
-    this.options = options
-    this.saved = options.savedMax
-  }
-
-  /** A request has arrived. */
-  earn(): void {
-    const { share, savedMax } = this.options
-    this.saved = Math.min(savedMax, this.saved + share)
-  }
-
-  /** Takes a retry; false when there is none. */
-  spend(): boolean {
-    if (this.saved < 1) return false
-    this.saved -= 1
-    return true
-  }
-}
-
-/** The savings are as much as is commonly in flight to a node when it dies. */
-const BUDGET = { share: 0.2, savedMax: 1_000 } as const
-
-/** Grants requests another attempt, within the budget, and counts the results. */
 export class RetryAllowance {
-  private readonly budget = new RetryBudget(BUDGET)
   private readonly sent: Counter
   private readonly denied: Counter
+  private saved = SAVED_MAX
 
   constructor(metrics: Metrics) {
     const total = metrics.counterFamily(
@@ -62,14 +34,17 @@ export class RetryAllowance {
 
   /** A request has arrived. */
   earn(): void {
-    this.budget.earn()
+    this.saved = Math.min(SAVED_MAX, this.saved + SHARE)
   }
 
   /** Whether a request may be sent once more. */
   grant(): boolean {
-    const isGranted = this.budget.spend()
-    if (isGranted) this.sent.inc()
-    else this.denied.inc()
-    return isGranted
+    if (this.saved < 1) {
+      this.denied.inc()
+      return false
+    }
+    this.saved -= 1
+    this.sent.inc()
+    return true
   }
 }

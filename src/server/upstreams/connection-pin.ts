@@ -83,7 +83,7 @@ export class PinnedRequest {
   /** Where the request has to go, because the connection has logged in there. */
   readonly pin: ConnectionPin | undefined
   private readonly routeKey: RouteKey
-  /** What the request is pinned to once the upstream that was picked has taken it. */
+  /** The pin of the request, once the upstream that was picked has taken it. */
   picked: ConnectionPin | undefined
   /** Whether the upstream that was picked reads the connection's id in the head. */
   namesConnection = false

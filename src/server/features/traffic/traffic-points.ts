@@ -2,7 +2,7 @@ import type { RouteKey } from '../../../cluster/route-key.ts'
 import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
 import { ERROR_CAUSES } from '../../../net/http/error-response.ts'
 import type { TrafficPointDocument } from './traffic-operations.ts'
-import type { TrafficTotals } from '../../proxy/traffic-totals.ts'
+import type { TrafficTotals } from '../../proxy/endpoint-metrics.ts'
 import { STEP_MS, STEPS, type TrafficStep } from './traffic-history.ts'
 
 /** What a node counted within a step. Errors have names: another version may know other causes. */
