@@ -73,10 +73,11 @@ export interface NodeProcess {
 export async function startNodeProcess(
   id: string,
   flags: readonly string[] = [],
+  bundle = BUNDLE,
 ): Promise<NodeProcess> {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
   const program = new RunningProgram([
-    BUNDLE,
+    bundle,
     'server',
     `--cluster.node-id=${id}`,
     ...(flags.some((flag) => flag.startsWith('--shutdown.delay')) ? [] : ['--shutdown.delay=0']),

@@ -1,8 +1,29 @@
-import { readFileSync } from 'node:fs'
-import { Session } from 'node:inspector/promises'
+import { mkdtempSync, readFileSync } from 'node:fs'
+import { Agent } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { build } from 'esbuild'
 import { expect, onTestFinished, test } from 'vitest'
+import { type NodeProcess, startNodeProcess } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
-import { pikoWithHttpService } from '../support/piko.ts'
+import { HttpService } from '../support/http-service.ts'
+import { startAgent } from '../support/piko.ts'
+
+/** Without the access log. A feature that is off adds no file. */
+const ENTERED_MAX = 84
+
+/** At each SIGUSR2, prints where the functions begin that V8 has run since the last one. */
+const REPORTER = `{
+  const session = new (require('node:inspector').Session)()
+  session.connect()
+  session.post('Profiler.enable')
+  session.post('Profiler.startPreciseCoverage', { callCount: true })
+  process.on('SIGUSR2', () => session.post('Profiler.takePreciseCoverage', (_, { result }) => {
+    const { functions = [] } = result.find(({ url }) => url.endsWith('/node.cjs')) ?? {}
+    const called = functions.map(({ ranges }) => ranges[0]).filter(({ count }) => count > 0)
+    console.log('called', called.map(({ startOffset }) => startOffset).join())
+  }))
+}`
 
 /** The files of a list in ARCHITECTURE.md, in the order in which a request enters them. */
 function listedFiles(): string[] {
@@ -11,21 +32,50 @@ function listedFiles(): string[] {
   return Array.from(list.matchAll(/`(src\/[\w/.-]+\.ts)`/g), ([, file = '']) => file)
 }
 
-test('a request enters the files that ARCHITECTURE.md lists', async () => {
-  const { piko } = await pikoWithHttpService((_request, response) => void response.end('hi'))
-  await send(piko.proxy)
-  const session = new Session()
-  session.connect()
-  onTestFinished(() => session.disconnect())
-  await session.post('Profiler.enable')
-  await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: false })
-  expect((await send(piko.proxy)).status).toBe(200)
-  const { result } = await session.post('Profiler.takePreciseCoverage')
-  const entered = result
-    .filter(({ functions }) => functions.some(({ ranges }) => (ranges[0]?.count ?? 0) > 0))
-    .map(({ url }) => url)
+/** Starts a node in a process of its own. `entered` tells the files that it ran since last time. */
+async function tracedNode(): Promise<NodeProcess & { entered(): Promise<string[]> }> {
+  const outfile = join(mkdtempSync(join(tmpdir(), 'piko-way-')), 'node.cjs')
+  await build({
+    entryPoints: ['src/main.ts'],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    banner: { js: REPORTER },
+    define: { 'import.meta.url': '""' },
+  })
+  // esbuild writes the path of each file above its code.
+  const files = [...readFileSync(outfile, 'utf8').matchAll(/^\/\/ (\S+\.[cm]?[jt]s)$/gm)]
+  const fileAt = (offset: string) => files.findLast(({ index }) => index < Number(offset))?.[1]
+  const node = await startNodeProcess('n1', ['--workers=1', '--proxy.access-log.disable'], outfile)
+  const entered = async () => {
+    const line = node.program.nextLine(/^called ?(.*)/)
+    node.program.child.kill('SIGUSR2')
+    const [, offsets = ''] = await line
+    const all = new Set(offsets.split(',').map((offset) => fileAt(offset) ?? ''))
+    return [...all].filter((file) => file.startsWith('src/') && file !== 'src/main.ts')
+  }
+  return { ...node, entered }
+}
+
+test('a plain GET enters the files that ARCHITECTURE.md lists, and not many more', async () => {
+  const node = await tracedNode()
+  const service = await HttpService.start((_request, response) => void response.end('hi'))
+  onTestFinished(async () => service.close())
+  await startAgent(node.upstream, service)
+  await node.program.line(/"upstream connected"/)
+  const agent = new Agent({ keepAlive: true })
+  onTestFinished(() => agent.destroy())
+  // Timers and the first request of a connection enter more files: those of every round count.
+  let entered: string[] | undefined
+  for (let round = 0; round < 10; round++) {
+    await node.entered()
+    expect((await send(node.proxy, { agent })).status).toBe(200)
+    const now = await node.entered()
+    entered = now.filter((file) => entered?.includes(file) ?? true)
+  }
   const files = listedFiles()
   expect(files.length).toBeGreaterThan(10)
   expect(files.length).toBeLessThanOrEqual(20)
-  expect(files.filter((file) => !entered.some((url) => url.includes(file)))).toEqual([])
+  expect(entered?.length).toBeLessThanOrEqual(ENTERED_MAX)
+  expect(entered).toEqual(expect.arrayContaining(files))
 })
