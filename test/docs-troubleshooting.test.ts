@@ -35,7 +35,9 @@ test('troubleshooting has every error response of the program, with its status',
 })
 
 test('troubleshooting has the errors that the proxy port and the upstream port add', () => {
-  const literals = sourceOf(PORT_FOLDERS).matchAll(/(?:\berror: |badRequest\()'([^']+)'/g)
+  const literals = sourceOf(PORT_FOLDERS).matchAll(
+    /(?:\berror: |badRequest\(|(?:requestError|refusal)\(\d+, )'([^']+)'/g,
+  )
   const errors = Array.from(literals, ([, text = '']) => text)
   expect(errors.length).toBeGreaterThan(20)
   expect(errors.filter((text) => !listed.includes(text))).toEqual([])

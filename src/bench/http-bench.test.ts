@@ -11,7 +11,7 @@ import { loadCommand } from '../config/read/load-config.ts'
 import { section } from '../config/schema/section.ts'
 import { RecordingLogger } from '../log/recording-logger.ts'
 import { MuxConnection, MuxShared } from '../mux/mux-connection.ts'
-import { WebSocketAcceptor } from '../websocket/accept.ts'
+import { acceptWebSocket } from '../websocket/accept.ts'
 import { DEFAULT_SESSION_CONFIG } from '../yamux/config.ts'
 import { benchHttpConfig } from './settings.ts'
 import { HttpBench } from './http-bench.ts'
@@ -30,10 +30,9 @@ class TinyPiko {
   private count = 0
 
   constructor() {
-    const acceptor = new WebSocketAcceptor()
     this.http = createServer((request, response) => void this.serve(request, response))
     this.http.on('upgrade', (request, socket, head) => {
-      acceptor.accept(request, { socket, head }, (transport) => {
+      acceptWebSocket(request, { socket, head }, (transport) => {
         const owner = { accepted: () => {}, peerGoAway: () => {}, closed: () => {} }
         const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false } as const
         const endpointId = request.url?.split('/').at(-1) ?? ''

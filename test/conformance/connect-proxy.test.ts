@@ -6,7 +6,7 @@ import { createServer as createNetServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { ClientTls } from '../../src/net/tls/client-tls.ts'
-import { WebSocketAcceptor } from '../../src/websocket/accept.ts'
+import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { dialWebSocket } from '../../src/websocket/dial.ts'
 import { readCertificate, TestAuthority } from '../support/certificates.ts'
 import { startConnectProxy } from '../support/connect-proxy.ts'
@@ -27,9 +27,8 @@ async function listening(server: Server): Promise<number> {
 
 /** A WebSocket server that sends `hello`. */
 async function startTarget(server: Server = createServer()): Promise<number> {
-  const acceptor = new WebSocketAcceptor()
   server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) =>
-    acceptor.accept(request, { socket, head }, (transport) => {
+    acceptWebSocket(request, { socket, head }, (transport) => {
       transport.start({ bytes() {}, drained() {}, transportClosed() {} })
       const hello = Buffer.concat([Buffer.alloc(14), Buffer.from('hello')]).subarray(14)
       transport.send([hello], hello.length)

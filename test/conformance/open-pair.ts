@@ -4,7 +4,7 @@ import type { Server } from 'node:net'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Transport } from '../../src/mux/transport.ts'
-import { WebSocketAcceptor } from '../../src/websocket/accept.ts'
+import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { dialWebSocket } from '../../src/websocket/dial.ts'
 import type { WebSocketRole } from '../../src/websocket/frame.ts'
 import { answerHead, RawPeer, requestHead } from './raw-peer.ts'
@@ -45,11 +45,10 @@ export async function openPair(
 }
 
 async function openServer(kind: WebSocketKind, early: Uint8Array): Promise<Pair> {
-  const acceptor = new WebSocketAcceptor()
   const server = createHttpServer()
   const opened = new Promise<TransportProbe>((resolve) => {
     server.on('upgrade', (request, socket, head) => {
-      const accept = kind === 'own' ? acceptor.accept.bind(acceptor) : acceptWs
+      const accept = kind === 'own' ? acceptWebSocket : acceptWs
       accept(request, { socket, head }, (transport) => resolve(new TransportProbe(transport)))
     })
   })

@@ -3,7 +3,7 @@ import { createServer as createHttpServer } from 'node:http'
 import { connect, createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { WebSocketAcceptor } from '../../src/websocket/accept.ts'
+import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { DialError, dialWebSocket } from '../../src/websocket/dial.ts'
 import type { DialOptions } from '../../src/websocket/dial.ts'
 import { LINGER_MS } from '../../src/websocket/transport.ts'
@@ -29,12 +29,11 @@ afterEach(async () => {
 
 /** The response of an acceptor to a request, and whether it opened a transport. */
 async function ask(kind: Kind, request: string): Promise<{ answer: string; opened: number }> {
-  const acceptor = new WebSocketAcceptor()
   const server = createHttpServer()
   servers.push(server)
   let opened = 0
   server.on('upgrade', (incoming, socket, head) => {
-    const accept = kind === 'own' ? acceptor.accept.bind(acceptor) : acceptWs
+    const accept = kind === 'own' ? acceptWebSocket : acceptWs
     accept(incoming, { socket, head }, (transport) => {
       opened += 1
       sockets.push(socket as Socket)
@@ -264,15 +263,14 @@ test('WebSocketTransport: reports a close before `start` after it', async () => 
   expect(probe.calls).toEqual(['started', 'closed'])
 })
 
-test('WebSocketAcceptor: drops a refused client that does not close', async () => {
+test('acceptWebSocket: drops a refused client that does not close', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-  const acceptor = new WebSocketAcceptor()
   const server = createHttpServer()
   servers.push(server)
   const gone = new Promise<void>((resolve) => {
     server.on('upgrade', (incoming, socket, head) => {
       socket.once('close', () => resolve())
-      acceptor.accept(incoming, { socket, head }, () => {})
+      acceptWebSocket(incoming, { socket, head }, () => {})
     })
   })
   const client = connect({ port: await listenLocally(server), allowHalfOpen: true })

@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { errorCode } from '../../src/std/errors.ts'
-import { WebSocketAcceptor } from '../../src/websocket/accept.ts'
+import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { dialWebSocket } from '../../src/websocket/dial.ts'
 import { WebSocketTransport } from '../../src/websocket/transport.ts'
 import { listenLocally } from './open-pair.ts'
@@ -33,12 +33,11 @@ async function interop(role: (typeof ROLES)[number]): Promise<Interop> {
 }
 
 async function asServer(): Promise<Interop> {
-  const acceptor = new WebSocketAcceptor()
   const server = createHttpServer()
   closeLater(server)
   const opened = new Promise<TransportProbe>((resolve) => {
     server.on('upgrade', (request, socket, head) =>
-      acceptor.accept(request, { socket, head }, (transport) =>
+      acceptWebSocket(request, { socket, head }, (transport) =>
         resolve(new TransportProbe(transport)),
       ),
     )

@@ -4,7 +4,7 @@ import type { Server, ServerOptions } from 'node:https'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { ClientTls } from '../../src/net/tls/client-tls.ts'
 import type { ClientTlsOptions } from '../../src/net/tls/client-tls.ts'
-import { WebSocketAcceptor } from '../../src/websocket/accept.ts'
+import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { DialError, dialWebSocket } from '../../src/websocket/dial.ts'
 import { toError } from '../../src/std/errors.ts'
 import { readCertificate, TestAuthority } from '../support/certificates.ts'
@@ -21,9 +21,8 @@ const mutual = { ca: authority.pem, requestCert: true, rejectUnauthorized: true 
 /** A server that accepts all WebSockets until the end of the test. */
 async function serve(options: ServerOptions): Promise<number> {
   const server: Server = createHttpsServer(options)
-  const acceptor = new WebSocketAcceptor()
   server.on('upgrade', (request, socket, head) => {
-    acceptor.accept(request, { socket, head }, (transport) => {
+    acceptWebSocket(request, { socket, head }, (transport) => {
       transport.start({ bytes: () => {}, drained: () => {}, transportClosed: () => {} })
       onTestFinished(() => transport.destroy())
     })

@@ -198,6 +198,22 @@ export const PROTOCOL_FAULTS: readonly Fault[] = [
     tests: ['src/http1/head/head-parser.test.ts'],
   },
   {
+    name: 'local-ports-take-any-host',
+    file: 'src/net/edge/local-server.ts',
+    search: 'if (error !== undefined) return badRequest(error)',
+    replace: '',
+    why: 'The admin port and a proxy before it may read different hosts from one request.',
+    tests: ['test/system/http-refusals.test.ts'],
+  },
+  {
+    name: 'streamed-reply-ignores-reader',
+    file: 'src/net/edge/local-request.ts',
+    search: 'if (!response.data(bytes)) await',
+    replace: 'if (response.data(bytes) === undefined) await',
+    why: 'A client that reads no events fills the memory of the node.',
+    tests: ['src/net/edge/local-server.test.ts'],
+  },
+  {
     name: 'spliced-credit-forgotten',
     file: 'src/mux/stream-splice.ts',
     search: 'if (this.target.write(bytes)) this.repay()',

@@ -11,7 +11,7 @@ import { GOSSIPED_FEATURES, NODE_FEATURES_VALUE } from '../../src/announcement/n
 import { listen } from '../../src/client/index.ts'
 import { ListenerTunnel } from '../../src/client/tunnels/listener-tunnel.ts'
 import { MuxShared } from '../../src/mux/mux-connection.ts'
-import { WebSocketAcceptor } from '../../src/websocket/accept.ts'
+import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import type { Transport } from '../../src/mux/transport.ts'
 import { adminPage, metricOf, startCluster } from '../support/cluster.ts'
 import { HttpService } from '../support/http-service.ts'
@@ -35,12 +35,12 @@ class HandshakeRecorder {
   static async start(nodes = '1'): Promise<HandshakeRecorder> {
     const recorder = new HandshakeRecorder()
     const { server } = recorder
-    const acceptor = new WebSocketAcceptor(() => ({
+    const fields = () => ({
       'x-piko-node': `n${recorder.seen.length}`,
       'x-piko-cluster': nodes,
-    }))
+    })
     server.on('upgrade', (request, socket, head) => {
-      acceptor.accept(request, { socket, head }, (transport) => {
+      acceptWebSocket(request, { socket, head, fields: fields() }, (transport) => {
         transport.start({ bytes() {}, drained() {}, transportClosed() {} })
         recorder.transports.push(transport)
         recorder.seen.push(request.headers)

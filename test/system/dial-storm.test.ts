@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
 import { listen } from '../../src/client/index.ts'
 import { DIALS_MAX } from '../../src/client/tunnels/dial-queue.ts'
-import { WebSocketAcceptor } from '../../src/websocket/accept.ts'
+import { acceptWebSocket } from '../../src/websocket/accept.ts'
 
 /** How the listeners of one program dial. The campaign `storm` does it with 30,000 tunnels. */
 
@@ -30,12 +30,10 @@ const QUIET = { debug() {}, info() {}, warn() {}, error() {} }
 
 test('listeners dial a few at a time, and their first tunnels before the second ones', async () => {
   const count = DIALS_MAX * 2
-  const acceptor = new WebSocketAcceptor(({ headers }) => ({
-    'x-piko-node': headers['x-piko-avoid'] === undefined ? 'n1' : 'n2',
-    'x-piko-cluster': '2',
-  }))
   const url = await startPort((request, head) => {
-    acceptor.accept(request, { socket: request.socket, head }, () => {})
+    const node = request.headers['x-piko-avoid'] === undefined ? 'n1' : 'n2'
+    const fields = { 'x-piko-node': node, 'x-piko-cluster': '2' }
+    acceptWebSocket(request, { socket: request.socket, head, fields }, () => {})
   })
   // The token function is called at the beginning of each dial.
   const order: number[] = []

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { UNKNOWN_CLIENT } from '../../src/first-bytes/proxy-header.ts'
 import { MuxConnection, MuxShared } from '../../src/mux/mux-connection.ts'
-import { WebSocketAcceptor } from '../../src/websocket/accept.ts'
+import { acceptWebSocket } from '../../src/websocket/accept.ts'
 import { DEFAULT_SESSION_CONFIG } from '../../src/yamux/config.ts'
 import { YamuxError } from '../../src/yamux/errors.ts'
 import { GoAwayCode } from '../../src/yamux/frame.ts'
@@ -20,10 +20,10 @@ const CONFIG = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false
 /** Takes one tunnel; the test opens the streams. */
 async function deployedNode(named = false) {
   const server = createServer()
-  const acceptor = new WebSocketAcceptor(() => (named ? { 'x-piko-node': 'n1' } : {}))
+  const fields = named ? { 'x-piko-node': 'n1' } : {}
   const tunnel = new Promise<MuxConnection>((resolve) => {
     server.on('upgrade', (request, socket, head) => {
-      acceptor.accept(request, { socket, head }, (transport) => {
+      acceptWebSocket(request, { socket, head, fields }, (transport) => {
         const owner = { accepted() {}, peerGoAway() {}, closed() {} }
         resolve(new MuxConnection(transport, owner, { runtime: new MuxShared(), config: CONFIG }))
       })

@@ -1,6 +1,4 @@
 import { STATUS_CODES } from 'node:http'
-import type { Socket } from 'node:net'
-import { closeGently } from '../socket/close-gently.ts'
 
 /** A response that Piko sends itself, in place of one from an upstream or a service. */
 export interface ErrorResponse {
@@ -173,14 +171,6 @@ export function errorResponseBytes(answer: ErrorResponse): Buffer {
   let head = `HTTP/1.1 ${answer.status} ${STATUS_CODES[answer.status] ?? ''}\r\n`
   for (let i = 0; i < fields.length; i += 2) head += `${fields[i]}: ${fields[i + 1]}\r\n`
   return Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), body])
-}
-
-/** Writes the response to a socket that the edge has handed over, and closes the connection. */
-export function writeErrorResponse(socket: Socket, answer: ErrorResponse): void {
-  // The peer may have closed already, and then the response is not needed.
-  socket.on('error', () => socket.destroy())
-  socket.write(errorResponseBytes(answer))
-  closeGently(socket)
 }
 
 /**

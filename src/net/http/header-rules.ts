@@ -8,7 +8,7 @@ import { describeError } from '../../std/errors.ts'
 export interface HeaderChanges {
   /** Names and values; they replace the fields of those names. */
   readonly set: readonly (readonly [name: string, value: string])[]
-  /** The same with the paths of files that hold the values. */
+  /** Names, and the paths of files that hold the values. */
   readonly setFromFile: readonly (readonly [name: string, path: string])[]
   readonly remove: readonly string[]
 }

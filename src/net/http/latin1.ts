@@ -7,7 +7,7 @@ export function encodeLatin1(text: string): Buffer {
   return Buffer.from(text, 'latin1')
 }
 
-/** The same bytes as a Buffer, for its native methods. Sockets provide Buffers already. */
+/** A Buffer over the bytes, for its native methods. Sockets provide Buffers already. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes)
     ? bytes

@@ -17,8 +17,7 @@ import type { HostPort } from '../../std/host-port.ts'
 import { forwardToNode } from './admin-forward.ts'
 import { Api } from './api/api.ts'
 import type { BoundOperation } from './api/operation.ts'
-import { statusPage } from './status-routes.ts'
-import { statusJson, type StatusSource } from './status-source.ts'
+import { statusJson, statusPage, type StatusSource } from './status-source.ts'
 
 export interface AdminServerOptions {
   readonly status: StatusSource

@@ -8,12 +8,7 @@ import type { Http1Request } from '../../net/edge/http1-request.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
-import {
-  handshakeRefusal,
-  WebSocketAcceptor,
-  type HandshakeRequest,
-} from '../../websocket/accept.ts'
-import { WEBSOCKET_VERSION } from '../../websocket/handshake.ts'
+import { acceptWebSocket, handshakeRefusal } from '../../websocket/accept.ts'
 import {
   loopRefusal,
   readEdgeRequest,
@@ -68,7 +63,6 @@ interface Exchange {
  */
 export class Dispatch {
   private readonly options: DispatchOptions
-  private readonly acceptor = new WebSocketAcceptor<HandshakeRequest>()
 
   constructor(options: DispatchOptions) {
     this.options = options
@@ -192,7 +186,7 @@ export class Dispatch {
         halfCloses: request.headers[HALF_CLOSE_FIELD] === 'true',
         accept: (head, halfCloses, opened) => {
           const fields = halfCloses ? { [HALF_CLOSE_FIELD]: 'true' } : {}
-          this.acceptor.accept(request, { socket, head, fields }, opened)
+          acceptWebSocket(request, { socket, head, fields }, opened)
         },
         flooded: () => guard.flooded(client.address),
       },
@@ -204,8 +198,7 @@ export class Dispatch {
     }
     const malformed = decision.errorResponse === undefined ? handshakeRefusal(request) : undefined
     if (malformed === undefined) return this.start(exchange, client, decision)
-    const fields = { 'Sec-WebSocket-Version': WEBSOCKET_VERSION }
-    exchange.refuse({ ...malformed, kind: 'request', fields })
+    exchange.refuse(malformed)
   }
 
   private carryTls(client: Client, decision: Decision): void {

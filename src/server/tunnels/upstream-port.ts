@@ -11,7 +11,7 @@ import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
-import { WebSocketAcceptor } from '../../websocket/accept.ts'
+import { acceptWebSocket } from '../../websocket/accept.ts'
 import type { HeldBudget } from '../../yamux/config.ts'
 import type { NewEvent } from '../events/event.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
@@ -35,7 +35,7 @@ import type { UpstreamLimits } from './settings.ts'
 import { TunnelLimits } from './tunnel-limits.ts'
 import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import { tunnelSessionConfig } from './tunnel-session-config.ts'
-import { errorResponseOf, type UpstreamError } from './upstream-errors.ts'
+import type { UpstreamError } from './upstream-errors.ts'
 
 export interface UpstreamPortOptions {
   /** The port speaks TLS. */
@@ -110,7 +110,8 @@ export class UpstreamPort {
   private readonly shedding: DialShedding
   private readonly handshake: Handshake
   private readonly host: TunnelHost
-  private readonly acceptor: WebSocketAcceptor<LocalRequest>
+  private readonly announcements: AgentAnnouncements
+  private readonly messageBytesMax: number
   private readonly server: LocalServer
 
   constructor(options: UpstreamPortOptions) {
@@ -127,12 +128,13 @@ export class UpstreamPort {
     this.endpointMachines = new EndpointMachines(logger)
     this.logger = logger
     this.shedding = options.shedding ?? new DialShedding()
-    const announcements = new AgentAnnouncements(logger, metrics)
+    this.announcements = new AgentAnnouncements(logger, metrics)
+    this.messageBytesMax = limits.maxMessageBytes
     const tunnelLimits = new TunnelLimits({
       ...limits,
       exceeded: (limit, address) => exceeded.note(`upstream.limits.${limit}`, address),
     })
-    const { tunnels, nameAdvice, endpointMachines } = this
+    const { tunnels, nameAdvice, endpointMachines, announcements } = this
     this.handshake = new Handshake({ ...options, tunnels, limits: tunnelLimits, announcements })
     this.host = new TunnelHost({
       ...options,
@@ -144,10 +146,6 @@ export class UpstreamPort {
       limits: tunnelLimits,
       sessionConfig: tunnelSessionConfig(limits, options.budget, options.windowBytesMax),
     })
-    this.acceptor = new WebSocketAcceptor(
-      ({ headers }) => ({ ...placement.fields(), ...announcements.responseFields(headers) }),
-      limits.maxMessageBytes,
-    )
     this.server = this.createServer(options)
   }
 
@@ -240,13 +238,16 @@ export class UpstreamPort {
       timeoutAdvice(agent, this.proxyTimeoutMs),
     ]
     const fields = {
+      ...this.placement.fields(),
+      ...this.announcements.responseFields(request.headers),
       ...noticeTo(agent, advice),
       ...this.publicUrls.fieldOf(registration),
       ...this.endpointMachines.fieldFor(routeKey, agent),
       ...(registration.renewsToken && { [RENEW_IN_FIELD]: String(renewInMs(registration)) }),
     }
     const head = this.server.handOver(request)
-    this.acceptor.accept(request, { socket, head, fields }, (transport) =>
+    const { messageBytesMax } = this
+    acceptWebSocket(request, { socket, head, fields, messageBytesMax }, (transport) =>
       this.host.open(transport, registration),
     )
   }
@@ -254,7 +255,9 @@ export class UpstreamPort {
   /** Listeners take a refusal for final only when its response names the node. */
   private refuse(request: LocalRequest, refusal: UpstreamError): void {
     if (request.asksForUpgrade) this.logRefusal(request, refusal)
-    request.refuse(errorResponseOf(refusal, this.placement.fields()))
+    const { status, error } = refusal
+    const fields = { ...refusal.fields, ...this.placement.fields() }
+    request.refuse({ status, error, kind: error === '' ? 'empty' : 'request', fields })
   }
 
   /** Lets the operator of the node help that of the agent. The line never has the token. */

@@ -1,7 +1,7 @@
 import type { JsonSchema } from './schema.ts'
 
 /**
- * What is wrong with a value that a client sent, in words that name the place; undefined when it
+ * The error in a value that a client sent, in words that name the place; undefined when it
  * fits the schema. `at` is the name of the value.
  */
 export function valueError(schema: JsonSchema, value: unknown, at: string): string | undefined {

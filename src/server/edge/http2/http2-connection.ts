@@ -14,7 +14,6 @@ import { WindowCounter } from '../../../std/window-counter.ts'
 import { queuedBytesOf } from '../../../net/socket/queued-bytes.ts'
 import { PacedSocket } from './paced-socket.ts'
 import { receiveStream, type ReceivedStream } from './received-stream.ts'
-import { SessionKeeper } from './session-keeper.ts'
 import { SessionShutdown } from './session-shutdown.ts'
 import { SessionWatch, type SessionFault } from './session-watch.ts'
 
@@ -54,7 +53,7 @@ const EXCESS_STREAMS_MAX = 100
 
 /** PING, SETTINGS and empty DATA per second. Clients that measure the bandwidth send many PINGs. */
 const CONTROL_FRAMES_MAX = 10_000
-/** The same in one read. Such clients wait for each acknowledgement. */
+/** Such frames in one read. Such clients wait for each acknowledgement. */
 const CONTROL_FRAMES_AT_ONCE_MAX = 1_000
 
 /** How long the client of a closing connection may take to read the end of its last response. */
@@ -332,5 +331,31 @@ export class Http2Connection implements Ticking {
     if (this.shutdown.isEnded) return
     this.handler.flooded(this.socket)
     this.session.destroy(FLOODED, constants.NGHTTP2_ENHANCE_YOUR_CALM)
+  }
+}
+
+/** Holds the native part of each session until its token is collected. */
+const HANDLES = new FinalizationRegistry<unknown>(() => {})
+const TOKEN = Symbol('session token')
+
+/**
+ * Makes the garbage collector free the native part of a session after those of its streams. In the
+ * other order Node 20 aborts if a stream has received a part of a head or of trailers.
+ */
+class SessionKeeper {
+  private token: object | undefined
+
+  constructor(session: ServerHttp2Session, socket: Socket) {
+    const symbols = Object.getOwnPropertySymbols(session)
+    const key = symbols.find(({ description }) => description === 'kHandle')
+    if (key === undefined) return
+    this.token = {}
+    HANDLES.register(this.token, Reflect.get(session, key))
+    // The handle refers to this object, so only streams may have the token in the end.
+    socket.once('close', () => setImmediate(() => (this.token = undefined)))
+  }
+
+  keepFor(stream: ServerHttp2Stream & { [TOKEN]?: object | undefined }): void {
+    stream[TOKEN] = this.token
   }
 }
