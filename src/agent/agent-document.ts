@@ -40,7 +40,7 @@ export interface AgentDocument {
   readonly requests: readonly PastRequestDocument[]
 }
 
-/** What became of a request to repeat another one. */
+/** The outcome of a request to repeat another one. */
 export type RepeatOutcome =
   | { readonly request: PastRequestDocument }
   | { readonly status: 404 | 409; readonly error: string }
@@ -51,7 +51,7 @@ export interface OtherAgents {
   repeat(requestId: number): Promise<RepeatOutcome>
 }
 
-/** What the processes of an agent have, as one agent; that of the first is first. */
+/** The documents of an agent's processes as one; that of the first process comes first. */
 export function mergedAgents(agents: readonly [AgentDocument, ...AgentDocument[]]): AgentDocument {
   const [first, ...others] = agents
   if (others.length === 0) return first

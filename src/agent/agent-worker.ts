@@ -7,13 +7,13 @@ import type { AgentDocument, RepeatOutcome } from './agent-document.ts'
 import { Agent } from './agent.ts'
 import type { AgentConfig } from './settings.ts'
 
-/** What the first process of an agent calls in the others. */
+/** The calls from the first process of an agent to the others. */
 export interface AgentWorkerMethods {
   /** Connects the listeners. `index`: the number of the process, from 1. */
   begin(orders: { readonly settings: object; readonly index: number }): Promise<void>
   reload(settings: object): void
   metrics(body: null): Promise<MetricValues>
-  /** What the page shows of this process; undefined if there is no page. */
+  /** This process's part of the page; undefined if there is no page. */
   document(body: null): Promise<AgentDocument | undefined>
   repeat(requestId: number): Promise<RepeatOutcome>
   /** Finishes the requests in flight, and ends the process. */

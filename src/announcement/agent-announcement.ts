@@ -6,7 +6,7 @@ import { DEFAULT_SHARE, isPriority, isWeight, type ListenerShare } from './liste
 import { Token, parseDictionary, serializeDictionary } from './structured-dictionary.ts'
 import type { BareItem, Member } from './structured-dictionary.ts'
 
-/** The same limit in bytes: the field is ASCII. */
+/** The longest `x-piko-agent`, in bytes too: the field is ASCII. */
 export const AGENT_FIELD_CHARACTERS_MAX = 1024
 
 export const LABELS_MAX = 16
@@ -22,7 +22,7 @@ const LISTENER_ID = /^[0-9a-f]{32}$/
 /** Removed because logs and status pages show what agents announce. */
 const CONTROL_CHARACTERS = /\p{Cc}/gu
 
-/** What an agent or SDK program announces about itself: the same for every tunnel of a listener. */
+/** The description that an agent or SDK program sends with every tunnel of a listener. */
 export interface AgentAnnouncement extends ListenerShare {
   /**
    * Distinguishes a second tunnel of a listener from a second listener: 32 hexadecimal digits, the

@@ -3,7 +3,7 @@ import { readHosts } from './host-grant.ts'
 /** The use of an endpoint: registering for it, or sending requests to it. */
 export type Scope = 'listen' | 'connect'
 
-/** What the claim `piko.admin` allows on the admin port; `write` implies `read`. */
+/** The rights on the admin port that the claim `piko.admin` gives; `write` implies `read`. */
 export type AdminScope = 'read' | 'write'
 
 /** The permissions of a valid token. */

@@ -21,7 +21,7 @@ export interface JwksOptions {
 
 const LOOK_AGAIN_MS = 5_000
 
-/** The same for all addresses together. */
+/** The least time between two loads for unknown key ids, from all addresses together. */
 const LOOK_FOR_ALL_MS = 1_000
 
 /** The delays before a failed load is retried. */

@@ -47,7 +47,7 @@ export function rsaKey(pem: string): VerificationKey {
   return verificationKey(key, RSA)
 }
 
-/** The same for an elliptic curve: P-256, P-384 or P-521. */
+/** A public key or certificate in PEM on the curve P-256, P-384 or P-521. */
 export function ecdsaKey(pem: string): VerificationKey {
   const key = publicKey(pem)
   if (key.asymmetricKeyType !== 'ec') throw new Error(`it is a key for ${key.asymmetricKeyType}`)

@@ -7,7 +7,7 @@ import type { PooledSocket, PooledSocketHandler } from '../net/pool/pooled-socke
 import type { SocketPool } from '../net/pool/socket-pool.ts'
 import { errorCode } from '../std/errors.ts'
 
-/** What a client asks for and reports. */
+/** The questions and reports of a client. */
 export interface BenchClientEvents {
   /** The endpoint of the next request; undefined when there are no more. */
   readonly next: () => string | undefined

@@ -10,7 +10,7 @@ import { workerHeapMib } from './heap-limit.ts'
 /** The program whose worker this process is, in the environment of the worker. */
 const WORKER_VARIABLE = 'PIKO_WORKER'
 
-/** What a worker does; `server` and `agent` are also the commands that process lists show. */
+/** The kinds of workers; `server` and `agent` are also the commands that process lists show. */
 const WORKERS = {
   server: (port: ChannelPort) => new Worker(port),
   agent: (port: ChannelPort) => new AgentWorker(port),

@@ -7,7 +7,7 @@ import { callProgram } from './program-call.ts'
 import { describeRequest } from './request-facts.ts'
 import type { RequestFacts } from './request-facts.ts'
 
-/** What a handler receives beside the request. */
+/** The facts that a handler receives beside the request. */
 export interface HandlerFacts extends RequestFacts {
   /** The request and the response of `node:http`, which helpers of frameworks read. */
   readonly incoming: IncomingMessage

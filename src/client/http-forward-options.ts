@@ -15,7 +15,7 @@ import type { ForwardedService } from './service-forward.ts'
 export interface HeaderOptions {
   /** Values by name. They replace the headers of those names. */
   readonly set?: Readonly<Record<string, string>> | undefined
-  /** The same with the paths of files that hold the values. A file may change at any time. */
+  /** Paths of files that hold the values, by header name. A file may change at any time. */
   readonly setFromFile?: Readonly<Record<string, string>> | undefined
   /** Names of headers to remove. */
   readonly remove?: readonly string[] | undefined

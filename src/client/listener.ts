@@ -139,7 +139,10 @@ export class Listener
    * New requests go to other listeners of the endpoint.
    */
   close(): Promise<void>
-  /** The same, and breaks off the connections that are still open after `options.timeoutMs`. */
+  /**
+   * Closes the listener, and breaks off the connections that are still open after
+   * `options.timeoutMs`.
+   */
   close(options?: CloseOptions): Promise<void>
   async close(options?: CloseOptions | null): Promise<void> {
     // As a callback, `close` gets any value: null, the name of a signal.

@@ -27,7 +27,7 @@ export const DEFAULT_CLUSTER_TABLE: ClusterTableConfig = {
   ejectMaxMs: 30_000,
 }
 
-/** What the table needs from its caller. */
+/** The functions that the table needs from its caller. */
 export interface ClusterTableSources {
   readonly random: Random
   /** Requests and connections in flight from here to a node. */

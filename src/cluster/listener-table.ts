@@ -15,14 +15,17 @@ export interface ListenerTarget extends ListenerTraits {
 /** The listeners of an endpoint between which the choice is not free. */
 export interface EndpointListeners {
   readonly targets: readonly ListenerTarget[]
-  /** What the listeners ask for; '' for none. If they differ, that of the lowest id counts. */
+  /**
+   * The affinity that the listeners ask for; '' for none. If they differ, that of the lowest id
+   * counts.
+   */
   readonly affinity: string
   /** All have the same weight and priority, so that those of this node are preferred. */
   readonly isUniform: boolean
 }
 
 interface Endpoint {
-  /** What each node told of its listeners. */
+  /** The listeners that each node told of. */
   readonly byNode: Map<string, Map<string, ListenerTraits>>
   /** Made when it is asked for, from the above and the state of the nodes. */
   view: EndpointListeners | undefined
@@ -30,7 +33,7 @@ interface Endpoint {
   affinity: string
 }
 
-/** What the table needs to know of nodes. */
+/** The table's view of the nodes. */
 export interface NodeSource {
   node(id: string): ClusterNode | undefined
   /** The nodes with upstreams of the endpoint, in whatever state. */

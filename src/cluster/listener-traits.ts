@@ -1,4 +1,4 @@
-/** What a listener asks for, and what tells it from others of its endpoint. */
+/** The wishes of a listener, and the labels that tell it from others of its endpoint. */
 export interface ListenerTraits {
   /** Its part of the requests, relative to the others; 0 to 100. */
   readonly weight: number
@@ -6,7 +6,7 @@ export interface ListenerTraits {
   readonly priority: number
   /** The affinity that it asks for (announcement/affinity-mode.ts); '' for none. */
   readonly affinity: string
-  /** Those by which the nodes route. */
+  /** The labels by which the nodes route. */
   readonly labels: ReadonlyMap<string, string>
 }
 

@@ -80,7 +80,7 @@ export interface ClusterNode {
   readonly isLeaving: boolean
   /** A digest of the shared records that it holds; '' if it shares none. */
   readonly records: string
-  /** The same for the kinds of later releases; '' if it holds none. */
+  /** A digest of its records of the kinds of later releases; '' if it holds none. */
   readonly laterRecords: string
   /** Whether nodes with more upstreams should send some here. */
   readonly seeksUpstreams: boolean

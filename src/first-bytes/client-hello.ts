@@ -13,7 +13,10 @@ export type ClientHello =
 /** The largest ClientHello; those of browsers with post-quantum keys have about 2 KiB. */
 export const HELLO_BYTES_MAX = 16_384
 
-/** The same with the headers of its records, which a client may make as short as it likes. */
+/**
+ * The largest ClientHello with the headers of its records, which a client may make as short as it
+ * likes.
+ */
 export const HELLO_RECORDS_BYTES_MAX = 2 * HELLO_BYTES_MAX
 
 const RECORD_HEADER_BYTES = 5
@@ -42,7 +45,7 @@ export class ClientHelloReader {
   private readonly header: number[] = []
   private message = new Uint8Array(MESSAGE_BYTES_FIRST)
   private messageBytes = 0
-  /** What is left of the present record. */
+  /** The bytes that are left of the present record. */
   private recordBytes = 0
   private totalBytes = 0
   private result: ClientHello

@@ -13,7 +13,7 @@ import { LocalNode } from './local-node.ts'
 import { PeerWalk } from './peer-walk.ts'
 import { Rejoin } from './rejoin.ts'
 
-/** What a Gossiper needs from its host. */
+/** The services that a Gossiper needs from its host. */
 export interface GossipHost {
   /** Sends one packet; it may be lost. */
   send(address: string, packet: Uint8Array): void

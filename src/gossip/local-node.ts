@@ -164,7 +164,7 @@ export class LocalNode implements Incarnation {
     if (!this.isLivingLater(digestEntry)) this.note(digestEntry)
   }
 
-  /** The same for a statement with keys, which show whether it is about another process. */
+  /** Records a statement with keys, which show whether it is about another process. */
   hearKeys(digestEntry: DigestEntry, delta: StateDelta): void {
     if (!this.isLivingLater(digestEntry) || delta.from !== 0) return
     const keys = new Map(delta.entries.map(({ key, value }) => [key, value]))
@@ -180,7 +180,7 @@ export class LocalNode implements Incarnation {
     this.note(digestEntry)
   }
 
-  /** The same for all statements of a message about this node. */
+  /** Records all statements of a message about this node. */
   hearAll({ digestEntries, nodeDeltas }: Pick<Message, 'digestEntries' | 'nodeDeltas'>): void {
     for (const digestEntry of digestEntries) if (digestEntry.id === this.id) this.hear(digestEntry)
     for (const { digestEntry, delta } of nodeDeltas) {

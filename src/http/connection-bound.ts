@@ -8,7 +8,7 @@ import { type Fields, fieldValue, fieldValues, isField } from './fields.ts'
  */
 const SCHEMES: readonly string[] = ['ntlm', 'negotiate', 'nego2', 'kerberos', 'credssp']
 
-/** The same in a list of challenges, which may share one field (RFC 9110 §11.6.1). */
+/** Finds one of SCHEMES in a list of challenges, which may share one field (RFC 9110 §11.6.1). */
 const OFFER = new RegExp(`(?:^|[,\\s])(?:${SCHEMES.join('|')})(?:$|[,\\s])`, 'i')
 
 /** 128 random bits in hexadecimal. */

@@ -25,7 +25,7 @@ export function agentTimeoutMs(settingMs: number, fields: Readonly<Fields>): num
   return settingMs === AGENT_TIMEOUT_MS ? Math.max(settingMs, askedMs(fields)) : settingMs
 }
 
-/** The same for a node and its `proxy.timeout`. */
+/** How long a node with the `proxy.timeout` of `settingMs` waits for the response to a request. */
 export function nodeTimeoutMs(settingMs: number, fields: Readonly<Fields>): number {
   if (settingMs !== NODE_TIMEOUT_MS) return settingMs
   return Math.max(settingMs, askedMs(fields) + NODE_LEAD_MS)

@@ -4,7 +4,7 @@ import type { Logger } from './logger.ts'
 /** The interval of the lines. */
 const INTERVAL_MS = 5_000
 
-/** What a program waits for while it stops, with the numbers: `{ requests: 3 }`. */
+/** The things that a program waits for while it stops, with their numbers: `{ requests: 3 }`. */
 export type Pending = Readonly<Record<string, number>>
 
 /**

@@ -97,7 +97,7 @@ export class FieldSelection {
     json.raw(BRACE_CLOSE)
   }
 
-  /** The same as an object. */
+  /** The selected fields as an object: each name once, regardless of case. */
   read(fields: Readonly<Fields>): Readonly<Record<string, readonly string[]>> {
     this.json ??= new JsonBytes()
     this.json.clear()

@@ -109,7 +109,7 @@ function writeSafely(destination: LogDestination, line: string | Uint8Array): vo
   }
 }
 
-/** What all loggers of a program share. */
+/** The parts that all loggers of a program share. */
 interface LogParts {
   readonly write: (line: string | Uint8Array) => void
   readonly lostLines: () => number

@@ -16,9 +16,9 @@ const COUNTED: ReadonlySet<string> = new Set(['counter', 'histogram'])
 /** The metrics of a program with several processes as one: counters never fall. */
 export class MergedMetrics {
   private readonly read: () => Promise<ReadonlyMap<string, MetricValues>>
-  /** What each process reported last. */
+  /** The last report of each process. */
   private last: ReadonlyMap<string, MetricValues> = new Map()
-  /** What ended processes have counted. */
+  /** The counts of processes that have ended. */
   private ended: MetricValues = []
 
   /** `read` asks the other processes, each by its id. */

@@ -9,7 +9,7 @@ export class CodedError<Code extends string = string> extends Error {
   }
 }
 
-/** What was thrown, as an Error: `catch` clauses receive `unknown`. */
+/** A thrown value as an Error: `catch` clauses receive `unknown`. */
 export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))
 }

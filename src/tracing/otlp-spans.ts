@@ -101,7 +101,7 @@ export class OtlpSpans {
     spans.close(start, SPAN_LENGTH_BYTES)
   }
 
-  /** What `moveTo` writes, at most. */
+  /** The most bytes that `moveTo` writes. */
   get byteLength(): number {
     return this.resource.length + this.scope.length + this.spans.byteLength + HEADERS_BYTES_MAX
   }

@@ -4,7 +4,7 @@ import type { SpanAttributes } from './span.ts'
 /** Clients choose methods, so that the memory of what was asked for has a bound. */
 const KNOWN_MAX = 1_024
 
-/** What several spans of a request tell alike. */
+/** The facts that several spans of a request share. */
 export interface DescribedRequest {
   readonly endpointId: string
   readonly method: string
@@ -21,7 +21,7 @@ interface KnownRequest extends DescribedRequest {
  * status, so that each is encoded only once (OtlpSpans).
  */
 export class RequestAttributes {
-  /** Those of all spans. */
+  /** The attributes of all spans. */
   private readonly program: SpanAttributes
   private readonly known = new Map<string, KnownRequest>()
   /** Several spans of a request ask for the same. */

@@ -19,7 +19,7 @@ export interface ServiceCall {
   readonly error: string | undefined
 }
 
-/** What the node and the agent both know of the request. */
+/** The facts about the request that the node and the agent both know. */
 interface CalledRequest {
   readonly traceId: string
   readonly startMs: number

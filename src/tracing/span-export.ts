@@ -16,7 +16,7 @@ export interface SpanExportOptions {
   readonly logger: Logger
 }
 
-/** The same trouble is logged once in so long. */
+/** The least time between two log lines about one trouble. */
 const SAME_TROUBLE_MS = 60_000
 /** How long a program that ends may take to send its last spans. */
 const LAST_SPANS_MS = 2_000

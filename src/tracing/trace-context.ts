@@ -8,7 +8,9 @@ export interface SpanContext {
   readonly spanId: string
 }
 
-/** What `traceparent` says: the span that caused a request, and whether its trace is recorded. */
+/**
+ * The content of `traceparent`: the span that caused a request, and whether its trace is recorded.
+ */
 export interface TraceParent extends SpanContext {
   readonly isSampled: boolean
 }

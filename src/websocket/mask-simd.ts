@@ -66,7 +66,7 @@ export function createSimdMask(): MaskBytes | undefined {
   }
 }
 
-/** What is used of WebAssembly, which the types of Node leave out. */
+/** The part of WebAssembly that is used here, which the types of Node leave out. */
 interface Runtime {
   readonly Module: new (program: Uint8Array) => object
   readonly Instance: new (module: object) => { readonly exports: unknown }

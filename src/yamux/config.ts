@@ -42,7 +42,7 @@ export interface SessionConfig {
    * The maximum of received, unconsumed bytes of all streams. The stream that exceeds it is reset.
    */
   readonly heldBytesMax: number
-  /** The same limit for all sessions that share the budget. */
+  /** A limit of received, unconsumed bytes for all sessions that share the budget. */
   readonly budget?: HeldBudget | undefined
   /**
    * The maximum number of SYNs without an ACK; further streams wait. Go acceptors reset streams
@@ -62,7 +62,8 @@ export interface SessionConfig {
   /** After this side's FIN, the maximum silence of the peer on the stream. */
   readonly halfCloseTimeoutMs: number
   /**
-   * The same after `finish`, in which a peer that does not know `ended` delivers what it received.
+   * The maximum silence after `finish`, in which a peer that does not know `ended` delivers what it
+   * received.
    */
   readonly finishTimeoutMs: number
   /** Whether the peer distinguishes `finish` from a reset (ResetReason.ended). */

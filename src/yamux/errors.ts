@@ -14,7 +14,7 @@ export const YAMUX_ERRORS = {
    * The peer processed nothing of the stream, so any request on it may be sent to another upstream.
    */
   refused: { ends: 'stream', text: 'the peer did not accept the stream' },
-  /** The same for a stream that the peer had accepted: it cannot reach its service. */
+  /** The peer accepted the stream and processed nothing of it: it cannot reach its service. */
   declined: { ends: 'stream', text: 'the peer could not connect to its service' },
   reset: { ends: 'stream', text: 'the peer reset the stream' },
   /**

@@ -41,7 +41,7 @@ interface Mark {
   readonly followsDrain: boolean
 }
 
-/** What the limit needs from its session. */
+/** The services that the limit needs from its session. */
 export interface FlightHost {
   readonly writer: FrameWriter
   /** The time of the last call from the session's host. */

@@ -23,7 +23,7 @@ export class SendWindow {
 /** A window lasts for this many round trips at the speed of its reader. */
 const WINDOW_ROUND_TRIPS = 4
 
-/** What a window needs from its session to fit its size. */
+/** The services that a window needs from its session to fit its size. */
 export interface WindowHost {
   /** The round trip time of the link; 0 while it is unknown. */
   readonly rttMs: number

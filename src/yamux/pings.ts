@@ -26,7 +26,7 @@ export interface RoundTrip<Note> {
 export class Pings<Note> {
   /** The round trip time of the last ping; undefined before the first pong. */
   rttMs: number | undefined
-  /** The same over all pings, the last ones weighing most (RFC 6298 §2). */
+  /** The round trip time over all pings, the last ones weighing most (RFC 6298 §2). */
   smoothedRttMs: number | undefined
   minRttMs = Infinity
   /** Whether the last pong had a clock. Such a peer limits its own bytes in flight. */

@@ -19,7 +19,7 @@ import { ResetText } from './reset-text.ts'
 import { StreamSet } from './stream-set.ts'
 import type { Stream, StreamHandler } from './stream.ts'
 
-/** What a session needs from its host. Called synchronously. Must not throw. */
+/** The services that a session needs from its host. Called synchronously. Must not throw. */
 export interface SessionHost extends StreamWriter {
   /** The peer opened a stream: attach a handler, or reset it, before returning. */
   accepted(stream: Stream): void
@@ -85,7 +85,7 @@ export class Session {
     return this.streams.flight.pings.rttMs
   }
 
-  /** The same over all pings, the last ones weighing most. */
+  /** The round trip time over all pings, the last ones weighing most. */
   get smoothedRttMs(): number | undefined {
     return this.streams.flight.pings.smoothedRttMs
   }

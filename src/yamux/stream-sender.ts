@@ -4,7 +4,7 @@ import { SendWindow } from './flow-control.ts'
 import { HEADER_BYTES } from './frame.ts'
 import type { Sender, SendScheduler } from './send-scheduler.ts'
 
-/** What a sender needs from its stream. */
+/** The part of its stream that a sender needs. */
 export interface SenderStream {
   /** Whether a frame may be sent. If not, the stream calls `resume` once it may. */
   ensureOpened(): boolean

@@ -15,7 +15,7 @@ export type StreamState =
   | 'idle'
   /** SYN sent without an ACK: the stream occupies a slot of the backlog. */
   | 'opening'
-  /** The same after FIN was sent. */
+  /** SYN and FIN sent without an ACK: the stream occupies a slot of the backlog. */
   | 'openingEnded'
   /** The peer's SYN arrived. The owner decides on it, and no ACK was sent. */
   | 'offered'

@@ -6,7 +6,7 @@ import type { HostPort } from '../../std/host-port.ts'
 export const SERVICE_ADDRESS_FORMS =
   'a port (3000), host:port, unix:/path, or an http, https or h2c URL'
 
-/** The same for services that do not speak HTTP. */
+/** The forms of the address of a service that does not speak HTTP. */
 export const TCP_SERVICE_ADDRESS_FORMS = 'a port (6379), host:port or unix:/path'
 
 /** The address of a service and how to reach it. */

@@ -35,7 +35,7 @@ export interface ConnectionOver {
   readonly connectionId: string
 }
 
-/** What a request to a service depends on beside its head. */
+/** The inputs of a request to a service, beside its head. */
 export interface ReadOptions {
   /** Precedes every request's path. */
   readonly basePath: string

@@ -7,7 +7,7 @@ export interface Check {
   /** A check is skipped when it depends on an earlier one that failed. */
   readonly status: 'ok' | 'warning' | 'error' | 'skipped'
   readonly detail: string
-  /** What the operator can do about a failure. */
+  /** The operator's remedy for a failure. */
   readonly advice?: string
 }
 

@@ -4,7 +4,7 @@ import { askStatus } from '../status/admin-client.ts'
 import type { ClusterNodeStatus } from '../status/status-documents.ts'
 import { CheckError, CheckList, type Check } from './check.ts'
 
-/** What a node says about itself and about the others. */
+/** A node's report about itself and about the others. */
 export interface NodeAnswer {
   readonly id: string
   /** The status of each node that it knows, by id. */

@@ -5,7 +5,7 @@ import { parseJwks } from '../../auth/jwks-document.ts'
 import { algorithmsOf } from '../../auth/verification-key.ts'
 import { readSigningKey } from './signing-key.ts'
 
-/** What a token says. Names and order are those of the output. */
+/** The content of a token. Names and order are those of the output. */
 export interface TokenReport {
   readonly algorithm: string
   readonly key_id?: string

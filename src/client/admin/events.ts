@@ -38,7 +38,7 @@ const SILENCE_MS = 40_000
 const KNOWN_MAX = 5_000
 
 /**
- * What happens in the cluster, as it happens: endpoints that come online or go, tunnels, nodes,
+ * The events of the cluster, as they happen: endpoints that come online or go, tunnels, nodes,
  * certificates. It connects again without end and misses nothing in between. Throws a PikoError
  * when a retry cannot help, and when `signal` is aborted.
  *

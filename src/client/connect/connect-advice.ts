@@ -27,7 +27,7 @@ export function adviceField(
 }
 
 /**
- * What the operator of an agent or a forward can do about a refusal, by the error of the response.
+ * Advice on a refusal for the operator of an agent or a forward, by the error of the response.
  * Undefined when the error explains itself. Contains claims of the token, never the token.
  */
 export function adviceOn(reason: PikoError, credentials: Credentials): string | undefined {

@@ -12,7 +12,7 @@ import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 /** How many dials avoid a node that is stopping; it may be the only reachable one. */
 const AVOIDED_DIALS = 3
 
-/** What the dials of one tunnel tell the node that they reach. */
+/** The header fields that the dials of one tunnel send to the node. */
 export class DialFields {
   private readonly options: ListenerTunnelOptions
   /** The node that is stopping, and how many dials still avoid it. */

@@ -74,7 +74,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private state: TunnelState = { kind: 'closed' }
   private openedMs = 0
   private hasConnected = false
-  /** What the node of the last tunnel said of itself. */
+  /** The facts about the node of the last tunnel. */
   private facts: NodeFacts = NO_NODE
   private clusterNodes = 1
   /** Whether the response to the last dial sent the listener to another node. */

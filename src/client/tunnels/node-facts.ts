@@ -14,7 +14,7 @@ import { nodeFeatures } from '../../announcement/node-announcement.ts'
 import { parseNotice } from '../../announcement/node-notice.ts'
 import { parseRenewIn } from '../../announcement/token-renewal.ts'
 
-/** What a node says about itself and its cluster in the response to a handshake. */
+/** The facts about a node and its cluster in the response to a handshake. */
 export interface NodeFacts {
   /** The node's id, percent-encoded; undefined with the Go Piko. */
   readonly node: string | undefined

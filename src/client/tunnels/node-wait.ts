@@ -28,7 +28,7 @@ const HURRY_MS = 200
 export class NodeWait {
   private readonly waiters = new Set<NodeWaiter>()
   private readonly failed = new Set<NodeWaiter>()
-  /** Those that were told to dial early, and have not failed since. */
+  /** Waiters that were told to dial early, and have not failed since. */
   private readonly hurried = new WeakSet<NodeWaiter>()
   private readonly random: Random
 

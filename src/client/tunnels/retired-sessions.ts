@@ -8,7 +8,7 @@ const LEAVE_MS = 500
 /** The sessions of a tunnel that another session replaces: they finish their open streams. */
 export class RetiredSessions {
   private readonly sessions = new Set<MuxConnection>()
-  /** Those that received no GoAway yet, so that they serve and a balancer counts them. */
+  /** Sessions that received no GoAway yet, so that they serve and a balancer counts them. */
   private readonly held = new Set<MuxConnection>()
   private emptied: (() => void) | undefined
 

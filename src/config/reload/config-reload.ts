@@ -23,7 +23,7 @@ export interface ReloadLog {
   error(message: string, fields: Readonly<Record<string, unknown>>): void
 }
 
-/** What became of a changed configuration: the settings that changed, or why it is not in force. */
+/** The outcome of a changed configuration: the settings that changed, or why it is not in force. */
 export type ReloadOutcome = { readonly settings: readonly string[] } | { readonly reason: string }
 
 export interface ConfigReloadOptions {

@@ -36,7 +36,10 @@ export function parseRequestHead(text: string): RequestHead | HttpViolation {
   return hasProperHost(fields, minorVersion) ? head : new HttpViolation('bad-host')
 }
 
-/** The same without the rules for the target's form and for Host, which a caller checks itself. */
+/**
+ * Reads a request head without the rules for the target's form and for Host, which a caller checks
+ * itself.
+ */
 export function parseRequestLines(text: string): RequestHead | HttpViolation {
   const methodEnd = skipClass(text, 0, TOKEN)
   const targetStart = methodEnd + 1

@@ -8,8 +8,8 @@ const BROKEN_HEADS_MAX = 20
 const BROKEN_HEADS_MAX_ON_RECORD = 5
 
 /**
- * The same for invalid tokens. The bound is higher because a client whose token became invalid by a
- * change of keys retries for a while; an expired token is not counted.
+ * Invalid tokens that an address may send in a second. The bound is higher because a client whose
+ * token became invalid by a change of keys retries for a while; an expired token is not counted.
  */
 const BAD_TOKENS_MAX = 100
 const BAD_TOKENS_MAX_ON_RECORD = 25
@@ -63,7 +63,10 @@ export class Bans {
     return this.strike(address, this.brokenHeads, [BROKEN_HEADS_MAX, BROKEN_HEADS_MAX_ON_RECORD])
   }
 
-  /** The same for a token that is malformed or signed with an unknown key. */
+  /**
+   * Counts a token that is malformed or signed with an unknown key. True when the address is now
+   * banned.
+   */
   sentBadToken(address: string): boolean {
     return this.strike(address, this.badTokens, [BAD_TOKENS_MAX, BAD_TOKENS_MAX_ON_RECORD])
   }

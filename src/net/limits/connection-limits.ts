@@ -40,7 +40,7 @@ export interface ConnectionLimitsOptions {
 /** Takes a connection that nothing was read from. `ended` is to be called at its end. */
 export type HandOver = (socket: Socket, ended: () => void) => void
 
-/** What the limits need to know of the port. */
+/** The limits' view of the port. */
 export interface LimitedPort {
   /** Takes the connections within the limits in place of the server, for another process. */
   readonly handOver?: HandOver | undefined

@@ -28,7 +28,7 @@ export function sendRequestHead<Sent>(
   return sendFields(withoutField(fields, 'host'), (headers) => send({ ...pseudo, ...headers }))
 }
 
-/** The same for trailers. */
+/** Calls `send` with fields, such as trailers, as node:http2 takes them. */
 export function sendFields<Sent>(
   fields: Readonly<Fields>,
   send: (headers: OutgoingHttpHeaders) => Sent,

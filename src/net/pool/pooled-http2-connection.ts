@@ -11,10 +11,10 @@ import type { Socket } from 'node:net'
 /** The most requests that share a connection, if the service allows as many. */
 const STREAMS_MAX = 1_000
 
-/** What a service may send of one response before it is taken on. */
+/** The bytes that a service may send of one response before they are taken on. */
 const STREAM_WINDOW_BYTES = 256 * 1024
 /**
- * The same for all responses together. It never holds one up for another: its credit returns when
+ * The window of all responses together. It never holds one up for another: its credit returns when
  * the bytes arrive.
  */
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024

@@ -5,7 +5,7 @@ import { closeGently } from './close-gently.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { ClientConnection } from './disappeared-clients.ts'
 
-/** What a connection to a service needs of its stream. */
+/** The part of a stream that a connection to a service needs. */
 export type SplicedStream = Pick<
   Stream,
   | 'attach'

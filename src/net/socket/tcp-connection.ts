@@ -23,7 +23,7 @@ export interface TcpConnectionOptions {
   readonly halfCloses: boolean
   /** How long the service may take to accept; 0 is the operating system's own timeout. */
   readonly timeoutMs: number
-  /** What the service gets before the first byte of the client. */
+  /** Bytes that the service gets before the first byte of the client. */
   readonly preface?: Uint8Array | undefined
   /** The service accepted the connection. */
   readonly connected?: () => void

@@ -29,7 +29,8 @@ export function clientTlsSection(whom: string) {
 }
 
 /**
- * The same settings where nothing is dialled: accepted, so that files of the Go Piko load.
+ * The settings of a TLS client where nothing is dialled: accepted, so that files of the Go Piko
+ * load.
  */
 export function unusedClientTlsSection(reason: string) {
   const help = `Accepted and not used: ${reason}.`
@@ -94,7 +95,7 @@ export function serverTlsSection(
   })
 }
 
-/** The same for the proxy port, which can leave TLS to services. */
+/** The TLS of the proxy port, which can leave TLS to services. */
 export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
   const { fields, options } = serverTlsSection(client, { reload: 'workers' })
   const passthrough = choice(['off', 'on', 'unauthenticated'], {

@@ -96,7 +96,7 @@ function certificatesOf(text: string): readonly string[] {
   return text.match(CERTIFICATE) ?? []
 }
 
-/** The same certificate may be in several files, with different line ends. */
+/** Identifies a certificate, which may be in several files with different line ends. */
 function keyOf(pem: string): string {
   return pem.replace(/\s/g, '')
 }

@@ -6,7 +6,7 @@ export const TICKET_PERIOD_MS = 3_600_000
 /** The name of the key, and the keys for HMAC and AES, as `setTicketKeys` takes them. */
 const KEYS_BYTES = 48
 
-/** What the servers have in common that resume each other's sessions. */
+/** The values that servers share in order to resume each other's sessions. */
 export interface TicketScope {
   readonly secret: string
   /** The name of the port: `proxy`. */
