@@ -7,12 +7,14 @@ import type { RequestCounters } from '../metrics/request-metrics.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CLIENT_CLOSED } from '../net/http/error-response.ts'
 import { HeadRewrite, type HeadRewriteSettings, ownHost } from '../net/http/head-rewrite.ts'
-import type { HealthCheck } from '../net/pool/health-check.ts'
+import { HealthCheck } from '../net/pool/health-check.ts'
 import { Http2Pool } from '../net/pool/http2-pool.ts'
 import { SocketPool } from '../net/pool/socket-pool.ts'
 import type { SocketPoolOptions } from '../net/pool/socket-pool.ts'
 import { InFlightSet } from '../net/loop/in-flight-set.ts'
 import { DisappearedClients, type ClientConnection } from '../net/socket/disappeared-clients.ts'
+import { SocketDialer } from '../net/socket/socket-dialer.ts'
+import { TlsDialer } from '../net/tls/tls-dialer.ts'
 import { isHostLabel, NO_HOST_LABEL } from '../std/host-label.ts'
 import { RepeatFilter } from '../std/repeat-filter.ts'
 import { fieldValue, requestHeadBytes } from '../http/fields.ts'
@@ -21,7 +23,6 @@ import { wantsUpgrade } from '../http/hop-by-hop.ts'
 import type { Stream } from '../yamux/session.ts'
 import { BodyCopy, type RequestHistory } from './request-history.ts'
 import { HOST_HINT, HostHint } from './service/host-hint.ts'
-import { serviceCheck } from './service/service-check.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { FailureReasons } from './service/service-failure.ts'
 import { ServiceHealth } from './service/service-health.ts'
@@ -276,4 +277,22 @@ export class HttpListener implements TunnelGroupHandler {
       repeats: undefined,
     })
   }
+}
+
+/** The HTTP check of a listener, which reaches the service as its requests do. */
+function serviceCheck(
+  { service, serviceTls, http2, healthPath, tunnel }: HttpListenerOptions,
+  rewrite: HeadRewrite | undefined,
+): HealthCheck | undefined {
+  if (healthPath === '') return undefined
+  const fields = ['Host', ownHost(service, service.tls)]
+  return new HealthCheck({
+    address: service,
+    dialer: () => (service.tls ? new TlsDialer(serviceTls()) : new SocketDialer()),
+    isH2c: !service.tls && (http2 === 'on' || (http2 === 'auto' && service.h2c)),
+    target: `${service.basePath}${healthPath}`,
+    fields: () => rewrite?.request('GET', fields) ?? fields,
+    logger: tunnel.logger,
+    endpointId: tunnel.endpointId,
+  })
 }

@@ -5,7 +5,7 @@ import { configFlags, loadArguments, loadCommand } from '../config/read/load-con
 import { section } from '../config/schema/section.ts'
 import type { ConfigOf, Section } from '../config/schema/section.ts'
 import { maskedCommandLine } from './process-title.ts'
-import { checkArguments } from './command-arguments.ts'
+import { checkArguments } from './usage.ts'
 
 /** The parts of the process that a command may use. */
 export interface CommandContext {

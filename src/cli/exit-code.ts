@@ -1,5 +1,5 @@
 import { ConfigError } from '../config/diagnostics/diagnostic.ts'
-import { UsageError } from './usage-error.ts'
+import { UsageError } from './usage.ts'
 
 /** The exit codes of `piko`. Only this file maps errors to exit codes. */
 export const ExitCode = {

@@ -10,7 +10,7 @@ import { findCommand } from './find-command.ts'
 import { commandHelp, fullHelp, overview } from './help.ts'
 import { isWorker, runWorker } from './run-worker.ts'
 import { spellingsOf } from './spelling.ts'
-import { UsageError } from './usage-error.ts'
+import { UsageError } from './usage.ts'
 import { COLUMNS } from '../config/describe/wrap.ts'
 
 /** Runs `piko` with its arguments; resolves with the exit code. Never throws. */

@@ -1,3 +1,14 @@
+import { CodedError } from '../std/errors.ts'
+
+/** The command line is invalid; the message contains the correct usage. */
+export class UsageError extends CodedError<'usage'> {
+  override readonly name = 'UsageError'
+
+  constructor(message: string) {
+    super('usage', message)
+  }
+}
+
 /** The parts of a command that its usage shows. */
 export interface Usage {
   readonly words: readonly string[]
@@ -7,4 +18,40 @@ export interface Usage {
 /** The usage of a command in help and errors: `piko agent tcp <endpoint> <addr> [flags]`. */
 export function usageOf({ words, arguments: expected }: Usage): string {
   return ['piko', ...words, expected, '[flags]'].filter((part) => part !== '').join(' ')
+}
+
+/**
+ * Compares the given arguments with those that a command declares: `<endpoint> <addr>`,
+ * `[server|agent] <file>`. Arguments inside one pair of brackets are given together or not at all.
+ * Throws a UsageError that names the missing or unexpected argument.
+ */
+export function checkArguments(command: Usage, given: readonly string[]): void {
+  const groups = (command.arguments.match(/\[[^\]]*\]|\S+/g) ?? []).map((group) => ({
+    isOptional: group.startsWith('['),
+    names: group.replaceAll(/[[\]]/g, '').split(' '),
+  }))
+  if (countsOf(groups).has(given.length)) return
+  const names = groups.flatMap((group) => group.names)
+  const required = groups.flatMap((group) => (group.isOptional ? [] : group.names))
+  const missing = (given.length < required.length ? required : names)[given.length]
+  const problem =
+    missing === undefined
+      ? `unexpected argument ${JSON.stringify(given[names.length])}`
+      : `${missing} is missing`
+  throw new UsageError(`${problem}; usage: ${usageOf(command)}`)
+}
+
+interface ArgumentGroup {
+  readonly isOptional: boolean
+  readonly names: readonly string[]
+}
+
+/** The permitted numbers of arguments. */
+function countsOf(groups: readonly ArgumentGroup[]): ReadonlySet<number> {
+  let counts = new Set([0])
+  for (const { isOptional, names } of groups) {
+    const longer = [...counts].map((count) => count + names.length)
+    counts = new Set(isOptional ? [...counts, ...longer] : longer)
+  }
+  return counts
 }

@@ -123,6 +123,3 @@ function deferred(): {
 function cancelled(): DialError {
   return new DialError('aborted', 'the dial was cancelled')
 }
-
-/* The error of a dial, exported for its users, so that they import one file. */
-export { DialError }

@@ -8,7 +8,7 @@ import { type ApiCall, callApi } from '../status/admin-client.ts'
 import { apiConfig } from '../status/settings.ts'
 import { renderStatus } from '../status/status-output.ts'
 import type { TableRow } from '../status/text-table.ts'
-import { UsageError } from '../usage-error.ts'
+import { UsageError } from '../usage.ts'
 
 interface AdminCommandOptions<Own extends Section> {
   /** The word after `piko admin`. */

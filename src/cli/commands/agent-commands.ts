@@ -26,8 +26,7 @@ import { defineCommand, type Invocation } from '../command.ts'
 import { workerCount } from '../../workers/worker-count.ts'
 import { runProgram } from '../run-program.ts'
 import { workerProgram } from '../run-worker.ts'
-import { usageOf } from '../usage.ts'
-import { UsageError } from '../usage-error.ts'
+import { UsageError, usageOf } from '../usage.ts'
 
 export const agentStartCommand = defineCommand({
   words: ['agent', 'start'],

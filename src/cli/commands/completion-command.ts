@@ -4,7 +4,7 @@ import { definePlainCommand } from '../command.ts'
 import type { Command } from '../command.ts'
 import { completionScript, SHELLS } from '../completion.ts'
 import { ExitCode } from '../exit-code.ts'
-import { UsageError } from '../usage-error.ts'
+import { UsageError } from '../usage.ts'
 
 /** `piko completion`; `commands` returns all commands, including this one. */
 export function completionCommand(commands: () => readonly Command[]): Command {

@@ -5,14 +5,13 @@ import { choice } from '../../config/schema/text-fields.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
 import { inPlace } from '../../net/tls/tls-error.ts'
 import { defineCommand, type CommandContext } from '../command.ts'
-import { CheckList, hasErrors, type Check } from '../doctor/check.ts'
+import { checkJson, checkReport, CheckList, hasErrors, type Check } from '../doctor/check.ts'
 import { askCluster } from '../doctor/cluster-answers.ts'
 import { clusterChecks } from '../doctor/cluster-checks.ts'
 import { checkPiko, connectTo } from '../doctor/piko-checks.ts'
-import { checkJson, checkReport } from '../doctor/report.ts'
 import { ExitCode } from '../exit-code.ts'
 import { statusConfig } from '../status/settings.ts'
-import { UsageError } from '../usage-error.ts'
+import { UsageError } from '../usage.ts'
 
 const output = choice(['text', 'json'], { basic: true, help: 'Format of the results.' })
 

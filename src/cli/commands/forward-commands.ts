@@ -5,7 +5,7 @@ import { LOCAL_ADDRESS_FORMS, parseLocalAddress } from '../../forward/local-addr
 import type { Logger } from '../../log/logger.ts'
 import { defineCommand } from '../command.ts'
 import { runProgram } from '../run-program.ts'
-import { UsageError } from '../usage-error.ts'
+import { UsageError } from '../usage.ts'
 
 export const forwardTcpCommand = defineCommand({
   words: ['forward', 'tcp'],

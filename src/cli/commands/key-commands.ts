@@ -4,7 +4,7 @@ import { section } from '../../config/schema/section.ts'
 import { errorCode } from '../../std/errors.ts'
 import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { UsageError } from '../usage-error.ts'
+import { UsageError } from '../usage.ts'
 
 const keyGenerate = definePlainCommand({
   words: ['key', 'generate'],

@@ -8,7 +8,7 @@ import { definePlainCommand } from '../command.ts'
 import type { Command } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { renderStatus } from '../status/status-output.ts'
-import { UsageError } from '../usage-error.ts'
+import { UsageError } from '../usage.ts'
 
 const tokenFlags = section({
   ...orFile(

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { DialError } from '../../websocket/dial.ts'
+import { DialError } from '../../net/outbound/dial-error.ts'
 import { connectError } from './connect-error.ts'
 import { PikoError } from './piko-error.ts'
 

@@ -1,4 +1,4 @@
-import { DialError } from '../../websocket/dial.ts'
+import { DialError } from '../../net/outbound/dial-error.ts'
 import { toError } from '../../std/errors.ts'
 import { PIKO_ERRORS, PikoError } from './piko-error.ts'
 import type { PikoErrorCode } from './piko-error.ts'
