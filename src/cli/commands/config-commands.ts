@@ -105,8 +105,8 @@ function guessKind(file: string): string {
   const content = readText(file)
   const root = 'text' in content ? parseYaml(content.text).root : undefined
   const keys = root?.kind === 'map' ? root.entries.map(({ name }) => name) : []
-  const scores = Object.entries(CONFIG_KINDS).map(([word, section]) => {
-    const names = new Set(childrenOf(section).map(({ name }) => name))
+  const scores = Object.entries(CONFIG_KINDS).map(([word, settings]) => {
+    const names = new Set(childrenOf(settings).map(({ name }) => name))
     return { word, score: keys.filter((key) => names.has(key)).length }
   })
   const best = Math.max(...scores.map(({ score }) => score))

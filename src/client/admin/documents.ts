@@ -1,6 +1,6 @@
 // Written by `npm run docs` from the operations in src/server/admin/api.
 
-/** The description that an agent or SDK program gives of itself. */
+/** What an agent or SDK program tells of itself. */
 export interface Agent {
   /** Its name, by default that of its host; empty if it told none. */
   readonly name: string
@@ -8,7 +8,7 @@ export interface Agent {
   readonly version: string
   /** Operating system and processor. */
   readonly platform: string
-  /** The id that all tunnels of one listener share, also after it connected anew. */
+  /** The same for all tunnels of one listener, also after it connected anew. */
   readonly listener_id: string
   /** Labels from its configuration. */
   readonly labels: Readonly<Record<string, string>>
@@ -70,7 +70,7 @@ export interface MissingNode {
 export interface PikoEvent {
   /** The id of the event. The same event has it on every node, and in webhooks. */
   readonly id: string
-  /** The kind of event. */
+  /** What happened. */
   readonly type:
     | 'node.joined'
     | 'node.unreachable'
@@ -88,7 +88,7 @@ export interface PikoEvent {
     | 'token.revoked'
   /** When it was reported. */
   readonly timestamp: string
-  /** The thing that changed: the id of a node or an endpoint, a port, a limit, a token. */
+  /** What changed: the id of a node or an endpoint, a port, a limit, a token. */
   readonly subject: string
   /** The tenant of the endpoint; empty outside of tenants. */
   readonly tenant_id: string
@@ -110,7 +110,7 @@ export interface Tunnel {
   readonly tenant_id: string
   /** The address that the agent connected from, as the node sees it. */
   readonly remote_addr: string
-  /** The description that an agent or SDK program gives of itself. */
+  /** What an agent or SDK program tells of itself. */
   readonly agent?: Agent
   /** Since when it is connected. */
   readonly connected_at: string
@@ -122,7 +122,7 @@ export interface Tunnel {
   readonly in_flight: number
   /** Requests and connections that it got so far. */
   readonly requests: number
-  /** Requests and connections that the agent could not hand to its service. */
+  /** Those among them that the agent could not hand to its service. */
   readonly declined: number
   /** Bytes from the agent. */
   readonly received_bytes: number
