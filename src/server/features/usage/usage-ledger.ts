@@ -127,9 +127,14 @@ export class UsageLedger {
     await this.handOver()
   }
 
+  /** Never rejects: the next minute saves the same counts. */
   private async save(): Promise<void> {
-    const { nodeId, calls, store } = this.options
-    await this.keep(await calls.call(nodeId, HOUR_CALL, null))
+    const { nodeId, calls, store, logger } = this.options
+    try {
+      await this.keep(await calls.call(nodeId, HOUR_CALL, null))
+    } catch (error) {
+      logger.error('usage not saved', { reason: describeError(error) })
+    }
     await store.forget(Date.now())
   }
 

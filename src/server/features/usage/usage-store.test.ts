@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -78,4 +78,16 @@ test('UsageStore: two weeks are kept, and less of too much', async () => {
   await small.load()
   await small.forget(NOON)
   expect(await readdir(folder)).toEqual([`${ids[2]}.json`])
+})
+
+test('UsageStore: a file that cannot be written or removed is only logged', async () => {
+  const { folder, logger, store } = await storeInFolder()
+  const [id, bucket] = bucketOf(NOON - KEPT_MS - HOUR_MS, 1)
+  // A folder in its place refuses both, also to root.
+  await mkdir(join(folder, `${id}.json`))
+  store.hold(id, bucket)
+  await store.save(id)
+  await store.forget(NOON)
+  expect(logger.messages).toEqual(['usage not saved', 'old usage not removed'])
+  expect(store.get(id)).toBeUndefined()
 })

@@ -140,7 +140,7 @@ export class UsageStore {
     }
   }
 
-  /** Drops buckets that are too old, and the oldest of too many. */
+  /** Drops buckets that are too old, and the oldest of too many. Never rejects. */
   async forget(nowMs: number): Promise<void> {
     const { bytesMax = BYTES_MAX, folder, logger } = this.options
     const oldest = hourOf(nowMs - KEPT_MS)
@@ -151,7 +151,12 @@ export class UsageStore {
       this.bytes -= this.buckets.get(id)?.json.length ?? 0
       this.buckets.delete(id)
       this.files.delete(id)
-      if (this.isDurable) await rm(join(folder, id + FILE_END), { force: true })
+      if (!this.isDurable) continue
+      const path = join(folder, id + FILE_END)
+      // A file that stays is read at the next start, and removed then.
+      await rm(path, { force: true }).catch((error: unknown) => {
+        logger.error('old usage not removed', { path, reason: describeError(error) })
+      })
     }
   }
 }
