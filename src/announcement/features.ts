@@ -64,6 +64,9 @@ export const NODE_FEATURES = {
   'node-calls':
     'Responds to calls of other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
     'either direction.',
+  'takes-records':
+    'Responds to the calls `records.push` and `records.hand-over`, and divides buckets among the ' +
+    'pages of `records.pull`.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

@@ -87,7 +87,10 @@ export class Server implements Reloadable<ServerConfig> {
     parts.membership.start({ bound: gossip, advertised })
     await parts.membership.join()
     // What the others know of tenants, blocks and revocations, before anything depends on it.
-    await parts.records.start()
+    parts.records.start()
+    if (config.cluster.secret.isSet) {
+      await Promise.allSettled(parts.order.peers().map(async (id) => parts.records.catchUp(id)))
+    }
     void parts.features.start()
     // Listeners before clients, so that a request finds upstreams when it can be sent.
     const upstream = await parts.upstream.listen(config.upstream.bindAddr)

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
-import { type ClusterMember, startCluster, startMember } from '../support/cluster.ts'
+import { type ClusterMember, startCluster, startMember, knowsEndpoint } from '../support/cluster.ts'
 import { bodyOf, send } from '../support/http-client.ts'
 import { askHttp2, connectHttp2 } from '../support/http2-client.ts'
 import { HttpService } from '../support/http-service.ts'
@@ -44,7 +44,7 @@ async function twoNodes(flags: readonly string[] = []) {
   })
   onTestFinished(async () => service.close())
   await startAgent(nodes[1].addresses.upstream, service)
-  await nodes[1].log.logged('upstream connected')
+  await knowsEndpoint(nodes[0], 'n2')
   return nodes
 }
 

@@ -1,5 +1,5 @@
 import { createSecretKey } from 'node:crypto'
-import { cpSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, writeFileSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -29,10 +29,10 @@ const newFolder = () => mkdtempSync(join(tmpdir(), 'piko-state-'))
 const recordsIn = (folder: string) => join(folder, 'records.json')
 const savedIn = (folder: string) => JSON.parse(readFileSync(recordsIn(folder), 'utf8')) as Saved
 
-/** Starts a node on a copy of format 1, at the time of its last save: records and usage expire. */
-async function openFormat1(flags: readonly string[] = []) {
+/** Starts a node on a copy of a format, at the time of its last save: records and usage expire. */
+async function openFormat(format: number, flags: readonly string[] = []) {
   const folder = newFolder()
-  cpSync('test/state-formats/1', folder, { recursive: true })
+  cpSync(`test/state-formats/${format}`, folder, { recursive: true })
   const saved = savedIn(folder)
   vi.setSystemTime(saved.savedAtMs)
   onTestFinished(() => void vi.useRealTimers())
@@ -40,7 +40,7 @@ async function openFormat1(flags: readonly string[] = []) {
 }
 
 test('a directory of format 1 opens whole, and stays one of format 1', async () => {
-  const { folder, saved, node } = await openFormat1()
+  const { folder, saved, node } = await openFormat(1)
   const api = new ApiClient(node)
   expect(await api.get('listTenants')).toMatchObject({
     tenants: [{ id: 'acme', domains: ['acme.example.com'], limits: { connections: 5 } }],
@@ -57,12 +57,22 @@ test('a directory of format 1 opens whole, and stays one of format 1', async () 
     endpoints: [{ tenant_id: 'acme', endpoint_id: 'orders', requests: 3 }],
   })
   await node.stop()
-  expect(savedIn(folder)).toEqual({ ...saved, format: 1 })
+  expect(savedIn(folder)).toEqual({ ...saved, format: 1, history: { sinceMs: 0 } })
+})
+
+test('a directory of format 2 opens whole, and is one of format 1 after a stop', async () => {
+  const { folder, node } = await openFormat(2)
+  const api = new ApiClient(node)
+  expect(await api.get('listRevocations')).toMatchObject({ revocations: [{ id: 'jti:stolen' }] })
+  expect(await api.get('listBlocks')).toMatchObject({ blocks: [{ endpoint_id: 'shop' }] })
+  await node.stop()
+  expect(savedIn(folder)).toMatchObject({ format: 1, records: { length: 3 } })
+  expect(readdirSync(folder)).not.toContain('records.log')
 })
 
 test('tokens that a directory of format 1 has revoked are refused', async () => {
   const operator = makeSigningKey('HS256')
-  const { node } = await openFormat1([`--upstream.auth.hmac-secret-key=${operator.verifier}`])
+  const { node } = await openFormat(1, [`--upstream.auth.hmac-secret-key=${operator.verifier}`])
   const outcome = async (token: string, tenantId = '') => {
     const fields = { authorization: `Bearer ${token}`, 'x-piko-tenant-id': tenantId }
     const listener = { path: '/piko/v1/upstream/orders', upgrade: true, fields }

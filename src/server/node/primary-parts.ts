@@ -11,6 +11,7 @@ import { measureCluster } from '../peers/cluster-metrics.ts'
 import { ClusterStatus } from '../peers/cluster-status.ts'
 import { StreamKind } from '../peers/gossip-port.ts'
 import { Membership, type Announcer } from '../peers/membership.ts'
+import { measureRecords } from '../records/record-metrics.ts'
 import type { ServerConfig } from '../settings.ts'
 import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
@@ -61,7 +62,8 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
         else relays.accept(new TcpTransport(socket))
       },
     })
-    relays.calls.handle(this.records.handler)
+    relays.calls.handle(...this.records.handlers)
+    measureRecords(this.metrics, this.records)
     this.configuration = new EffectiveConfig(config, {
       valueSources,
       hasWorkers: pool !== undefined,

@@ -1,5 +1,4 @@
-import { join } from 'node:path'
-import { RECORDS_KEY, LATER_RECORDS_KEY } from '../../cluster/node.ts'
+import { setTimeout as wait } from 'node:timers/promises'
 import { AccessLog } from '../../log/access-log.ts'
 import type { Logger } from '../../log/logger.ts'
 import { ConnectionMetrics } from '../../metrics/connection-metrics.ts'
@@ -15,7 +14,7 @@ import { AccessControl } from '../proxy/access-control.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
 import { RequestTelemetry } from '../proxy/request-telemetry.ts'
 import { RecordStore } from '../records/record-store.ts'
-import { RecordsFile } from '../records/records-file.ts'
+import { RecordFiles } from '../records/record-files.ts'
 import { RetryAllowance } from '../routing/retry-budget.ts'
 import type { ServerConfig } from '../settings.ts'
 import { ClaimedHosts } from '../tunnels/claimed-hosts.ts'
@@ -179,17 +178,20 @@ export abstract class ProcessParts extends Routing implements NodeServices {
 
   private buildRecords(): RecordStore {
     const { cluster, stateDir } = this.config
+    const logger = this.logger.child('records')
     return new RecordStore({
       nodeId: this.nodeId,
       calls: this.calls,
       nodes: () => this.table.nodes(),
-      advertise: (digest) => this.announcer.advertise(RECORDS_KEY, digest),
-      advertiseLater: (digest) => this.announcer.advertise(LATER_RECORDS_KEY, digest),
+      advertise: (key, digest) => this.announcer.advertise(key, digest),
       isShared: cluster.secret.isSet,
       joins: cluster.join.length > 0,
-      storage: stateDir === '' ? undefined : new RecordsFile(join(stateDir, 'records.json')),
-      nowMs: () => Date.now(),
-      logger: this.logger.child('records'),
+      storage: stateDir === '' ? undefined : new RecordFiles(stateDir, logger),
+      clock: {
+        nowMs: () => Date.now(),
+        wait: async (delayMs) => wait(delayMs, undefined, { ref: false }),
+      },
+      logger,
     })
   }
 }

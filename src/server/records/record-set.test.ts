@@ -1,6 +1,12 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { DELETIONS_KEPT_MS, RECORD_BYTES_MAX, RecordSet, SET_BYTES_MAX } from './record-set.ts'
+import {
+  DELETIONS_KEPT_MS,
+  RECORD_BYTES_MAX,
+  RecordSet,
+  type RecordPage,
+  KIND_BYTES_MAX,
+} from './record-set.ts'
 import { parseRecord, type SharedRecord, FIRST_KINDS } from './record.ts'
 
 const NOW = 1_000_000
@@ -51,21 +57,29 @@ test('RecordSet: two sets that exchange the buckets that differ become equal', (
   )
 })
 
-test('RecordSet: a set of many pages arrives whole', () => {
+test.each([
+  ['in whole buckets, for 0.2.0', undefined],
+  ['in pages of about 1 MiB', ''],
+])('RecordSet: a large set arrives whole %s', (_, start) => {
   const from = new RecordSet()
-  for (let i = 0; i < 60; i++) put(from, `key ${i}`, { text: 'x'.repeat(60_000) })
+  for (let i = 0; i < 1_200; i++) put(from, `key ${i}`, { text: 'x'.repeat(60_000) })
   const to = new RecordSet()
-  let pages = 0
-  let bucket: number | undefined = 0
-  while (bucket !== undefined) {
-    const page = from.pageFor([], bucket)
-    expect(JSON.stringify(page).length).toBeLessThan(SET_BYTES_MAX)
+  const sizes: number[] = []
+  for (let page: RecordPage = { records: [], nextBucket: 0 }; page.nextBucket !== undefined;) {
+    page = from.pageFor([], page.nextBucket, page.after ?? start)
     to.merge(page.records, NOW)
-    bucket = page.nextBucket
-    pages += 1
+    sizes.push(page.records.length)
   }
-  expect(pages).toBeGreaterThan(1)
+  expect(sizes.reduce((sum, size) => sum + size)).toBe(1_200)
+  expect(Math.max(...sizes) <= 18).toBe(start === '')
   expect(to.digest).toBe(from.digest)
+})
+
+test('RecordSet: digests are those that 0.2.0 computes', () => {
+  const set = new RecordSet()
+  put(set, 'acme', { x: 1 })
+  put(set, 'globex', undefined)
+  expect(set.digest).toBe('3d67d24cc40a10fb')
 })
 
 test('RecordSet: a value of 64 KiB is taken, and one more byte is refused', () => {
@@ -73,21 +87,36 @@ test('RecordSet: a value of 64 KiB is taken, and one more byte is refused', () =
   const length = RECORD_BYTES_MAX - '{"text":""}'.length
   put(set, 'a', { text: 'x'.repeat(length) })
   expect(() => put(set, 'b', { text: 'x'.repeat(length + 1) })).toThrow('65536 are allowed')
-  expect(set.size).toBe(1)
+  expect([...set.all()].length).toBe(1)
 })
 
-test('RecordSet: a full set refuses records until one is deleted', () => {
+test('RecordSet: the budget of a kind counts its live records, and no others', () => {
+  const set = new RecordSet()
+  const write = (kind: string, key: string, more: object = { value: {} }, nowMs = NOW) =>
+    set.put({ kind, key, nodeId: 'n', ...more }, nowMs, 2)
+  write('tenant', 'a')
+  write('tenant', 'b', { value: {}, expiresAtMs: NOW + 10 })
+  expect(() => write('tenant', 'c')).toThrow('no room for another tenant')
+  write('tenant', 'a', { value: { changed: true } })
+  write('revocation', 'a')
+  write('tenant', 'a', {})
+  write('tenant', 'c')
+  expect(() => write('tenant', 'a')).toThrow('no room')
+  expect(set.expire(NOW + 10)).toMatchObject([{ key: 'b' }])
+  write('tenant', 'a', { value: {} }, NOW + 10)
+  expect(set.liveCount('tenant')).toBe(2)
+})
+
+test('RecordSet: a kind that has used up its bytes leaves room for the others', () => {
   const set = new RecordSet()
   const value = { text: 'x'.repeat(65_000) }
-  let count = 0
   const fill = () => {
-    for (;;) put(set, `key ${count++}`, value)
+    for (let i = 0; i <= KIND_BYTES_MAX / 65_000; i++) put(set, `key ${i}`, value)
   }
   expect(fill).toThrow('no room for another tenant')
-  expect(count).toBeGreaterThan(60)
-  expect(() => put(set, 'key 0', { ...value, more: 'x'.repeat(500) })).not.toThrow()
+  set.put({ kind: 'revocation', key: 'a', nodeId: 'n', value }, NOW)
   put(set, 'key 1', undefined)
-  put(set, 'other', value)
+  expect(put(set, 'other', value).key).toBe('other')
 })
 
 test('RecordSet: a write is newer than all that its node has seen, whatever the clock says', () => {
@@ -102,11 +131,11 @@ test('RecordSet: a deleted record does not return for 30 days, and is forgotten 
   const old = put(set, 'a', { x: 1 })
   put(set, 'a', undefined)
   const lastMs = NOW + DELETIONS_KEPT_MS - 1
-  set.forget(lastMs)
+  set.expire(lastMs)
   expect(set.merge([old], lastMs)).toEqual([])
   expect(set.get('tenant', 'a', lastMs)).toBeUndefined()
-  set.forget(lastMs + 1)
-  expect(set.size).toBe(0)
+  set.expire(lastMs + 1)
+  expect([...set.all()].length).toBe(0)
   expect(set.digest).toBe(new RecordSet().digest)
 })
 
@@ -118,12 +147,12 @@ test('RecordSet: an expired record has no effect, and keeps an older one from re
   expect(set.get('block', 'a', NOW + 9)).toBeDefined()
   expect(set.get('block', 'a', NOW + 10)).toBeUndefined()
   expect([...set.list('block', NOW + 10)]).toEqual([])
-  set.forget(NOW + 10)
+  set.expire(NOW + 10)
   expect(set.merge([endless], NOW + 10)).toEqual([])
   const alone = new RecordSet()
   alone.put({ ...block, expiresAtMs: NOW + 10 }, NOW)
-  alone.forget(NOW + 10)
-  expect(alone.size).toBe(0)
+  alone.expire(NOW + 10)
+  expect([...alone.all()].length).toBe(0)
 })
 
 test('parseRecord: what another node sends is a record or nothing', () => {
@@ -144,10 +173,10 @@ test('parseRecord: what another node sends is a record or nothing', () => {
   expect(broken.map(parseRecord)).toEqual(broken.map(() => undefined))
 })
 
-test('RecordSet: later kinds change nothing that a node of 0.2.0 sees, and take no room', () => {
+test('RecordSet: later kinds change nothing that a node of 0.2.0 sees', () => {
   const [plain, mixed] = [new RecordSet(), new RecordSet()]
   const known = put(plain, 'acme', {})
-  const value = { text: 'x'.repeat(SET_BYTES_MAX) }
+  const value = { text: 'x' }
   const later = { kind: 'certificate', key: 'a', counter: NOW + 9, nodeId: 'n', value }
   mixed.merge([known, later], NOW)
   expect([mixed.digest, mixed.highestCounter]).toEqual([plain.digest, plain.highestCounter])
@@ -155,5 +184,4 @@ test('RecordSet: later kinds change nothing that a node of 0.2.0 sees, and take 
   expect(mixed.pageFor(plain.bucketDigests()).records).toEqual([later])
   expect(plain.laterDigest).toBe('')
   expect(mixed.laterDigest).not.toBe('')
-  expect(() => put(mixed, 'globex', {})).not.toThrow()
 })

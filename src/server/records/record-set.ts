@@ -7,52 +7,69 @@ import {
   replaces,
   type SharedRecord,
   FIRST_KINDS,
+  idOf,
 } from './record.ts'
 
-/** The longest value as JSON, and all records together. */
+/** The longest value as JSON. */
 export const RECORD_BYTES_MAX = 65_536
-export const SET_BYTES_MAX = 4 * 1024 * 1024
-/** Parts of a cluster that were apart may each have filled their set. */
-const MERGED_BYTES_MAX = 4 * SET_BYTES_MAX
+/** All records of one kind, deletions included. No kind takes room of another. */
+export const KIND_BYTES_MAX = 96 * 1024 * 1024
+/** Parts of a cluster that were apart may each have filled a kind. */
+const MERGED_BYTES_MAX = 2 * KIND_BYTES_MAX
+/** Kinds that a set takes from others: later releases may add some, but not without end. */
+const KINDS_MAX = 64
 /** The memory of a record beside its text. */
 const OVERHEAD_BYTES = 128
 
 const DAY_MS = 86_400_000
-/** A node that was away for longer takes a whole copy of another node. */
+/** A node that was away for longer may have missed deletions for good (history.ts). */
 export const DELETIONS_KEPT_MS = 30 * DAY_MS
 
 /** For the known kinds; the kinds of later releases have as many behind them. */
 const KNOWN_BUCKETS = 64
 const BUCKETS = 2 * KNOWN_BUCKETS
-const DIGEST_BYTES = 8
-/** Enough for a call; a bucket is never divided. */
+/** Far below the limit of a call. */
 const PAGE_BYTES = 1024 * 1024
 
-export type RecordErrorCode = 'invalid-key' | 'too-large' | 'too-many' | 'needs-secret'
+export type RecordErrorCode =
+  | 'invalid-key'
+  | 'too-large'
+  | 'too-many'
+  | 'needs-secret'
+  | 'not-saved'
 
-/** A record that is refused where it is written. */
+/** A write that is refused, or that no disk has taken. */
 export class RecordError extends CodedError<RecordErrorCode> {
   override readonly name = 'RecordError'
 }
 
-/** Records of known kinds, or of the kinds of later releases. */
-type Part = 'known' | 'later'
-
 interface Entry {
+  readonly id: string
   readonly record: SharedRecord
   readonly byteLength: number
-  readonly part: Part
   readonly bucket: number
-  readonly hash: Buffer
+  /** Its part of the digests. */
+  readonly hash: bigint
+  /** Whether it counts for the budget: it was in force at the last `expire`. */
+  isLive: boolean
 }
 
-/** What a node writes; without a value, a deletion. */
+/** The records of one kind, by key. */
+interface Shelf {
+  readonly entries: Map<string, Entry>
+  byteLength: number
+  liveCount: number
+}
+
+/** A write of this node; without a value, a deletion. */
 export type NewRecord = Pick<SharedRecord, 'kind' | 'key' | 'nodeId' | 'value' | 'expiresAtMs'>
 
 /** Some of the records of another node, and where to go on. */
 export interface RecordPage {
   readonly records: readonly SharedRecord[]
   readonly nextBucket?: number | undefined
+  /** Set when the page ends within that bucket: the id of its last record. */
+  readonly after?: string | undefined
 }
 
 /**
@@ -65,43 +82,51 @@ export interface RecordPage {
  * Two nodes with the same digests hold the same. Else they exchange the buckets that differ.
  */
 export class RecordSet {
-  private readonly entries = new Map<string, Entry>()
-  private readonly digests = Buffer.alloc(BUCKETS * DIGEST_BYTES)
-  /** Apart, so that later kinds never take the room for a revocation. */
-  private readonly byteLengths: Record<Part, number> = { known: 0, later: 0 }
+  private readonly shelves = new Map<string, Shelf>()
+  private readonly buckets = Array.from({ length: BUCKETS }, () => new Set<Entry>())
+  /** Exclusive or of the hashes: their order does not matter, and adding one twice removes it. */
+  private readonly digests = new BigUint64Array(BUCKETS)
+  /** No record ends or is forgotten before then. */
+  private nextEndMs = Number.POSITIVE_INFINITY
   /** The highest counter that was ever seen in a record of a known kind. */
   highestCounter = 0
 
-  get size(): number {
-    return this.entries.size
-  }
-
   get(kind: string, key: string, nowMs: number): SharedRecord | undefined {
-    const record = this.entries.get(idOf(kind, key))?.record
+    const record = this.latest(kind, key)
     return record !== undefined && isInForce(record, nowMs) ? record : undefined
   }
 
   /** The newest version, even if it is a deletion or has expired. */
   latest(kind: string, key: string): SharedRecord | undefined {
-    return this.entries.get(idOf(kind, key))?.record
+    return this.shelves.get(kind)?.entries.get(key)?.record
   }
 
   /** The records of a kind that are in force. */
   *list(kind: string, nowMs: number): Generator<SharedRecord> {
-    for (const { record } of this.entries.values()) {
-      if (record.kind === kind && isInForce(record, nowMs)) yield record
+    for (const { record } of this.shelves.get(kind)?.entries.values() ?? []) {
+      if (isInForce(record, nowMs)) yield record
     }
   }
 
   /** All versions, deletions included: what is stored and exchanged. */
   *all(): Generator<SharedRecord> {
-    for (const { record } of this.entries.values()) yield record
+    for (const { record } of this.entries()) yield record
+  }
+
+  /** Whether there is any version of a record of the kind. */
+  has(kind: string): boolean {
+    return this.shelves.has(kind)
+  }
+
+  /** How many records of a kind were in force at the last `expire`. */
+  liveCount(kind: string): number {
+    return this.shelves.get(kind)?.liveCount ?? 0
   }
 
   /** Writes a record as the newest version. Throws a RecordError beyond a limit. */
   put(record: NewRecord, nowMs: number, budget = Number.POSITIVE_INFINITY): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
-    const previous = this.entries.get(idOf(kind, key))
+    const previous = this.shelves.get(kind)?.entries.get(key)
     // An older version that lives longer must not come back from a node that missed this one.
     const outlivedMs =
       previous === undefined ? 0 : (previous.record.keptUntilMs ?? nowMs + DELETIONS_KEPT_MS)
@@ -112,40 +137,50 @@ export class RecordSet {
       counter: Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1),
       keptUntilMs: endMs && Math.max(endMs, outlivedMs),
     }
-    const entry = entryOf(written)
+    const entry = entryOf(written, nowMs)
     this.checkLimits(entry, previous, budget)
     this.set(entry)
     return written
   }
 
   /** Takes the records that are newer than those of this set, and returns them. */
-  merge(
-    records: Iterable<SharedRecord>,
-    nowMs: number,
-    bytesMax = MERGED_BYTES_MAX,
-  ): SharedRecord[] {
+  merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
     const taken: SharedRecord[] = []
     for (const record of records) {
-      const known = this.entries.get(idOf(record.kind, record.key))?.record
+      const known = this.latest(record.kind, record.key)
       const isNewer = known === undefined || replaces(record, known)
       if (!isNewer || isForgotten(record, nowMs)) continue
-      const entry = entryOf(record)
-      if (this.byteLengths[entry.part] + entry.byteLength > bytesMax) continue
-      this.set(entry)
+      if (isBounded && known === undefined && !this.hasRoomFor(record.kind)) continue
+      this.set(entryOf(record, nowMs))
       taken.push(record)
     }
     return taken
   }
 
-  /** Drops the records that have no effect and keep nothing from returning; returns them. */
-  forget(nowMs: number): SharedRecord[] {
-    const forgotten: SharedRecord[] = []
-    for (const entry of this.entries.values()) {
-      if (!isForgotten(entry.record, nowMs)) continue
-      this.remove(entry)
-      forgotten.push(entry.record)
+  /**
+   * Returns the records that have ended since the last call, and drops those that keep nothing from
+   * returning any more. It costs nothing unless there are some.
+   */
+  expire(nowMs: number): SharedRecord[] {
+    const ended: SharedRecord[] = []
+    if (nowMs < this.nextEndMs) return ended
+    this.nextEndMs = Number.POSITIVE_INFINITY
+    for (const entry of this.entries()) {
+      const { record, isLive } = entry
+      const isOver = isForgotten(record, nowMs)
+      if (isOver || (isLive && !isInForce(record, nowMs))) {
+        this.remove(entry)
+        if (!isOver) this.set({ ...entry, isLive: false })
+        ended.push(record)
+      } else this.noteEnd(entry)
     }
-    return forgotten
+    return ended
+  }
+
+  /** Removes a record without a trace: another node can bring it back. */
+  drop({ kind, key }: SharedRecord): void {
+    const entry = this.shelves.get(kind)?.entries.get(key)
+    if (entry !== undefined) this.remove(entry)
   }
 
   /** The same text on two nodes means the same records of known kinds. */
@@ -153,33 +188,52 @@ export class RecordSet {
     return this.digestOfAll(0, KNOWN_BUCKETS)
   }
 
-  /** The same for the kinds of later releases; '' without such records. */
+  /** The digest of the kinds of later releases; '' without such records. */
   get laterDigest(): string {
-    return this.byteLengths.later === 0 ? '' : this.digestOfAll(KNOWN_BUCKETS, BUCKETS)
+    const hasLater = [...this.shelves.keys()].some((kind) => !FIRST_KINDS.includes(kind))
+    return hasLater ? this.digestOfAll(KNOWN_BUCKETS, BUCKETS) : ''
   }
 
   /** The digest of each bucket. */
   bucketDigests(): string[] {
-    return Array.from({ length: BUCKETS }, (_, bucket) => this.digestOf(bucket).toString('hex'))
+    return Array.from(this.digests, digestText)
   }
 
-  /** The records of the buckets whose digests differ from `theirs`; of all without any. */
-  pageFor(theirs: readonly unknown[], firstBucket = 0): RecordPage {
+  /**
+   * The records of the buckets whose digests differ from `theirs`; of all without any. The page
+   * begins behind the id `after` in the first bucket. Without `after` no bucket is divided, since
+   * nodes of 0.2.0 cannot go on within one.
+   */
+  pageFor(theirs: readonly unknown[], firstBucket = 0, after?: string): RecordPage {
     const own = this.bucketDigests()
     const records: SharedRecord[] = []
     let byteLength = 0
     // A node of 0.2.0 has no buckets for later kinds.
     const endBucket = theirs.length === KNOWN_BUCKETS ? KNOWN_BUCKETS : BUCKETS
-    for (let bucket = firstBucket; bucket < endBucket; bucket++) {
+    for (let bucket = Math.max(0, firstBucket); bucket < endBucket; bucket++) {
       if (own[bucket] === theirs[bucket]) continue
       if (byteLength >= PAGE_BYTES) return { records, nextBucket: bucket }
-      for (const entry of this.entries.values()) {
-        if (entry.bucket !== bucket) continue
-        records.push(entry.record)
-        byteLength += entry.byteLength
+      const firstId = bucket === firstBucket ? (after ?? '') : ''
+      const entries = [...(this.buckets[bucket] ?? [])].filter(({ id }) => id > firstId)
+      for (const { id, record, byteLength: more } of entries.sort(byId)) {
+        records.push(record)
+        byteLength += more
+        if (after !== undefined && byteLength >= PAGE_BYTES) {
+          return { records, nextBucket: bucket, after: id }
+        }
       }
     }
     return { records }
+  }
+
+  private *entries(): Generator<Entry> {
+    for (const { entries } of this.shelves.values()) yield* entries.values()
+  }
+
+  private hasRoomFor(kind: string): boolean {
+    const shelf = this.shelves.get(kind)
+    if (shelf !== undefined) return shelf.byteLength < MERGED_BYTES_MAX
+    return this.shelves.size < KINDS_MAX || FIRST_KINDS.includes(kind)
   }
 
   private checkLimits(
@@ -197,61 +251,75 @@ export class RecordSet {
     // Deletions always pass: they make room.
     if (value === undefined) return
     const grownBytes = byteLength - (previous?.byteLength ?? 0)
-    const isFull = previous === undefined && this.countOf(kind) >= budget
-    if (isFull || this.byteLengths.known + grownBytes > SET_BYTES_MAX) {
+    const isFull = previous?.isLive !== true && this.liveCount(kind) >= budget
+    const heldBytes = this.shelves.get(kind)?.byteLength ?? 0
+    if (isFull || (grownBytes > 0 && heldBytes + grownBytes > KIND_BYTES_MAX)) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
   }
 
-  private countOf(kind: string): number {
-    let count = 0
-    for (const { record } of this.entries.values()) if (record.kind === kind) count += 1
-    return count
-  }
-
   private set(entry: Entry): void {
     const { kind, key, counter } = entry.record
-    const previous = this.entries.get(idOf(kind, key))
+    const previous = this.shelves.get(kind)?.entries.get(key)
     if (previous !== undefined) this.remove(previous)
-    this.entries.set(idOf(kind, key), entry)
-    this.byteLengths[entry.part] += entry.byteLength
-    if (entry.part === 'known') this.highestCounter = Math.max(this.highestCounter, counter)
-    mix(this.digests, entry.bucket * DIGEST_BYTES, entry.hash)
+    const shelf = this.shelves.get(kind) ?? { entries: new Map(), byteLength: 0, liveCount: 0 }
+    this.shelves.set(kind, shelf)
+    shelf.entries.set(key, entry)
+    this.buckets[entry.bucket]?.add(entry)
+    this.count(shelf, entry, 1)
+    this.noteEnd(entry)
+    if (entry.bucket < KNOWN_BUCKETS) this.highestCounter = Math.max(this.highestCounter, counter)
   }
 
   private remove(entry: Entry): void {
-    this.entries.delete(idOf(entry.record.kind, entry.record.key))
-    this.byteLengths[entry.part] -= entry.byteLength
-    mix(this.digests, entry.bucket * DIGEST_BYTES, entry.hash)
+    const { kind, key } = entry.record
+    const shelf = this.shelves.get(kind) as Shelf
+    shelf.entries.delete(key)
+    if (shelf.entries.size === 0) this.shelves.delete(kind)
+    this.buckets[entry.bucket]?.delete(entry)
+    this.count(shelf, entry, -1)
+  }
+
+  private count(shelf: Shelf, { byteLength, isLive, bucket, hash }: Entry, sign: 1 | -1): void {
+    shelf.byteLength += sign * byteLength
+    if (isLive) shelf.liveCount += sign
+    this.digests[bucket] = (this.digests[bucket] as bigint) ^ hash
+  }
+
+  private noteEnd({ record: { expiresAtMs, keptUntilMs }, isLive }: Entry): void {
+    const endMs = (isLive ? expiresAtMs : undefined) ?? keptUntilMs ?? Number.POSITIVE_INFINITY
+    this.nextEndMs = Math.min(this.nextEndMs, endMs)
   }
 
   private digestOfAll(firstBucket: number, endBucket: number): string {
-    const digest = Buffer.alloc(DIGEST_BYTES)
-    for (let bucket = firstBucket; bucket < endBucket; bucket++)
-      mix(digest, 0, this.digestOf(bucket))
-    return digest.toString('hex')
-  }
-
-  private digestOf(bucket: number): Buffer {
-    return this.digests.subarray(bucket * DIGEST_BYTES, (bucket + 1) * DIGEST_BYTES)
+    const digests = this.digests.subarray(firstBucket, endBucket)
+    return digestText(digests.reduce((all, digest) => all ^ digest))
   }
 }
 
-function entryOf(record: SharedRecord): Entry {
+/** The digest of a set without records. */
+export const EMPTY_DIGEST = digestText(0n)
+
+function digestText(digest: bigint): string {
+  return digest.toString(16).padStart(16, '0')
+}
+
+function entryOf(record: SharedRecord, nowMs: number): Entry {
+  const id = idOf(record)
   const text = recordText(record)
-  const part = FIRST_KINDS.includes(record.kind) ? 'known' : 'later'
-  const firstBucket = part === 'known' ? 0 : KNOWN_BUCKETS
+  const firstBucket = FIRST_KINDS.includes(record.kind) ? 0 : KNOWN_BUCKETS
   return {
+    id,
     record,
     byteLength: Buffer.byteLength(text) + OVERHEAD_BYTES,
-    part,
-    bucket: firstBucket + (hashOf(idOf(record.kind, record.key)).readUInt8() % KNOWN_BUCKETS),
-    hash: hashOf(text),
+    bucket: firstBucket + (hashOf(id).readUInt8() % KNOWN_BUCKETS),
+    hash: hashOf(text).readBigUInt64BE(),
+    isLive: isInForce(record, nowMs),
   }
 }
 
-function idOf(kind: string, key: string): string {
-  return `${kind}\n${key}`
+function byId(a: Entry, b: Entry): number {
+  return a.id < b.id ? -1 : 1
 }
 
 function isInForce({ value, expiresAtMs }: SharedRecord, nowMs: number): boolean {
@@ -260,11 +328,4 @@ function isInForce({ value, expiresAtMs }: SharedRecord, nowMs: number): boolean
 
 function isForgotten({ keptUntilMs }: SharedRecord, nowMs: number): boolean {
   return keptUntilMs !== undefined && keptUntilMs <= nowMs
-}
-
-/** Exclusive or: the order of records does not matter, and adding one twice removes it. */
-function mix(digests: Buffer, at: number, hash: Buffer): void {
-  for (let i = 0; i < DIGEST_BYTES; i++) {
-    digests[at + i] = (digests[at + i] as number) ^ (hash[i] as number)
-  }
 }

@@ -1,98 +1,138 @@
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeCalls } from '../../../test/support/fake-calls.ts'
+import { GOSSIPED_FEATURES } from '../../announcement/node-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
-import { LATER_RECORDS_KEY, PROXY_ADDRESS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
+import { RECORDS_KEY, FEATURES_KEY } from '../../cluster/node.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import { shaped } from '../../std/shape.ts'
+import { RecordFiles } from './record-files.ts'
 import { defineRecordKind, recordHandler } from './record-kind.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
 import { RecordStore, type RecordStoreOptions } from './record-store.ts'
 import { eventually } from '../../../test/support/eventually.ts'
-import { RecordsFile } from './records-file.ts'
 
 const kindOf = (name: string, parse: (value: unknown) => object | undefined = shaped({})) =>
   defineRecordKind({ name, parse, budget: 10_000 })
 const [TENANT, BLOCK] = [kindOf('tenant'), kindOf('block')]
 const KINDS = [TENANT, BLOCK, kindOf('revocation', shaped({ sinceMs: 'integer' }))]
 
+const LONG_MS = DELETIONS_KEPT_MS + 60_000
+
 interface NodeOptions extends Partial<RecordStoreOptions> {
-  readonly path?: string
+  readonly folder?: string
   /** Gets a line for each change. */
   readonly changes?: string[]
+  /** As 0.2.0: it takes no pushed records, and tells nothing of later kinds. */
+  readonly isOlder?: boolean
+  readonly kinds?: typeof KINDS
 }
 
 /** Nodes whose gossip and calls arrive at once, unless they are cut off. */
 class FakeCluster {
   readonly calls = new FakeCalls()
-  private readonly members = new Map<string, Member>()
-  private readonly cutOff = this.calls.cutOff
+  private readonly members = new Map<string, { table: ClusterTable; keys: Map<string, string> }>()
 
-  add(nodeId: string, { path, changes, ...options }: NodeOptions = {}): RecordStore {
+  add(nodeId: string, options: NodeOptions = {}): RecordStore {
+    const {
+      folder,
+      changes,
+      isOlder = false,
+      kinds = KINDS,
+      logger = new RecordingLogger(),
+    } = options
     const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
-    const member: Member = { table, digest: '', laterDigest: '' }
+    const keys = new Map([[FEATURES_KEY, isOlder ? 'node-calls' : GOSSIPED_FEATURES]])
     const records = new RecordStore({
       nodeId,
       calls: this.calls.from(nodeId),
       nodes: () => table.nodes(),
-      advertise: (digest) => {
-        member.digest = digest
-        this.gossip()
-      },
-      advertiseLater: (digest) => {
-        member.laterDigest = digest
+      advertise: (key, digest) => {
+        if (!isOlder || key === RECORDS_KEY) keys.set(key, digest)
         this.gossip()
       },
       isShared: true,
       joins: true,
-      storage: path === undefined ? undefined : new RecordsFile(path),
-      nowMs: () => Date.now(),
-      logger: new RecordingLogger(),
+      storage: folder === undefined ? undefined : new RecordFiles(folder, logger),
+      clock: { nowMs: () => Date.now(), wait: nextTick },
+      logger,
       ...options,
     })
-    for (const kind of KINDS) {
+    for (const kind of kinds) {
       records.handle(
         recordHandler(kind, (key, live) =>
           changes?.push(`${kind.name} ${key} ${live !== undefined}`),
         ),
       )
     }
-    this.calls.handle(nodeId, records.handler)
-    this.members.set(nodeId, member)
+    this.calls.handle(nodeId, ...records.handlers)
+    this.members.set(nodeId, { table, keys })
     this.gossip()
-    onTestFinished(async () => records.close())
+    onTestFinished(async () => {
+      this.cut(nodeId)
+      for (const id of this.members.keys()) table.unreachable(id, 0)
+      await records.close()
+    })
+    return records
+  }
+
+  /** A node that has read its folder, and shares. */
+  async start(nodeId: string, options?: NodeOptions): Promise<RecordStore> {
+    const records = this.add(nodeId, options)
+    await records.load()
+    records.start()
     return records
   }
 
   cut(nodeId: string): void {
-    this.cutOff.add(nodeId)
+    this.calls.cutOff.add(nodeId)
   }
 
   heal(): void {
-    this.cutOff.clear()
+    this.calls.cutOff.clear()
     this.gossip()
   }
 
   private gossip(): void {
+    const { cutOff } = this.calls
     for (const [id, { table }] of this.members) {
-      for (const [other, { digest, laterDigest }] of this.members) {
-        if (other === id || this.cutOff.has(id) || this.cutOff.has(other)) continue
+      for (const [other, { keys }] of this.members) {
+        if (other === id || cutOff.has(id) || cutOff.has(other)) continue
         if (table.node(other) === undefined) table.joined(other, '', 0)
-        table.upserted(other, LATER_RECORDS_KEY, laterDigest, 0)
-        table.upserted(other, RECORDS_KEY, digest, 0)
-        table.upserted(other, PROXY_ADDRESS_KEY, 'address', 0)
+        for (const [key, value] of keys) table.upserted(other, key, value, 0)
       }
     }
   }
 }
 
-interface Member {
-  readonly table: ClusterTable
-  digest: string
-  laterDigest: string
+/** Stores wait for the test, not for time. */
+const waiting = new Set<() => void>()
+
+async function nextTick(): Promise<void> {
+  return new Promise((resolve) => void waiting.add(resolve))
 }
+
+async function ticks(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) {
+    const due = [...waiting]
+    waiting.clear()
+    for (const resolve of due) resolve()
+    await new Promise(setImmediate)
+  }
+}
+
+function passTime(delayMs: number): void {
+  vi.setSystemTime(Date.now() + delayMs)
+  onTestFinished(() => void vi.useRealTimers())
+}
+
+const keysOf = (records: RecordStore, kind = TENANT) =>
+  records
+    .list(kind)
+    .map(({ key }) => key)
+    .sort()
 
 async function temporaryFolder(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'piko-records-'))
@@ -100,50 +140,72 @@ async function temporaryFolder(): Promise<string> {
   return folder
 }
 
-test('RecordStore: a write on one node is known to all, and so is its end', async () => {
+test('RecordStore: all nodes in reach have a write when it resolves, and so its end', async () => {
   const cluster = new FakeCluster()
   const changes: string[] = []
-  const nodes = [cluster.add('a'), cluster.add('b'), cluster.add('c', { changes })]
-  await Promise.all(nodes.map(async (node) => node.start()))
-  const [first, second, third] = nodes as [RecordStore, RecordStore, RecordStore]
-  await first.put(TENANT, 'acme', { domains: [] })
-  await eventually(() => expect(third.get(TENANT, 'acme')?.value).toEqual({ domains: [] }))
-  await eventually(() => expect(second.get(TENANT, 'acme')?.value).toEqual({ domains: [] }))
-  await second.delete(TENANT, 'acme')
-  await eventually(() => expect(third.get(TENANT, 'acme')).toBeUndefined())
-  await eventually(() => expect(first.list(TENANT)).toEqual([]))
+  const [a, b] = [await cluster.start('a'), await cluster.start('b')]
+  const c = await cluster.start('c', { changes })
+  expect(await a.put(TENANT, 'acme', { domains: [] })).toEqual({ durable: false })
+  expect(c.get(TENANT, 'acme')?.value).toEqual({ domains: [] })
+  await b.delete(TENANT, 'acme')
+  expect([keysOf(a), keysOf(c)]).toEqual([[], []])
   expect(changes).toEqual(['tenant acme true', 'tenant acme false'])
+})
+
+test('RecordStore: a write names the nodes that lack it, or cannot enforce it', async () => {
+  const cluster = new FakeCluster()
+  const rule = kindOf('rule')
+  const a = await cluster.start('a', { kinds: [...KINDS, rule] })
+  await Promise.all([cluster.start('b'), cluster.start('c'), cluster.start('d', { isOlder: true })])
+  cluster.cut('c')
+  expect((await a.put(BLOCK, 'shop', {})).missing_nodes).toEqual([
+    { id: 'c', error: 'no response' },
+    { id: 'd', error: 'it has not fetched the change yet' },
+  ])
+  const older = expect.stringContaining('cannot enforce') as string
+  expect((await a.put(rule, 'shop', {})).missing_nodes).toMatchObject([
+    { id: 'b', error: older },
+    { id: 'c' },
+    { id: 'd', error: older },
+  ])
+})
+
+test('RecordStore: among older nodes, a write waits until one has fetched it', async () => {
+  const cluster = new FakeCluster()
+  const [a, b] = [await cluster.start('a'), await cluster.start('b', { isOlder: true })]
+  const written = a.put(BLOCK, 'shop', {}).then((outcome) => [outcome, keysOf(b, BLOCK)])
+  await ticks(3)
+  expect(await written).toEqual([{ durable: false }, ['shop']])
+})
+
+test('RecordStore: a node that stops hands over what the others have missed', async () => {
+  const cluster = new FakeCluster()
+  const [a, b] = [await cluster.start('a'), await cluster.start('b')]
+  cluster.cut('b')
+  await a.put(BLOCK, 'shop', {})
+  cluster.heal()
+  await a.close()
+  expect(keysOf(b, BLOCK)).toEqual(['shop'])
 })
 
 test('RecordStore: writes of two parts of a cluster end equal on both', async () => {
   const cluster = new FakeCluster()
-  const [a, b] = [cluster.add('a'), cluster.add('b')]
-  await Promise.all([a.start(), b.start()])
+  const [a, b] = [await cluster.start('a'), await cluster.start('b')]
   cluster.cut('b')
   await a.put(BLOCK, 'shop', { by: 'a' })
   await b.put(BLOCK, 'shop', { by: 'b' })
   await a.put(BLOCK, 'only a', {})
   await b.put(BLOCK, 'only b', {})
   cluster.heal()
-  await eventually(() => expect(a.list(BLOCK)).toHaveLength(3), 5_000)
-  await eventually(() => expect(b.list(BLOCK)).toHaveLength(3), 5_000)
+  await ticks(8)
+  expect(keysOf(a, BLOCK)).toEqual(['only a', 'only b', 'shop'])
+  expect(keysOf(b, BLOCK)).toEqual(keysOf(a, BLOCK))
   expect(a.get(BLOCK, 'shop')).toEqual(b.get(BLOCK, 'shop'))
-})
-
-test('RecordStore: a starting node has the records of the others before it goes on', async () => {
-  const cluster = new FakeCluster()
-  const a = cluster.add('a')
-  await a.start()
-  await a.put(TENANT, 'acme', { x: 1 })
-  const b = cluster.add('b')
-  await b.start()
-  expect(b.get(TENANT, 'acme')?.value).toEqual({ x: 1 })
 })
 
 test('RecordStore: without a cluster secret a node that has others writes nothing', async () => {
   const cluster = new FakeCluster()
-  const alone = cluster.add('a', { isShared: false, joins: false })
-  await alone.start()
+  const alone = await cluster.start('a', { isShared: false, joins: false })
   await alone.put(BLOCK, 'shop', {})
   cluster.add('b')
   await expect(alone.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')
@@ -151,35 +213,83 @@ test('RecordStore: without a cluster secret a node that has others writes nothin
   await expect(joining.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')
 })
 
-test('RecordStore: records outlive a restart of the only node, unread by others', async () => {
-  const folder = join(await temporaryFolder(), 'made')
-  const path = join(folder, 'records.json')
-  const before = new FakeCluster().add('a', { path })
-  await before.load()
-  expect(await before.put(TENANT, 'acme', { key: 'secret' })).toEqual({ durable: true })
-  expect((await stat(path)).mode & 0o777).toBe(0o600)
-  expect(await readdir(folder)).toEqual(['records.json'])
-  const after = new FakeCluster().add('a', { path })
-  await after.load()
-  expect(after.get(TENANT, 'acme')?.value).toEqual({ key: 'secret' })
-  expect(await new FakeCluster().add('a').put(BLOCK, 'shop', {})).toEqual({ durable: false })
+test('RecordStore: an expired record makes room, and its end is told', async () => {
+  const changes: string[] = []
+  const few = { ...BLOCK, budget: 1 }
+  const alone = await new FakeCluster().start('a', { changes })
+  await alone.put(few, 'old', {}, Date.now() + 60_000)
+  await expect(alone.put(few, 'shop', {})).rejects.toThrow('no room')
+  passTime(60_000)
+  await alone.put(few, 'shop', {})
+  expect(changes).toEqual(['block old true', 'block old false', 'block shop true'])
 })
 
-test('RecordStore: an expired record makes room, and its end is told', async () => {
-  vi.useFakeTimers()
-  onTestFinished(() => void vi.useRealTimers())
-  const changes: string[] = []
-  const alone = new FakeCluster().add('a', { isShared: false, joins: false, changes })
-  const value = { text: 'x'.repeat(60_000) }
-  const fill = async () => {
-    for (let i = 0; ; i++) await alone.put(BLOCK, `${i}`, value, Date.now() + 1_000)
+test('RecordStore: nobody asks a node that has nothing to give', async () => {
+  const cluster = new FakeCluster()
+  const a = await cluster.start('a', { isOlder: true })
+  a.receive([LATER])
+  // The counter of a forgotten record stays with the node that saw it.
+  await a.put(BLOCK, 'shop', {}, Date.now() + 1_000)
+  passTime(2_000)
+  await ticks(1)
+  await cluster.start('b')
+  await ticks(20)
+  expect(cluster.calls.count).toBe(0)
+})
+
+// Files.
+
+test('RecordStore: a write is in the log, and after a stop in the snapshot alone', async () => {
+  const folder = join(await temporaryFolder(), 'made')
+  const before = await new FakeCluster().start('a', { folder })
+  expect(await before.put(TENANT, 'acme', { key: 'secret' })).toEqual({ durable: true })
+  for (const name of ['records.json', 'records.log']) {
+    expect((await stat(join(folder, name))).mode & 0o777).toBe(0o600)
   }
-  await expect(fill()).rejects.toThrow('no room')
-  vi.advanceTimersByTime(1_000)
-  changes.length = 0
-  await alone.put(BLOCK, 'shop', {})
-  expect(changes).toContain('block 0 false')
-  expect(changes.at(-1)).toBe('block shop true')
+  expect(await readFile(join(folder, 'records.json'), 'utf8')).not.toContain('acme')
+  const crashed = await temporaryFolder()
+  await cp(folder, crashed, { recursive: true })
+  await before.close()
+  expect(await readdir(folder)).toEqual(['records.json'])
+  for (const kept of [folder, crashed]) {
+    const after = await new FakeCluster().start('a', { folder: kept })
+    expect(after.get(TENANT, 'acme')?.value).toEqual({ key: 'secret' })
+  }
+})
+
+test('RecordStore: a long log becomes a snapshot', async () => {
+  const folder = await temporaryFolder()
+  const a = await new FakeCluster().start('a', { folder })
+  for (let i = 0; i < 20; i++) await a.put(TENANT, 'acme', { i, text: 'x'.repeat(60_000) })
+  await ticks(1)
+  await eventually(async () => expect(await readdir(folder)).toEqual(['records.json']))
+  expect(await readFile(join(folder, 'records.json'), 'utf8')).toContain('"i":19')
+})
+
+test('RecordStore: a write that no disk takes is an error, and is saved later', async () => {
+  const folder = await temporaryFolder()
+  const logger = new RecordingLogger()
+  const a = await new FakeCluster().start('a', { folder, logger })
+  await rm(folder, { recursive: true })
+  await expect(a.put(BLOCK, 'shop', {})).rejects.toMatchObject({ code: 'not-saved' })
+  expect(keysOf(a, BLOCK)).toEqual(['shop'])
+  expect(a.readings()).toMatchObject({ unsaved: 1, failures: 1 })
+  await mkdir(folder)
+  passTime(2_000)
+  await ticks(1)
+  await eventually(() => expect(a.readings().unsaved).toBe(0))
+  expect(logger.entries.map(({ level }) => level)).toEqual(['error', 'info'])
+  expect(keysOf(await new FakeCluster().start('a', { folder }), BLOCK)).toEqual(['shop'])
+})
+
+test('RecordStore: the disk of another node keeps a write that the own one refuses', async () => {
+  const cluster = new FakeCluster()
+  const folder = await temporaryFolder()
+  const a = await cluster.start('a', { folder })
+  await cluster.start('b', { folder: await temporaryFolder() })
+  await rm(folder, { recursive: true })
+  expect(await a.put(BLOCK, 'shop', {})).toEqual({ durable: false })
+  await mkdir(folder)
 })
 
 const REVOCATION = { kind: 'revocation', key: 'k', counter: 1, nodeId: 'a', value: { sinceMs: 1 } }
@@ -200,64 +310,150 @@ test.each([
   [fileWith({ ...REVOCATION, value: undefined }), `${MOVE_IT}: record 1 of 1 is damaged`],
   ['{"format":2}', 'has format 2, and this release reads format 1; run the release that wrote it'],
 ])('RecordStore: unusable file %# is an error, and is not replaced', async (text, message) => {
-  const path = join(await temporaryFolder(), 'records.json')
+  const folder = await temporaryFolder()
+  const path = join(folder, 'records.json')
   await writeFile(path, text)
-  const records = new FakeCluster().add('a', { path })
+  const records = new FakeCluster().add('a', { folder })
   await expect(records.load()).rejects.toThrow(`the state file ${path} ${message}`)
   await records.close()
   expect(await readFile(path, 'utf8')).toBe(text)
 })
 
-test('RecordStore: records of unknown kinds stay in the file, and reach other nodes', async () => {
+const tenant = (key: string, counter: number, more: object = { value: {} }) => ({
+  kind: 'tenant',
+  key,
+  counter,
+  nodeId: 'a',
+  ...more,
+})
+const lineWith = (atMs: number, ...records: object[]) => `${JSON.stringify({ atMs, records })}\n`
+
+async function folderWith(snapshot: string, log = ''): Promise<string> {
   const folder = await temporaryFolder()
-  const paths = ['a', 'b'].map((id) => join(folder, id)) as [string, string]
-  await writeFile(paths[0], fileWith(LATER))
+  await writeFile(join(folder, 'records.json'), snapshot)
+  await writeFile(join(folder, 'records.log'), log)
+  return folder
+}
+
+test.each(['{"atMs":1,"records":[{"kind":"ten', '\0\0\0\0', '\0\0"}]}\n'])(
+  'RecordStore: the torn last entry %j of a log is dropped with a warning',
+  async (torn) => {
+    const folder = await folderWith(fileWith(), lineWith(Date.now(), tenant('acme', 1)) + torn)
+    const logger = new RecordingLogger()
+    expect(keysOf(await new FakeCluster().start('a', { folder, logger }))).toEqual(['acme'])
+    expect(logger.entries).toMatchObject([{ level: 'warn' }])
+  },
+)
+
+test.each(['{"atMs":1,"rec\n', lineWith(1, { kind: 'tenant' })])(
+  'RecordStore: the damaged entry %j within a log is an error, and the log stays',
+  async (damaged) => {
+    const log = damaged + lineWith(Date.now(), tenant('acme', 1))
+    const folder = await folderWith(fileWith(), log)
+    await expect(new FakeCluster().start('a', { folder })).rejects.toThrow('line 1 of 2 is damaged')
+    expect(await readFile(join(folder, 'records.log'), 'utf8')).toBe(log)
+  },
+)
+
+test('RecordStore: a log beside a snapshot that 0.2.0 rewrote is merged by version', async () => {
+  const deleted = { keptUntilMs: Date.now() + 60_000 }
+  const snapshot = fileWith(tenant('deleted later', 5, deleted), tenant('deleted before', 1))
+  const logged = [
+    tenant('deleted later', 2),
+    tenant('deleted before', 3, deleted),
+    tenant('new', 4),
+  ]
+  const folder = await folderWith(snapshot, lineWith(Date.now() - 1_000, ...logged))
+  expect(keysOf(await new FakeCluster().start('a', { folder }))).toEqual(['new'])
+  const ancient = await folderWith(fileWith(), lineWith(Date.now() - LONG_MS, ...logged))
+  expect(keysOf(await new FakeCluster().start('a', { folder: ancient }))).toEqual([])
+})
+
+test('RecordStore: a deletion in the log counts, however long ago it was written', async () => {
+  const log = lineWith(Date.now(), tenant('acme', 2, { keptUntilMs: 3 }))
+  const folder = await folderWith(fileWith(tenant('acme', 1)), log)
+  expect(keysOf(await new FakeCluster().start('a', { folder }))).toEqual([])
+})
+
+test('RecordStore: records of unknown kinds stay in the file, and reach other nodes', async () => {
+  const folders = [await folderWith(fileWith(LATER)), await temporaryFolder()] as const
   const cluster = new FakeCluster()
   const logger = new RecordingLogger()
   const changes: string[] = []
-  const a = cluster.add('a', { path: paths[0], logger, changes })
-  const b = cluster.add('b', { path: paths[1], changes })
-  for (const node of [a, b]) {
-    await node.load()
-    await node.start()
-    await node.close()
-  }
-  for (const path of paths) {
-    expect(JSON.parse(await readFile(path, 'utf8'))).toMatchObject({ format: 1, records: [LATER] })
+  const a = await cluster.start('a', { folder: folders[0], logger, changes })
+  const b = await cluster.start('b', { folder: folders[1], changes })
+  await b.catchUp('a')
+  await Promise.all([a.close(), b.close()])
+  for (const folder of folders) {
+    const saved: unknown = JSON.parse(await readFile(join(folder, 'records.json'), 'utf8'))
+    expect(saved).toMatchObject({ format: 1, records: [LATER] })
   }
   expect(logger.entries).toMatchObject([{ level: 'warn', fields: { kinds: 'certificate' } }])
   expect(changes).toEqual([])
 })
 
-test('RecordStore: nobody asks a node that has nothing to give', async () => {
-  vi.useFakeTimers()
-  onTestFinished(() => void vi.useRealTimers())
+// Nodes that were away for longer than deletions are kept.
+
+/** The folder of a node that ran last so long ago, with these tenants. */
+async function folderOf(agoMs: number, ...keys: string[]): Promise<string> {
+  const savedAtMs = Date.now() - agoMs
+  return folderWith(JSON.stringify({ savedAtMs, records: keys.map((key) => tenant(key, 1)) }))
+}
+
+test.each([
+  ['the others at once', async () => {}],
+  [
+    'nobody in its first run',
+    async (folder: string) => (await new FakeCluster().start('b', { folder })).close(),
+  ],
+  [
+    'nobody until a crash',
+    async (folder: string) => void (await new FakeCluster().start('b', { folder })),
+  ],
+])('RecordStore: a node that was away and meets %s revives nothing', async (_, before) => {
+  const folder = await folderOf(LONG_MS, 'acme', 'gone')
+  await before(folder)
   const cluster = new FakeCluster()
-  // The other node hears of no later kinds, like a node of 0.2.0.
-  const a = cluster.add('a', { advertiseLater: () => {} })
-  a.receive([LATER])
-  await a.start()
-  // The counter of a forgotten record stays with the node that saw it.
-  await a.put(BLOCK, 'shop', {}, Date.now() + 1_000)
-  await vi.advanceTimersByTimeAsync(2_000)
-  await cluster.add('b').start()
-  await vi.advanceTimersByTimeAsync(60_000)
-  expect(cluster.calls.count).toBe(0)
+  const a = await cluster.start('a', { folder: await folderOf(0, 'acme') })
+  cluster.cut('b')
+  const b = await cluster.start('b', { folder })
+  const worker = new FakeCluster().add('b')
+  worker.receive(b.all())
+  b.follow((records) => worker.receive(records))
+  await b.put(TENANT, 'since', {})
+  cluster.heal()
+  await a.catchUp('b')
+  await b.catchUp('a')
+  for (const node of [a, b, worker]) expect(keysOf(node)).toEqual(['acme', 'since'])
 })
 
-test('RecordStore: a node that was away for months brings back nothing deleted', async () => {
-  const path = join(await temporaryFolder(), 'records.json')
-  const savedAtMs = Date.now() - DELETIONS_KEPT_MS - 60_000
-  const old = { kind: 'tenant', key: 'gone', counter: savedAtMs, nodeId: 'b', value: {} }
-  await writeFile(path, JSON.stringify({ savedAtMs, records: [old] }))
+test('RecordStore: a new node does not carry what was deleted to those that know', async () => {
   const cluster = new FakeCluster()
-  const a = cluster.add('a')
-  await a.start()
-  await a.put(TENANT, 'acme', {})
-  const b = cluster.add('b', { path })
-  await b.load()
-  expect(b.get(TENANT, 'gone')?.value).toEqual({})
-  await b.start()
-  expect(b.list(TENANT).map(({ key }) => key)).toEqual(['acme'])
-  expect(a.list(TENANT).map(({ key }) => key)).toEqual(['acme'])
+  const a = await cluster.start('a', { folder: await folderOf(0) })
+  await cluster.start('b', { folder: await folderOf(LONG_MS, 'gone') })
+  const fresh = await cluster.start('c')
+  await fresh.catchUp('b')
+  await a.catchUp('c')
+  await fresh.catchUp('a')
+  expect([keysOf(a), keysOf(fresh)]).toEqual([[], []])
+})
+
+test('RecordStore: a cluster that was off as a whole loses nothing to a new node', async () => {
+  const cluster = new FakeCluster()
+  const nodes = [
+    await cluster.start('a', { folder: await folderOf(LONG_MS, 'acme') }),
+    await cluster.start('b', { folder: await folderOf(LONG_MS + 60_000, 'globex') }),
+    await cluster.start('c'),
+  ]
+  for (const node of nodes) for (const id of ['c', 'b', 'a']) await node.catchUp(id)
+  for (const node of nodes) expect(keysOf(node)).toEqual(['acme', 'globex'])
+})
+
+test('RecordStore: of two nodes that were away, the one that ran longer is right', async () => {
+  const cluster = new FakeCluster()
+  const a = await cluster.start('a', { folder: await folderOf(LONG_MS, 'acme') })
+  const b = await cluster.start('b', { folder: await folderOf(2 * LONG_MS, 'acme', 'gone') })
+  await a.catchUp('b')
+  await b.catchUp('a')
+  expect([keysOf(a), keysOf(b)]).toEqual([['acme'], ['acme']])
 })

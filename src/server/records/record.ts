@@ -31,6 +31,14 @@ export interface SharedRecord {
 const KEY_CHARACTERS_MAX = 512
 const KIND = /^[!-~]{1,64}$/
 
+/** Equal for all versions of a record. */
+export function idOf({ kind, key }: Pick<SharedRecord, 'kind' | 'key'>): string {
+  return `${kind}\n${key}`
+}
+
+/** Undefined for a record that is malformed. */
+export type RecordParser = (parsed: unknown) => SharedRecord | undefined
+
 /** The text of a record: equal for equal records, on every node. */
 export function recordText(record: SharedRecord): string {
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record

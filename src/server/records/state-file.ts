@@ -3,7 +3,7 @@ import { dirname } from 'node:path'
 import { CodedError, errorCode } from '../../std/errors.ts'
 
 /** It may hold keys of tenants. */
-const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
+export const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
 
 /**
  * The format of the files that this build writes, and the newest that it reads. A file without a
@@ -68,7 +68,8 @@ export class StateFile {
     return this.next
   }
 
-  private async readText(): Promise<string | undefined> {
+  /** The text as it is; undefined without a file. Throws a StateFileError. */
+  async readText(): Promise<string | undefined> {
     const folder = dirname(this.path)
     await mkdir(folder, { recursive: true, mode: OWNER_ONLY.folder }).catch((cause: unknown) => {
       throw new StateFileError('unreadable', `state_dir ${folder} cannot be made`, { cause })
@@ -104,9 +105,14 @@ export class StateFile {
       await synced(file)
     }
     await rename(beside, this.path)
-    // Windows opens no folders, and keeps a new name without this.
-    if (process.platform !== 'win32') await synced(await open(dirname(this.path)))
+    await syncFolderOf(this.path)
   }
+}
+
+/** Brings the name of a new file to the disk. */
+export async function syncFolderOf(path: string): Promise<void> {
+  // Windows opens no folders, and keeps a new name without this.
+  if (process.platform !== 'win32') await synced(await open(dirname(path)))
 }
 
 /** Closes a file or folder once it is on the disk. */

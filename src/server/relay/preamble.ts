@@ -185,6 +185,7 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
 /**
  * The first byte of a relayed response: whether an upstream of the owner took the request.
  * `declined`: the upstream cannot reach its service; `sibling`: another upstream there may.
+ * Behind both may follow the reason as text, which older nodes do not read.
  */
 export const RelayVerdict = { taken: 0, refused: 1, declined: 2, sibling: 3 } as const
 export type RelayVerdict = (typeof RelayVerdict)[keyof typeof RelayVerdict]

@@ -1,18 +1,25 @@
 import { endpointIdError } from '../../tenants/route-key.ts'
 import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { ApiError } from './operation.ts'
-import { flag, object, text, integer, optional } from './schema.ts'
+import { flag, object, text, integer, optional, list } from './schema.ts'
 
 /** Members of documents and parameters that the operations of several features have. */
-
-export const durable = flag(
-  'Whether it outlives a stop of all nodes: the node has a `state_dir`. All nodes have it anyway.',
-)
 
 export const missingNode = object('MissingNode', 'A node whose part is missing in the response.', {
   id: text('The node.'),
   error: text('Why it did not respond.'),
 })
+
+/** The members of the response to a write of a shared record. */
+export const WRITTEN = {
+  durable: flag('Whether it is on the disk of the responding node, which then has a `state_dir`.'),
+  missing_nodes: optional(
+    list(
+      'Nodes that do not enforce it yet; missing when all do. They fetch it later.',
+      missingNode,
+    ),
+  ),
+}
 
 export const pageLimit = integer('How many to return at most.', {
   minimum: 1,

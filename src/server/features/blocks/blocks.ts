@@ -1,7 +1,7 @@
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { parseDuration } from '../../../std/duration.ts'
 import { shaped } from '../../../std/shape.ts'
-import { ENDPOINT_PARAMETERS, durable, endpointError } from '../../admin/api/members.ts'
+import { WRITTEN, ENDPOINT_PARAMETERS, endpointError } from '../../admin/api/members.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
 import {
   text,
@@ -21,7 +21,7 @@ import { blockFilter } from './block-filter.ts'
 const BLOCK = defineRecordKind({
   name: 'block',
   parse: shaped({ sinceMs: 'integer', reason: 'text?' }),
-  budget: 10_000,
+  budget: 250_000,
 })
 
 const BLOCK_MAX_MS = 366 * 86_400_000
@@ -36,7 +36,7 @@ const block = object('Block', 'An endpoint that no node serves for a while.', {
 
 const blocked = object('Blocked', 'The endpoint is blocked.', {
   until: time('When the block ends.'),
-  durable,
+  ...WRITTEN,
 })
 
 const blockList = object('Blocks', 'The blocked endpoints.', { blocks: list('The blocks.', block) })
@@ -104,7 +104,7 @@ const unblockEndpoint = operation({
   summary: 'Serves a blocked endpoint again.',
   description: 'Its agents are back within their next attempt to connect, at most 10 s.',
   ...ENDPOINT_PARAMETERS,
-  response: object('Unblocked', 'The endpoint is served again.', { durable }),
+  response: object('Unblocked', 'The endpoint is served again.', WRITTEN),
   respond: async ({ records, tenants }: Source, { params: { id }, query: { tenant } }) => {
     const routeKey = tenants.routeKeyOf(tenant, id)
     if (records.get(BLOCK, routeKey) !== undefined) return records.delete(BLOCK, routeKey)

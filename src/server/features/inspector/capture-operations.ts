@@ -1,7 +1,7 @@
 import { parseDuration } from '../../../std/duration.ts'
 import {
   missingNode,
-  durable,
+  WRITTEN,
   type EndpointName,
   ENDPOINT_PARAMETERS,
 } from '../../admin/api/members.ts'
@@ -56,7 +56,7 @@ const capturedRequests = object('CapturedRequests', 'A capture with some of its 
   missing_nodes: list('Nodes that did not respond: their requests are missing.', missingNode),
 })
 
-const deleted = object('DeletedCapture', 'The capture and its requests are deleted.', { durable })
+const deleted = object('DeletedCapture', 'The capture and its requests are deleted.', WRITTEN)
 
 export type CaptureDocument = ValueOf<typeof capture>
 export type CapturesDocument = ValueOf<typeof captures>

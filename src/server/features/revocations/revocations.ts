@@ -1,6 +1,6 @@
 import { revocationKey } from '../../../auth/revoked-tokens.ts'
 import { shaped } from '../../../std/shape.ts'
-import { durable, unknownTenant } from '../../admin/api/members.ts'
+import { WRITTEN, unknownTenant } from '../../admin/api/members.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
 import {
   text,
@@ -18,7 +18,7 @@ import { type NodeServices, defineFeature } from '../feature.ts'
 const REVOCATION = defineRecordKind({
   name: 'revocation',
   parse: shaped({ sinceMs: 'integer' }),
-  budget: 10_000,
+  budget: 250_000,
 })
 
 const revocation = object('Revocation', 'Tokens that no node accepts any more.', {
@@ -33,10 +33,10 @@ const revocationList = object('Revocations', 'The revoked tokens.', {
 
 const revoked = object('Revoked', 'The tokens are revoked.', {
   id: text('Names the revocation, to take it back.'),
-  durable,
+  ...WRITTEN,
 })
 
-const restored = object('Restored', 'The tokens are valid again.', { durable })
+const restored = object('Restored', 'The tokens are valid again.', WRITTEN)
 
 const request = object('RevokeRequest', 'Which tokens: either `jti` or `sub`.', {
   jti: optional(text('The id of one token (claim `jti`).', { maxLength: 255 })),

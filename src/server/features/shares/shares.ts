@@ -6,7 +6,7 @@ import {
   isPriority,
 } from '../../../announcement/listener-share.ts'
 import { shaped } from '../../../std/shape.ts'
-import { durable } from '../../admin/api/members.ts'
+import { WRITTEN } from '../../admin/api/members.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
 import { text, list, integer, object, optional, time, timeText } from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
@@ -16,7 +16,7 @@ import { type NodeServices, defineFeature } from '../feature.ts'
 const SHARE = defineRecordKind({
   name: 'share',
   parse: shaped({ sinceMs: 'integer', weight: 'integer?', priority: 'integer?' }),
-  budget: 10_000,
+  budget: 100_000,
 })
 
 /** Listeners have new ids after a restart, so that old records would add up for ever. */
@@ -81,7 +81,7 @@ const setListenerShare = operation({
     ...(body.weight !== undefined && { weight: String(body.weight) }),
     ...(body.priority !== undefined && { priority: String(body.priority) }),
   }),
-  response: object('SetShare', 'The share counts.', { until: time('When it ends.'), durable }),
+  response: object('SetShare', 'The share counts.', { until: time('When it ends.'), ...WRITTEN }),
   respond: async ({ records }: Source, { params: { id }, body }) => {
     if (body.weight === undefined && body.priority === undefined) {
       return new ApiError(400, 'the body has neither a weight nor a priority')
@@ -99,7 +99,7 @@ const clearListenerShare = operation({
   scope: 'write',
   summary: 'Lets the agent decide about its weight and priority again.',
   params,
-  response: object('ClearedShare', 'What the listener asks for counts again.', { durable }),
+  response: object('ClearedShare', 'What the listener asks for counts again.', WRITTEN),
   respond: async ({ records }: Source, { params: { id } }) => {
     if (records.get(SHARE, id) !== undefined) return records.delete(SHARE, id)
     const advice = 'GET /api/v1/shares lists all'

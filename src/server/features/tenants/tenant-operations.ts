@@ -1,4 +1,4 @@
-import { durable, unknownTenant } from '../../admin/api/members.ts'
+import { WRITTEN, unknownTenant } from '../../admin/api/members.ts'
 import { type ApiError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -57,7 +57,10 @@ const tenant = object('Tenant', 'A group of endpoints with keys and limits of it
 })
 
 const tenants = object('Tenants', 'The tenants.', { tenants: list('The tenants.', tenant) })
-const written = object('TenantWritten', 'The change is made.', { id: text('The tenant.'), durable })
+const written = object('TenantWritten', 'The change is made.', {
+  id: text('The tenant.'),
+  ...WRITTEN,
+})
 
 export type TenantDocument = ValueOf<typeof tenant>
 export type TenantsDocument = ValueOf<typeof tenants>

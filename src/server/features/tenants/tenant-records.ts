@@ -25,7 +25,7 @@ import {
 const TENANT = defineRecordKind({
   name: 'tenant',
   parse: shaped({ sinceMs: 'integer?', settings: 'object?' }),
-  budget: 10_000,
+  budget: 100_000,
 })
 
 type Outcome = Promise<TenantWrittenDocument | ApiError>

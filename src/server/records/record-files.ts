@@ -1,0 +1,133 @@
+import { open, rm, stat } from 'node:fs/promises'
+import { constants } from 'node:fs'
+import { join } from 'node:path'
+import type { Logger } from '../../log/logger.ts'
+import { shaped } from '../../std/shape.ts'
+import { parseHistory } from './history.ts'
+import type { RecordStorage, SavedRecords } from './record-saver.ts'
+import { DELETIONS_KEPT_MS } from './record-set.ts'
+import type { RecordParser, SharedRecord } from './record.ts'
+import { StateFile, OWNER_ONLY, syncFolderOf } from './state-file.ts'
+
+/** A shorter log is never worth a new snapshot. */
+const LOG_BYTES_MIN = 1024 * 1024
+
+const parseEntry = shaped({ atMs: 'integer', records: 'list' })
+
+/**
+ * The records in `state_dir`. They are read whole or not at all: a node that began without one of
+ * its records would admit a revoked token, and erase the record at its next write.
+ *
+ *     records.json   a snapshot, which 0.2.0 reads, too
+ *     records.log    a line of JSON for each write since; gone after a clean stop
+ *
+ * Both are merged by version, so it does not matter which one is newer.
+ */
+export class RecordFiles implements RecordStorage {
+  readonly path: string
+  private readonly snapshot: StateFile
+  private readonly logPath: string
+  private readonly logger: Logger
+  /** Bytes of the log that are whole lines. A write that failed may have left more. */
+  private logBytes = 0
+  private snapshotBytes = 0
+
+  constructor(folder: string, logger: Logger) {
+    this.path = join(folder, 'records.json')
+    this.logPath = join(folder, 'records.log')
+    this.snapshot = new StateFile(this.path)
+    this.logger = logger
+  }
+
+  /** So a record is written twice on average, however many there are. */
+  get isLong(): boolean {
+    return this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
+  }
+
+  /** Rejects with a StateFileError. */
+  async read(parse: RecordParser): Promise<SavedRecords | undefined> {
+    const saved = await this.readSnapshot(parse)
+    const logged = await this.readLog(parse)
+    const loggedAtMs = logged.at(-1)?.atMs
+    if (loggedAtMs === undefined) return saved
+    if (saved !== undefined && saved.savedAtMs - loggedAtMs > DELETIONS_KEPT_MS) {
+      // 0.2.0 has run since, for so long that it may have forgotten deletions of these records.
+      this.logger.warn('log of records ignored: far older than the snapshot', {
+        path: this.logPath,
+      })
+      return saved
+    }
+    return {
+      savedAtMs: Math.max(loggedAtMs, saved?.savedAtMs ?? 0),
+      // Without its snapshot, the log is only a part of the set: it can witness nothing.
+      history: saved?.history ?? { sinceMs: loggedAtMs },
+      records: [saved?.records ?? [], ...logged.map(({ records }) => records)].flat(),
+    }
+  }
+
+  async append(records: readonly SharedRecord[], atMs: number): Promise<void> {
+    const line = Buffer.from(`${JSON.stringify({ atMs, records })}\n`)
+    const file = await open(this.logPath, constants.O_WRONLY | constants.O_CREAT, OWNER_ONLY.file)
+    try {
+      await file.truncate(this.logBytes)
+      const { bytesWritten } = await file.write(line, 0, line.length, this.logBytes)
+      if (bytesWritten < line.length) throw new Error('no space left on the device')
+      await file.datasync()
+    } finally {
+      await file.close()
+    }
+    if (this.logBytes === 0) await syncFolderOf(this.logPath)
+    this.logBytes += line.length
+  }
+
+  async replace(content: SavedRecords): Promise<void> {
+    await this.snapshot.write(() => content)
+    await rm(this.logPath, { force: true })
+    this.logBytes = 0
+    this.snapshotBytes = (await stat(this.path)).size
+  }
+
+  private async readSnapshot(parse: RecordParser): Promise<SavedRecords | undefined> {
+    const content = await this.snapshot.read()
+    if (content === undefined) return undefined
+    const { savedAtMs, history, records } = content
+    if (!Array.isArray(records)) throw this.snapshot.damaged('it has no list of records')
+    if (typeof savedAtMs !== 'number') throw this.snapshot.damaged('it has no time savedAtMs')
+    const parsed = records.map((written, index) => {
+      const record = parse(written)
+      if (record !== undefined) return record
+      throw this.snapshot.damaged(`record ${index + 1} of ${records.length} is damaged`)
+    })
+    return { savedAtMs, history: parseHistory(history) ?? { sinceMs: 0 }, records: parsed }
+  }
+
+  /** A crash can tear the last line only, and that write was never acknowledged as saved. */
+  private async readLog(parse: RecordParser): Promise<LogEntry[]> {
+    const log = new StateFile(this.logPath)
+    const lines = ((await log.readText()) ?? '').split('\n').filter((line) => line !== '')
+    return lines.flatMap((line, index) => {
+      const json = jsonOf(line)
+      if (json === undefined && index === lines.length - 1) {
+        this.logger.warn('torn last entry of the log of records dropped', { path: this.logPath })
+        return []
+      }
+      const entry = parseEntry(json)
+      const records = entry?.records.flatMap((written) => parse(written) ?? []) ?? []
+      if (entry?.records.length === records.length) return { atMs: entry.atMs, records }
+      throw log.damaged(`line ${index + 1} of ${lines.length} is damaged`)
+    })
+  }
+}
+
+interface LogEntry {
+  readonly atMs: number
+  readonly records: readonly SharedRecord[]
+}
+
+function jsonOf(line: string): unknown {
+  try {
+    return JSON.parse(line)
+  } catch {
+    return undefined
+  }
+}
