@@ -14,6 +14,7 @@ export class AgentMetrics {
       'piko_agent_listeners_on_one_node',
       'Listeners whose tunnels all lead to one node although there are others.',
       () => listeners().filter(({ listener }) => listener.tunnels.isOnOneNode).length,
+      'max',
     )
     metrics.gauge('piko_agent_connected_tunnels', 'Tunnels that are connected to a node.', () =>
       this.byEndpoint(
@@ -30,11 +31,13 @@ export class AgentMetrics {
       'piko_agent_service_up',
       'Whether the service could be reached the last time: 1, else 0.',
       () => this.byEndpoint(({ service }) => toNumber(service.isUp), Math.min),
+      'min',
     )
     metrics.gauge(
       'piko_agent_node_rtt_seconds',
       'Round trip time to each node, the shortest of the last pings of its tunnels.',
       () => this.roundTrips(),
+      'min',
     )
   }
 

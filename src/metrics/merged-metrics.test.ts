@@ -40,8 +40,43 @@ test('MergedMetrics: what a process has counted remains when it has ended', asyn
   const main = processOf(1, 0.05).withProcesses(merged)
   await textOf(main)
   others.clear()
-  await merged.processEnded('w1')
+  merged.processEnded('w1')
   const lines = await textOf(main)
   expect(lines).toContain('requests_total{status="200"} 3')
   expect(lines).toContain('open 1')
+})
+
+test('MergedMetrics: a process that does not respond counts as before', async () => {
+  const others = new Map([['w1', await processOf(2, 0.05).values()]])
+  const main = processOf(1, 0.05).withProcesses(new MergedMetrics(async () => new Map(others)))
+  const before = await textOf(main)
+  others.clear()
+  expect(await textOf(main)).toEqual(before)
+})
+
+test('MergedMetrics: limits and shares are those of the fullest process', async () => {
+  const load = { main: 1, worker: 9 }
+  const loaded = (name: keyof typeof load) => {
+    const metrics = new Metrics()
+    metrics.gauge('process_open_fds', 'Open.', () => load[name])
+    metrics.gauge('process_max_fds', 'The limit.', () => 20)
+    metrics.counterOf('piko_event_loop_busy_seconds_total', 'Busy.', () => load[name])
+    return metrics
+  }
+  const read = async () => new Map([['w1', await loaded('worker').values()]])
+  const main = loaded('main').withProcesses(new MergedMetrics(read))
+  const values = async () => (await textOf(main)).map((line) => Number(line.split(' ')[1]))
+  expect(await values()).toEqual([9, 20, 9])
+  Object.assign(load, { main: 5, worker: 10 })
+  expect(await values()).toEqual([10, 20, 13])
+})
+
+test('MergedMetrics: the exemplars of other processes are shown', async () => {
+  const worker = new Metrics()
+  const options = { labelNames: [], bounds: [0.1, 1] }
+  worker.histogramFamily('seconds', 'Durations.', options).with().observe(0.05, 'abc')
+  const others = new Map([['w1', await worker.values()]])
+  const main = processOf(0, 0.05).withProcesses(new MergedMetrics(async () => others))
+  const { text } = await main.withExemplars().exposition('application/openmetrics-text')
+  expect(text).toContain('seconds_bucket{le="0.1"} 2 # {trace_id="abc"} 0.05')
 })

@@ -19,7 +19,7 @@ interface MetricAbout {
   readonly name: string
   readonly help: string
   readonly type: string
-  /** How prom-client merges the values of several processes. */
+  /** How the values of several processes are merged. */
   readonly aggregator?: string
 }
 
@@ -157,12 +157,12 @@ export class Metrics {
     return this.valueFamily(name, help, 'gauge', new Family(labelNames, make))
   }
 
-  /** `merge`: the value for a program with several processes, their sum or that of the first. */
+  /** `merge`: the value for a program with several processes. */
   gauge(
     name: string,
     help: string,
     read: () => GaugeReading,
-    merge: 'sum' | 'first' = 'sum',
+    merge: 'sum' | 'first' | 'min' | 'max' = 'sum',
   ): void {
     const readSamples = (): readonly Sample[] => {
       const reading = read()
