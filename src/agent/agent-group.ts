@@ -4,6 +4,7 @@ import { MergedMetrics } from '../metrics/merged-metrics.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import { describeError } from '../std/errors.ts'
 import { sendableSettings } from '../workers/sent-settings.ts'
+import { READ_MS } from '../workers/worker-channel.ts'
 import { WorkerProcess, type WorkerEnd, type WorkerProgram } from '../workers/worker-process.ts'
 import { WorkerSupervisor } from '../workers/worker-supervisor.ts'
 import type { AgentDocument, OtherAgents, RepeatOutcome } from './agent-document.ts'
@@ -110,7 +111,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
 
   private ended(index: number, end: WorkerEnd): void {
     this.workers.delete(index)
-    void this.merged.processEnded(String(index))
+    this.merged.processEnded(String(index))
     if (this.isLeaving) return
     this.supervisor.died(index, end, () => {
       if (!this.isLeaving) this.launch(index)
@@ -124,11 +125,11 @@ export class AgentGroup implements Reloadable<AgentConfig> {
   }
 
   private async metricsOfWorkers() {
-    return this.ask(async ({ channel }) => channel.ask('metrics', null))
+    return this.ask(async ({ channel }) => channel.ask('metrics', null, READ_MS))
   }
 
   private async documents(): Promise<readonly AgentDocument[]> {
-    const documents = await this.ask(async ({ channel }) => channel.ask('document', null))
+    const documents = await this.ask(async ({ channel }) => channel.ask('document', null, READ_MS))
     return [...documents.values()].filter((document) => document !== undefined)
   }
 
@@ -148,7 +149,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
         try {
           results.set(String(index), await call(worker))
         } catch {
-          // It begins or has died.
+          // It begins, has died or is frozen.
         }
       }),
     )

@@ -24,7 +24,7 @@ import type {
   WorkerOrders,
 } from './workers/worker-messages.ts'
 
-/** How often the primary process learns what is in hand here, and what tenants use. */
+/** How often the primary process learns what is in hand here, and changes of what tenants use. */
 const LOAD_MS = 1_000
 const TENANTS_MS = 100
 
@@ -200,7 +200,7 @@ export class Worker {
   }
 
   private tellTenants(): void {
-    const usage = this.parts.quotas.use()
+    const usage = this.parts.quotas.changedUse()
     if (usage.length > 0) this.primary.tell('tenantsUsed', usage)
   }
 }

@@ -10,16 +10,23 @@ export interface ChannelPort {
 
 /**
  * - gone: the other process has ended, or ended before it responded;
- * - failed: the other process responded with this error.
+ * - failed: the other process responded with this error;
+ * - timeout: no response in time.
  */
-export class WorkerError extends CodedError<'gone' | 'failed'> {
+export class WorkerError extends CodedError<'gone' | 'failed' | 'timeout'> {
   override readonly name = 'WorkerError'
 }
+
+/** The deadline of a call that only reads. Prometheus waits twice as long for a scrape. */
+export const READ_MS = 5_000
 
 /** The methods of the other process, each with one argument that can be cloned. */
 export type Api<Methods> = {
   readonly [Name in keyof Methods]: (body: never, socket?: Socket) => unknown
 }
+
+/** Node runs a longer timer at once. */
+const TIMER_MAX_MS = 2 ** 31 - 1
 
 type Body<Method> = Method extends (body: infer Argument) => unknown ? Argument : never
 type Result<Method> = Method extends (body: never) => infer Value ? Awaited<Value> : never
@@ -72,16 +79,28 @@ export class WorkerChannel<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
     if (!this.isClosed) this.port.send({ call, body } satisfies Request, socket)
   }
 
-  /** Calls a method. Rejects with a WorkerError. */
+  /** Asks for a sign of life: a call of no method, whose response nothing waits for. */
+  ping(): void {
+    if (!this.isClosed) this.port.send({ call: '', id: ++this.lastId } satisfies Request)
+  }
+
+  /** Calls a method. Rejects with a WorkerError, after `withinMs` at the latest. */
   async ask<Name extends keyof Theirs & string>(
     call: Name,
     body: Body<Theirs[Name]>,
+    withinMs?: number,
   ): Promise<Result<Theirs[Name]>> {
     if (this.isClosed) throw new WorkerError('gone', 'the process has ended')
     const id = ++this.lastId
     const response = new Promise((resolve, reject) => this.waiting.set(id, { resolve, reject }))
     this.port.send({ call, body, id } satisfies Request)
-    return (await response) as Result<Theirs[Name]>
+    const expire = (): void => {
+      this.waiting.get(id)?.reject(new WorkerError('timeout', 'a worker did not respond in time'))
+      this.waiting.delete(id)
+    }
+    const late =
+      withinMs === undefined ? undefined : setTimeout(expire, Math.min(withinMs, TIMER_MAX_MS))
+    return (await response.finally(() => clearTimeout(late))) as Result<Theirs[Name]>
   }
 
   /** The other process has ended: nothing that was asked gets a response. */

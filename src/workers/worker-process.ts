@@ -1,7 +1,9 @@
 import { spawn, type ChildProcess } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { WholeLines } from './whole-lines.ts'
 import { WorkerChannel, type Api } from './worker-channel.ts'
+import { PING_MS, WorkerSilence } from './worker-silence.ts'
 
 /** How to start a worker: the program and its arguments. */
 export interface WorkerProgram {
@@ -17,12 +19,17 @@ export interface WorkerEnd {
   readonly reason?: string
 }
 
-/** A worker process of this program, with the methods that each side calls on the other. */
+/**
+ * A worker process of this program, with the methods that each side calls on the other. One that
+ * is frozen is killed, and ends like one that died.
+ */
 export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
   readonly channel: WorkerChannel<Theirs, Ours>
   /** Resolves when the process has ended, and all that it sent has been read. */
   readonly ended: Promise<WorkerEnd>
   private readonly child: ChildProcess
+  private readonly silence = new WorkerSilence(performance.now())
+  private killedFor: Pick<WorkerEnd, 'reason'> = {}
 
   /** `writeLines` gets the log of the process. */
   constructor(
@@ -50,13 +57,18 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
       },
       methods,
     )
+    child.on('message', () => this.silence.heard())
+    const watch = setInterval(() => this.watch(), PING_MS).unref()
     this.ended = new Promise((resolve) => {
       child.once('error', (error) => resolve({ reason: error.message }))
       child.once('close', (code, signal) => {
-        resolve(signal === null ? { 'exit-code': code ?? 0 } : { signal })
+        resolve(signal === null ? { 'exit-code': code ?? 0 } : { signal, ...this.killedFor })
       })
     })
-    void this.ended.then(() => this.channel.close())
+    void this.ended.finally(() => {
+      clearInterval(watch)
+      this.channel.close()
+    })
   }
 
   get pid(): number | undefined {
@@ -72,6 +84,24 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
     const late = setTimeout(() => this.kill(), withinMs)
     await this.ended
     clearTimeout(late)
+  }
+
+  private watch(): void {
+    if (!this.silence.isFrozen(performance.now(), () => queuedMs(this.pid))) {
+      return this.channel.ping()
+    }
+    this.killedFor = { reason: 'it was frozen' }
+    this.kill()
+  }
+}
+
+/** How long a process has waited for a core; 0 where the system does not tell. */
+function queuedMs(pid: number | undefined): number {
+  try {
+    const [, queuedNs] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ')
+    return Number(queuedNs ?? 0) / 1e6
+  } catch {
+    return 0
   }
 }
 

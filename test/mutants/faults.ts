@@ -1,7 +1,13 @@
 import type { Fault } from './fault.ts'
+import { FEATURE_FAULTS } from './feature-faults.ts'
 import { GOSSIP_FAULTS } from './gossip-faults.ts'
 import { PROTOCOL_FAULTS } from './protocol-faults.ts'
 import { ROUTING_FAULTS } from './routing-faults.ts'
 
 /** All faults of `npm run mutants`. Each was planted, and a test of its `tests` failed. */
-export const FAULTS: readonly Fault[] = [...GOSSIP_FAULTS, ...ROUTING_FAULTS, ...PROTOCOL_FAULTS]
+export const FAULTS: readonly Fault[] = [
+  ...GOSSIP_FAULTS,
+  ...FEATURE_FAULTS,
+  ...ROUTING_FAULTS,
+  ...PROTOCOL_FAULTS,
+]

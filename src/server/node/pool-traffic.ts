@@ -26,9 +26,9 @@ export class PoolTraffic implements Traffic {
     this.parts = parts
     this.membership = membership
     this.config = parts.config
-    const merged = new MergedMetrics(async () => pool.workers.askEach('metrics', null))
+    const merged = new MergedMetrics(async () => pool.workers.metrics())
     pool.onLeaving(async () => merged.update())
-    pool.onEnded((id) => void merged.processEnded(id))
+    pool.onEnded((id) => merged.processEnded(id))
     parts.metrics.withProcesses(merged)
   }
 

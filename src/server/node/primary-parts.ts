@@ -4,6 +4,7 @@ import type { Logger } from '../../log/logger.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
 import { StaticPages } from '../../net/http/static-pages.ts'
 import { isLoopback } from '../../std/host-port.ts'
+import { READ_MS } from '../../workers/worker-channel.ts'
 import { AdminServer } from '../admin/admin-server.ts'
 import { NodeOrder } from '../calls/node-order.ts'
 import type { PrimaryServices } from '../features/feature.ts'
@@ -134,6 +135,6 @@ function processesOf(pool: WorkerPool | undefined): NodeProcesses {
   if (pool === undefined) return {}
   return {
     take: pool.take,
-    askWorkers: async (name, body) => pool.workers.ask('call', { name, body }),
+    askWorkers: async (name, body) => pool.workers.ask('call', { name, body }, READ_MS),
   }
 }

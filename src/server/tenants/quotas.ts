@@ -18,8 +18,6 @@ interface Usage {
   requests: number
   /** Undefined without a limit. */
   rate: ByteRate | undefined
-  /** Other processes of this node count towards the limits. */
-  others: OtherUse
 }
 
 interface Quota {
@@ -57,6 +55,10 @@ export class TenantQuotas {
   private usages: ReadonlyMap<string, Usage>
   private readonly exceeded: (tenantId: string, limit: TenantLimit) => void
   private readonly processCount: number
+  /** Other processes of this node count towards the limits; by tenant, known here or not yet. */
+  private readonly others = new Map<string, OtherUse>()
+  /** Tenants whose use the other processes have not heard of. */
+  private readonly changed = new Set<string>()
 
   /**
    * `exceeded` is called for each tunnel and request that is refused. `processCount`: the processes
@@ -102,6 +104,7 @@ export class TenantQuotas {
 
   /** Takes over the tenants and limits of now. What is in use stays counted. */
   replaceTenants(tenants: readonly TenantConfig[]): void {
+    this.noteAllInUse()
     const usages = tenants.map((tenant) => {
       const usage = this.usages.get(tenant.id)
       if (usage === undefined) return [tenant.id, this.unused(tenant)] as const
@@ -111,6 +114,7 @@ export class TenantQuotas {
       return [tenant.id, usage] as const
     })
     this.usages = new Map(usages)
+    this.noteAllInUse()
   }
 
   private get readings(): GaugeReading {
@@ -135,32 +139,40 @@ export class TenantQuotas {
   openTunnel(tenantId: string, endpointId: string): Release | TenantLimit {
     const usage = this.usages.get(tenantId)
     if (usage === undefined) return () => {}
-    const { limits, endpoints, others } = usage
+    const { limits, endpoints } = usage
+    const others = this.others.get(tenantId) ?? NO_USE
     if (isReached(limits.connections, usage.connections + others.connections)) {
       return this.refuse(usage, 'connections')
     }
     const tunnels = endpoints.get(endpointId) ?? 0
     const isNew = tunnels === 0 && !others.endpoints.has(endpointId)
-    if (isNew && isReached(limits.endpoints, endpointCount(usage))) {
+    if (isNew && isReached(limits.endpoints, endpointCount(usage, others))) {
       return this.refuse(usage, 'endpoints')
     }
     usage.connections += 1
     endpoints.set(endpointId, tunnels + 1)
-    return once(() => closeTunnel(usage, endpointId))
+    this.noteChange(usage)
+    return once(() => {
+      closeTunnel(usage, endpointId)
+      this.noteChange(usage)
+    })
   }
 
   /** Counts a request or connection of a client, or returns the limit that refuses it. */
   beginRequest(tenantId: string): Release | TenantLimit {
     const usage = this.usages.get(tenantId)
     if (usage === undefined) return () => {}
-    const { limits, rate, others } = usage
+    const { limits, rate } = usage
+    const others = this.others.get(tenantId) ?? NO_USE
     if (isReached(limits.requestsInFlight, usage.requests + others.requests)) {
       return this.refuse(usage, 'requests')
     }
     if (rate?.isBehind === true) return this.refuse(usage, 'bytes')
     usage.requests += 1
+    this.noteChange(usage)
     return once(() => {
       usage.requests -= 1
+      this.noteChange(usage)
     })
   }
 
@@ -169,27 +181,37 @@ export class TenantQuotas {
     return this.usages.get(tenantId)?.rate
   }
 
-  /** What this process uses of limited tenants, for the other processes of the node. */
-  use(): TenantUse[] {
-    return Array.from(this.usages.values())
-      .filter(({ limits }) => limits.endpoints + limits.connections + limits.requestsInFlight > 0)
-      .map(({ tenantId, limits, endpoints, connections, requests }) => ({
-        tenantId,
-        endpoints: limits.endpoints > 0 ? [...endpoints.keys()] : [],
-        connections,
-        requests,
-      }))
+  /** What this process uses of the tenants whose use has changed since the last call. */
+  changedUse(): TenantUse[] {
+    const uses = Array.from(this.changed, (tenantId) => {
+      const usage = this.usages.get(tenantId)
+      // Changes without a limit are not told, so nothing of such a tenant may remain elsewhere.
+      if (usage === undefined || !isLimited(usage)) return { ...NO_USE, tenantId, endpoints: [] }
+      const { limits, endpoints, connections, requests } = usage
+      const names = limits.endpoints > 0 ? [...endpoints.keys()] : []
+      return { tenantId, endpoints: names, connections, requests }
+    })
+    this.changed.clear()
+    return uses
   }
 
-  /** Sets what all other processes of the node use. */
+  /** Sets what all other processes of the node use of these tenants. */
   othersUse(uses: readonly TenantUse[]): void {
-    for (const [tenantId, usage] of this.usages) {
-      const own = uses.filter((use) => use.tenantId === tenantId)
-      usage.others = {
-        endpoints: new Set(own.flatMap(({ endpoints }) => endpoints)),
-        connections: own.reduce((sum, { connections }) => sum + connections, 0),
-        requests: own.reduce((sum, { requests }) => sum + requests, 0),
-      }
+    for (const { tenantId, endpoints, connections, requests } of uses) {
+      if (connections + requests === 0) this.others.delete(tenantId)
+      else this.others.set(tenantId, { endpoints: new Set(endpoints), connections, requests })
+    }
+  }
+
+  /** The other processes have to hear of the use, if it counts towards a limit. */
+  private noteChange(usage: Usage): void {
+    if (this.processCount > 1 && isLimited(usage)) this.changed.add(usage.tenantId)
+  }
+
+  /** Before and after the tenants or their limits change. */
+  private noteAllInUse(): void {
+    for (const usage of this.usages.values()) {
+      if (usage.connections + usage.requests > 0) this.noteChange(usage)
     }
   }
 
@@ -201,7 +223,6 @@ export class TenantQuotas {
       connections: 0,
       requests: 0,
       rate: this.newRate(limits),
-      others: NO_USE,
     }
   }
 
@@ -228,7 +249,7 @@ function limitsOf(usages: Iterable<Usage>): GaugeReading {
 }
 
 /** Endpoints with a tunnel to any process of the node. */
-function endpointCount({ endpoints, others }: Usage): number {
+function endpointCount({ endpoints }: Usage, others: OtherUse): number {
   let count = endpoints.size
   for (const endpointId of others.endpoints) if (!endpoints.has(endpointId)) count += 1
   return count
@@ -240,6 +261,10 @@ function closeTunnel(usage: Usage, endpointId: string): void {
   usage.connections -= 1
   if (tunnels === 1) usage.endpoints.delete(endpointId)
   else usage.endpoints.set(endpointId, tunnels - 1)
+}
+
+function isLimited({ limits }: Usage): boolean {
+  return limits.endpoints + limits.connections + limits.requestsInFlight > 0
 }
 
 /** Zero is no limit. */

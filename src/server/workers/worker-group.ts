@@ -1,5 +1,5 @@
 import { errorCode } from '../../std/errors.ts'
-import type { TenantUse } from '../tenants/quotas.ts'
+import { READ_MS } from '../../workers/worker-channel.ts'
 import type { ConnectionTaker } from './connection-dispatch.ts'
 import type { PrimaryMethods, WorkerLoad, WorkerMethods } from './worker-messages.ts'
 import type { WorkerProcess } from '../../workers/worker-process.ts'
@@ -16,7 +16,6 @@ export interface Worker {
   /** It sends its clients and listeners to the others, and gets no more. */
   isRetiring: boolean
   load: WorkerLoad
-  tenants: readonly TenantUse[]
 }
 
 export const NO_LOAD: WorkerLoad = {
@@ -92,25 +91,19 @@ export class WorkerGroup {
   async ask<Name extends keyof WorkerMethods>(
     call: Name,
     body: Body<Name>,
+    withinMs?: number,
   ): Promise<Result<Name>[]> {
-    return [...(await this.askEach(call, body)).values()]
+    const ask = async ({ process }: Worker): Promise<Result<Name>> =>
+      (await process.channel.ask(call, body as never, withinMs)) as Result<Name>
+    return fulfilled<Result<Name>>(Array.from(this.workers.values(), ask))
   }
 
-  /** The results of each worker, by its id. */
-  async askEach<Name extends keyof WorkerMethods>(
-    call: Name,
-    body: Body<Name>,
-  ): Promise<ReadonlyMap<string, Result<Name>>> {
+  /** The metrics of each worker that responds in time, by its id. */
+  async metrics(): Promise<ReadonlyMap<string, Result<'metrics'>>> {
     const ask = async ({ id, process }: Worker) =>
-      [id, (await process.channel.ask(call, body as never)) as Result<Name>] as const
-    return new Map(await fulfilled(Array.from(this.workers.values(), ask)))
-  }
-
-  /** What the workers other than `id` use of tenants' quotas. */
-  tenantsWithout(id: string): TenantUse[] {
-    return Array.from(this.workers.values()).flatMap((worker) =>
-      worker.id === id ? [] : worker.tenants,
-    )
+      [id, await process.channel.ask('metrics', null, READ_MS)] as const
+    const results = await Promise.allSettled(Array.from(this.workers.values(), ask))
+    return new Map(results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])))
   }
 }
 

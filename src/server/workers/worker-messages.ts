@@ -72,7 +72,7 @@ export interface WorkerMethods {
   take(connection: HandedConnection): void
   tableChanged(changes: readonly TableChange[]): void
   recordsChanged(records: readonly SharedRecord[]): void
-  /** What the other workers have in use of each tenant's quotas. */
+  /** What the other workers have in use of the quotas of these tenants, added up. */
   tenantsUsed(usage: readonly TenantUse[]): void
   reload(settings: object): void
   /** Another worker asked these listeners to dial again: they may come here. */
@@ -108,6 +108,7 @@ export interface PrimaryMethods {
   happened(event: NewEvent): void
   banned(ban: { readonly port: PortName; readonly address: string }): void
   loaded(load: WorkerLoad): void
+  /** The tenants whose use in this worker has changed. */
   tenantsUsed(usage: readonly TenantUse[]): void
   /** These listeners of the worker were asked to dial again, this node or another. */
   listenersAsked(listeners: readonly ListenerName[]): void

@@ -68,3 +68,19 @@ test('WorkerPool: a worker that cannot begin with new settings changes nothing',
   expect(Array.from(pool.workers.all(), ({ version }) => version)).toEqual([0, 0])
   expect(logger.messages).toEqual(['worker started', 'worker started'])
 })
+
+test('WorkerPool: a call that a worker does not respond to ends at its deadline', async () => {
+  const { pool } = poolOf(beginning(''))
+  await pool.start(NODE)
+  await expect(pool.workers.ask('metrics', null, 1)).rejects.toMatchObject({ code: 'timeout' })
+})
+
+test('WorkerPool: the end of the grace period ends a worker that does not respond', async () => {
+  // It sends all the time, so it is not frozen.
+  const { pool } = poolOf(beginning('setInterval(() => process.send({ id: 0 }), 100)'))
+  await pool.start(NODE)
+  pool.leave()
+  const closed = pool.workers.ask('close', null)
+  pool.cut()
+  expect(await closed).toEqual([])
+})

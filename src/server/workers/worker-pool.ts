@@ -12,10 +12,10 @@ import type { Announcer } from '../peers/membership.ts'
 import type { PeerEvent } from '../peers/membership-events.ts'
 import type { SharedRecord } from '../records/record.ts'
 import type { CallHandlers } from '../calls/call-handlers.ts'
-import type { TenantUse } from '../tenants/quotas.ts'
 import { ConnectionDispatch, type ConnectionTaker } from './connection-dispatch.ts'
 import { MergedKeys } from './merged-keys.ts'
 import { PeerFacts } from './peer-facts.ts'
+import { QuotaUse } from './quota-use.ts'
 import type { KeyChange, PrimaryMethods, TableChange, WorkerMethods } from './worker-messages.ts'
 import { NO_LOAD, WorkerGroup, type Worker } from './worker-group.ts'
 import { WorkerProcess, type WorkerEnd, type WorkerProgram } from '../../workers/worker-process.ts'
@@ -50,6 +50,9 @@ export interface PoolNode {
 /** How long a worker that was told to end may write its log and send its spans. */
 const END_MS = 5_000
 
+/** How long a worker may take to cut what is in flight, when the grace period is over. */
+const CUT_MS = 2_000
+
 /**
  * The workers of a node, as the primary process sees them: it starts and replaces them, gives them
  * connections, and keeps them informed.
@@ -66,6 +69,7 @@ export class WorkerPool {
   private readonly dispatch = new ConnectionDispatch()
   private readonly supervisor: WorkerSupervisor
   private readonly peers = new PeerFacts()
+  private readonly use = new QuotaUse()
   private readonly gossipStreams: Server
   private readonly roll: WorkerRoll
   private readonly processEnded: ((id: string) => void)[] = []
@@ -144,9 +148,11 @@ export class WorkerPool {
     if (this.workers.isEmpty) this.dispatch.close()
   }
 
-  /** Ends what is in flight, and what waits for a worker. */
+  /** Ends what is in flight, and what waits for a worker. A worker that does not is killed. */
   cut(): void {
-    this.workers.tell('cut', null)
+    for (const { process } of this.workers.all()) {
+      process.channel.ask('cut', null, CUT_MS).catch(() => process.kill())
+    }
     this.dispatch.close()
   }
 
@@ -193,7 +199,6 @@ export class WorkerPool {
       version,
       isRetiring: false,
       load: NO_LOAD,
-      tenants: [],
     }
     void process.ended.then((end) => this.ended(worker, end, isReplacement))
     const { nodeId, ticketSecret, records } = node
@@ -209,6 +214,7 @@ export class WorkerPool {
     this.workers.tell('tableChanged', [{ type: 'worker', id, path }])
     channel.tell('tableChanged', [...this.tableFor()])
     channel.tell('recordsChanged', records())
+    channel.tell('tenantsUsed', this.use.without(id, this.use.tenantIds))
     this.workers.add(worker)
     this.dispatch.add(taker)
   }
@@ -220,9 +226,10 @@ export class WorkerPool {
     worker.isRetiring = true
     this.dispatch.leave(taker)
     // Its listeners must not find their places under the limits of a tenant taken.
-    this.tenantsUsed(worker, [])
+    this.tellUse(worker.id, this.use.remove(worker.id))
+    const graceMs = this.node?.graceMs() ?? 0
     try {
-      await channel.ask('retire', this.node?.graceMs() ?? 0)
+      await channel.ask('retire', graceMs, graceMs + END_MS)
       for (const leaving of this.processLeaving) await leaving()
       channel.tell('end', null)
     } catch {
@@ -231,10 +238,11 @@ export class WorkerPool {
     await process.endedWithin(END_MS)
   }
 
-  private tenantsUsed(worker: Worker, usage: readonly TenantUse[]): void {
-    worker.tenants = usage
+  /** The use of these tenants has changed in one worker: the others hear of it. */
+  private tellUse(workerId: string, tenantIds: readonly string[]): void {
+    if (tenantIds.length === 0) return
     for (const { id, process } of this.workers.all()) {
-      if (id !== worker.id) process.channel.tell('tenantsUsed', this.workers.tenantsWithout(id))
+      if (id !== workerId) process.channel.tell('tenantsUsed', this.use.without(id, tenantIds))
     }
   }
 
@@ -257,7 +265,7 @@ export class WorkerPool {
       loaded: (load) => act((worker) => (worker.load = load)),
       tenantsUsed: (usage) =>
         act((worker) => {
-          if (!worker.isRetiring) this.tenantsUsed(worker, usage)
+          if (!worker.isRetiring) this.tellUse(id, this.use.change(id, usage))
         }),
       listenersAsked: (listeners) => this.workers.tell('listenersAsked', listeners, id),
       call: async ({ name, body }) => calls.run(name, body, { nodeId: node.nodeId }),
@@ -272,6 +280,7 @@ export class WorkerPool {
     if (hasServed) {
       this.dispatch.remove(taker)
       this.keys?.remove(id)
+      this.tellUse(id, this.use.remove(id))
       this.workers.tell('tableChanged', [{ type: 'expired', id }])
       for (const ended of this.processEnded) ended(id)
     }

@@ -1,0 +1,67 @@
+import { expect, test } from 'vitest'
+import { TenantQuotas } from '../tenants/quotas.ts'
+import { QuotaUse } from './quota-use.ts'
+
+const tenant = (id: string, connections = 2) => ({
+  id,
+  limits: { endpoints: 0, connections, requestsInFlight: 0, bytesPerSecond: 0 },
+})
+
+/** Two workers. `exchange` tells the second what changed in the first, and counts the tenants. */
+function twoWorkers(tenants) {
+  const [first, second] = [1, 2].map(() => new TenantQuotas(tenants, () => {}, 2))
+  const shared = new QuotaUse()
+  const tell = (tenantIds: string[]) => {
+    second.othersUse(shared.without('w2', tenantIds))
+    return tenantIds.length
+  }
+  return {
+    first,
+    second,
+    exchange: () => tell(shared.change('w1', first.changedUse())),
+    firstDies: () => tell(shared.remove('w1')),
+  }
+}
+
+test('QuotaUse: idle workers exchange nothing, however many tenants have limits', () => {
+  const { first, exchange } = twoWorkers(Array.from({ length: 3_000 }, (_, i) => tenant(`t${i}`)))
+  expect(exchange()).toBe(0)
+  first.openTunnel('t7', 'shop')
+  expect([exchange(), exchange()]).toEqual([1, 0])
+})
+
+test('QuotaUse: what another worker uses counts until it ends, or that worker does', () => {
+  const { first, second, exchange, firstDies } = twoWorkers([tenant('acme')])
+  const [close] = [first.openTunnel('acme', 'a'), first.openTunnel('acme', 'b')]
+  exchange()
+  expect(second.openTunnel('acme', 'c')).toBe('connections')
+  close()
+  exchange()
+  expect(second.openTunnel('acme', 'c')).toBeTypeOf('function')
+  expect(second.openTunnel('acme', 'd')).toBe('connections')
+  firstDies()
+  expect(second.openTunnel('acme', 'd')).toBeTypeOf('function')
+})
+
+test('QuotaUse: a new limit counts what is open, in whichever worker it arrives first', () => {
+  const { first, second, exchange } = twoWorkers([tenant('acme', 0)])
+  first.openTunnel('acme', 'a')
+  expect(exchange()).toBe(0)
+  second.replaceTenants([])
+  first.replaceTenants([tenant('acme', 1)])
+  exchange()
+  second.replaceTenants([tenant('acme', 1)])
+  expect(second.openTunnel('acme', 'b')).toBe('connections')
+})
+
+test('QuotaUse: what ended while a tenant had no limit does not count later', () => {
+  const { first, second, exchange } = twoWorkers([tenant('acme', 1)])
+  const close = first.openTunnel('acme', 'a')
+  exchange()
+  first.replaceTenants([tenant('acme', 0)])
+  exchange()
+  close()
+  first.replaceTenants([tenant('acme', 1)])
+  exchange()
+  expect(second.openTunnel('acme', 'b')).toBeTypeOf('function')
+})

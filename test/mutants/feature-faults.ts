@@ -1,0 +1,13 @@
+import type { Fault } from './fault.ts'
+
+/** Faults in workers, events, webhooks and usage. */
+export const FEATURE_FAULTS: readonly Fault[] = [
+  {
+    name: 'starved-worker-killed',
+    file: 'src/workers/worker-silence.ts',
+    search: 'this.silentMs - (queued - this.firstQueuedMs)',
+    replace: 'this.silentMs',
+    why: 'A busy machine kills workers that only wait for a core.',
+    tests: ['src/workers/worker-silence.test.ts'],
+  },
+]
