@@ -10,4 +10,12 @@ export const FEATURE_FAULTS: readonly Fault[] = [
     why: 'A busy machine kills workers that only wait for a core.',
     tests: ['src/workers/worker-silence.test.ts'],
   },
+  {
+    name: 'refusal-pauses-webhook',
+    file: 'src/server/features/webhooks/webhook-queue.ts',
+    search: "if (outcome.kind === 'failed') this.slowDown(",
+    replace: 'this.slowDown(',
+    why: 'One event that a receiver refuses delays the events of all subjects.',
+    tests: ['src/server/features/webhooks/webhook-queue.test.ts'],
+  },
 ]

@@ -6,7 +6,13 @@ import { EVENT_TYPES } from '../../src/server/events/event.ts'
 import { signatureFields } from '../../src/server/features/webhooks/webhook-signature.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
-import { startBalancer, startCluster, startMember, startNodeProcess } from '../support/cluster.ts'
+import {
+  adminPage,
+  startBalancer,
+  startCluster,
+  startMember,
+  startNodeProcess,
+} from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
 import { startAgent, startAgentOf, startServer } from '../support/piko.ts'
 import { RunningProgram } from '../support/running-program.ts'
@@ -166,6 +172,13 @@ test('the node that sends is killed with a full queue, and nothing is missing', 
     expect(receiver.summary).toContain(`tunnel.connected ${id}`)
   }
   expect(new Set(receiver.events.map(({ id }) => id)).size).toBe(101)
+})
+
+test('two webhooks at one host are one series of each metric', async () => {
+  const { port, secret } = await TestReceiver.start()
+  const webhooks = ['a', 'b'].map((path) => ({ url: `http://127.0.0.1:${port}/${path}`, secret }))
+  const { text } = await adminPage(await startServer([], JSON.stringify({ webhooks })), '/metrics')
+  expect(text.match(/^piko_webhooks_waiting_events/gm)).toHaveLength(1)
 })
 
 async function waitingEvents({ port }: HostPort): Promise<number> {

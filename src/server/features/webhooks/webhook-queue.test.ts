@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { EventType, PikoEvent } from '../../events/event.ts'
-import { WebhookQueue } from './webhook-queue.ts'
+import { WebhookQueue, type Outcome } from './webhook-queue.ts'
 
 const MINUTE_MS = 60_000
 
@@ -15,6 +15,8 @@ class World {
   isReceiverUp = true
   /** An event that the receiver never accepts. */
   refused = ''
+  /** How a request ends that is not accepted. */
+  failure: Outcome = { kind: 'failed', retryAfterMs: 0 }
   latencyMs = 10
   /** What the receiver accepted, in order. */
   readonly accepted: string[] = []
@@ -68,7 +70,7 @@ class World {
       for (const { event: sent, node } of ended) {
         const isAccepted = this.isReceiverUp && sent.id !== this.refused
         if (isAccepted) this.accepted.push(sent.id)
-        node.completed(sent, isAccepted, this.nowMs)
+        node.completed(sent, isAccepted ? { kind: 'accepted' } : this.failure, this.nowMs)
       }
       if (this.nowMs % 500 < stepMs) for (const node of this.nodes) node.tick(this.nowMs)
     }
@@ -193,4 +195,50 @@ test('WebhookQueue: whatever fails and dies, each subject gets its events in ord
     }),
     { numRuns: 50 },
   )
+})
+
+test('WebhookQueue: refused subjects do not delay another one, and do not flood', () => {
+  const world = new World()
+  world.failure = { kind: 'refused', retryAfterMs: 0 }
+  world.isReceiverUp = false
+  for (let i = 0; i < 500; i++) world.add(event(`bad${i}`, `s${i}`))
+  world.pass(10_000)
+  expect(world.attempts).toBeLessThanOrEqual(500 + 10 * 16)
+  world.pass(100)
+  world.isReceiverUp = true
+  world.add(event('good', 'wiki'))
+  world.pass(10)
+  expect(world.accepted).toContain('good')
+})
+
+test.each([
+  ['failed', []],
+  ['refused', ['w1']],
+] as const)('WebhookQueue: Retry-After is obeyed when a request %s', (kind, meanwhile) => {
+  const world = new World()
+  world.failure = { kind, retryAfterMs: 5 * MINUTE_MS }
+  world.refused = 's1'
+  world.add(event('s1'))
+  world.pass(100)
+  world.refused = ''
+  world.add(event('w1', 'wiki'))
+  world.pass(5 * MINUTE_MS - 1_000, 100)
+  expect(world.accepted).toEqual(meanwhile)
+  world.pass(2_000, 100)
+  expect(world.accepted.toSorted()).toEqual(['s1', 'w1'])
+})
+
+test('WebhookQueue: a receiver that is gone gets nothing until it is enabled', () => {
+  const world = new World(2)
+  world.failure = { kind: 'gone' }
+  world.refused = 'e1'
+  world.add(event('e1'), event('e2'))
+  world.pass(MINUTE_MS)
+  world.add(event('e3', 'wiki'))
+  expect([world.attempts, world.dropped]).toEqual([1, ['e1 gone', 'e2 gone', 'e3 gone']])
+  expect(world.nodes.map(({ size }) => size)).toEqual([0, 0])
+  world.nodes[0]?.enable()
+  world.add(event('e4'))
+  world.pass(100)
+  expect(world.accepted).toEqual(['e4'])
 })

@@ -21,14 +21,27 @@ const EVENT_BACKOFF = { minMs: 1_000, maxMs: 60_000, jitter: 0.2 }
 /** After a failed request, the receiver gets no other one for so long. */
 const RECEIVER_BACKOFF = { minMs: 500, maxMs: 10_000, jitter: 0.2 }
 
+/** Refused events that are sent again in one tick: a receiver may refuse thousands. */
+const REPEATS_MAX = 8
+
+/** How a request ended. `retryAfterMs` is the delay that the receiver asked for, or 0. */
+export type Outcome =
+  | { readonly kind: 'accepted' }
+  /** The receiver wants no more events. */
+  | { readonly kind: 'gone' }
+  /** `refused`: the receiver works, and objects to this event. `failed`: it does not work. */
+  | { readonly kind: 'refused' | 'failed'; readonly retryAfterMs: number }
+
+export type DropReason = 'expired' | 'full' | 'gone'
+
 /** What the queue asks for. */
 export interface WebhookQueueHost {
   /** Sends the event; `completed` has to follow. */
   send(event: PikoEvent): void
-  /** The receiver has the event: other nodes can forget it. */
+  /** The receiver has the event, or wants none: other nodes can forget it. */
   settled(event: PikoEvent): void
   /** The receiver never gets the event. */
-  dropped(event: PikoEvent, reason: 'expired' | 'full'): void
+  dropped(event: PikoEvent, reason: DropReason): void
 }
 
 interface Waiting {
@@ -44,6 +57,8 @@ interface Lane {
   readonly backoff: Backoff
   retryAtMs: number
   isSending: boolean
+  /** The receiver refused the last request. */
+  isRefused: boolean
 }
 
 /**
@@ -52,7 +67,8 @@ interface Lane {
  *     lanes   shop  [ online ][ offline ][ online ]     one request at a time: the order stays
  *             wiki  [ offline ]                         other subjects do not wait for it
  *
- * After a failure the receiver gets one request at a time, until it accepts events again.
+ * After a failure the receiver gets one request at a time, until it accepts events again. A
+ * refusal delays its own lane only.
  */
 export class WebhookQueue {
   private readonly host: WebhookQueueHost
@@ -69,6 +85,8 @@ export class WebhookQueue {
   /** Events that are being sent, by id. */
   private readonly requests = new Map<string, Lane>()
   private requestsMax = REQUESTS_MAX
+  private repeatsLeft = REPEATS_MAX
+  private isGone = false
 
   constructor(host: WebhookQueueHost, random: Random) {
     this.host = host
@@ -111,21 +129,25 @@ export class WebhookQueue {
   }
 
   /** A request has ended. */
-  completed(event: PikoEvent, isAccepted: boolean, nowMs: number): void {
+  completed(event: PikoEvent, outcome: Outcome, nowMs: number): void {
     const lane = this.requests.get(event.id)
     assert(lane !== undefined, 'a request ends once')
     this.requests.delete(event.id)
     lane.isSending = false
-    if (isAccepted) {
+    lane.isRefused = outcome.kind === 'refused'
+    if (outcome.kind === 'accepted') {
       this.pause.reset()
       this.requestsMax = Math.min(REQUESTS_MAX, this.requestsMax + 1)
+      this.repeatsLeft = REPEATS_MAX
       lane.backoff.reset()
       this.host.settled(event)
       this.remove(this.waiting.get(event.id))
+    } else if (outcome.kind === 'gone') {
+      this.isGone = true
     } else {
-      this.requestsMax = 1
-      this.pausedUntilMs = nowMs + this.pause.nextMs()
-      lane.retryAtMs = nowMs + lane.backoff.nextMs()
+      const askedMs = Math.min(outcome.retryAfterMs, OFFERED_MS)
+      lane.retryAtMs = nowMs + Math.max(askedMs, lane.backoff.nextMs())
+      if (outcome.kind === 'failed') this.slowDown(nowMs + Math.max(askedMs, this.pause.nextMs()))
     }
     // To the end: others have their turn first.
     this.lanes.delete(lane.key)
@@ -133,7 +155,13 @@ export class WebhookQueue {
     this.send(nowMs)
   }
 
+  /** A receiver that wanted no more events gets them again. */
+  enable(): void {
+    this.isGone = false
+  }
+
   tick(nowMs: number): void {
+    this.repeatsLeft = REPEATS_MAX
     for (const waiting of this.waiting.values()) {
       if (nowMs - waiting.heardMs < OFFERED_MS) break
       this.drop(waiting, 'expired')
@@ -142,14 +170,29 @@ export class WebhookQueue {
   }
 
   private send(nowMs: number): void {
-    if (nowMs < this.leadsFromMs || nowMs < this.pausedUntilMs) return
+    if (nowMs < this.leadsFromMs) return
+    if (this.isGone) return this.dropAll()
+    if (nowMs < this.pausedUntilMs) return
     for (const lane of this.lanes.values()) {
       if (this.requests.size >= this.requestsMax) return
       const [first] = lane.events.values()
       if (first === undefined || lane.isSending || nowMs < lane.retryAtMs) continue
+      if (lane.isRefused && this.repeatsLeft-- <= 0) continue
       lane.isSending = true
       this.requests.set(first.event.id, lane)
       this.host.send(first.event)
+    }
+  }
+
+  private slowDown(untilMs: number): void {
+    this.requestsMax = 1
+    this.pausedUntilMs = Math.max(this.pausedUntilMs, untilMs)
+  }
+
+  private dropAll(): void {
+    for (const waiting of this.waiting.values()) {
+      this.drop(waiting, 'gone')
+      this.host.settled(waiting.event)
     }
   }
 
@@ -158,12 +201,19 @@ export class WebhookQueue {
     const known = this.lanes.get(key)
     if (known !== undefined) return known
     const backoff = new Backoff(EVENT_BACKOFF, this.random)
-    const lane = { key, events: new Map(), backoff, retryAtMs: 0, isSending: false }
+    const lane = {
+      key,
+      events: new Map(),
+      backoff,
+      retryAtMs: 0,
+      isSending: false,
+      isRefused: false,
+    }
     this.lanes.set(key, lane)
     return lane
   }
 
-  private drop(waiting: Waiting, reason: 'expired' | 'full'): void {
+  private drop(waiting: Waiting, reason: DropReason): void {
     this.remove(waiting)
     // The other nodes drop it by themselves; the one that sends counts it.
     if (this.leadsFromMs !== Number.POSITIVE_INFINITY) this.host.dropped(waiting.event, reason)

@@ -1,9 +1,21 @@
+import type { IncomingMessage } from 'node:http'
 import { keptConnections, sendRequest } from '../../../net/outbound/http-request.ts'
 import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
 import { VERSION } from '../../../std/version.ts'
+import type { Outcome } from './webhook-queue.ts'
 
-/** How long a receiver may take to respond. */
-const TIMEOUT_MS = 10_000
+/** How long a receiver may take to respond. Standard Webhooks recommends 15 to 30 s. */
+const TIMEOUT_MS = 30_000
+
+/** The body of a response is read only to keep the connection: no more of it, and no longer. */
+const BODY_BYTES_MAX = 64 * 1_024
+const BODY_MS = 1_000
+
+/** The part of a response that counts. */
+export interface WebhookResponse {
+  readonly status: number
+  readonly retryAfter?: string | undefined
+}
 
 /** Sends requests to one receiver, on connections that are kept for the next ones. */
 export class WebhookReceiver {
@@ -15,8 +27,8 @@ export class WebhookReceiver {
     this.url = url
   }
 
-  /** Resolves when the receiver has accepted the message. Else rejects with the reason. */
-  async post(body: string, fields: Readonly<Record<string, string>>): Promise<void> {
+  /** Resolves with the head of the response. Without one it rejects with the reason. */
+  async post(body: string, fields: Readonly<Record<string, string>>): Promise<WebhookResponse> {
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     const { url, dialer, connections } = this
     const headers = {
@@ -28,14 +40,33 @@ export class WebhookReceiver {
     const response = await sendRequest(request).catch((cause: unknown) => {
       throw signal.aborted ? new Error('no response in time', { cause }) : cause
     })
-    // The connection can be used again when the body was read.
-    response.resume()
-    const { statusCode = 0 } = response
-    if (statusCode < 200 || statusCode > 299)
-      throw new Error(`the response has status ${statusCode}`)
+    discard(response)
+    return { status: response.statusCode ?? 0, retryAfter: response.headers['retry-after'] }
   }
 
   close(): void {
     this.connections.destroy()
   }
+}
+
+/** The meaning of a response (Standard Webhooks). `dateMs`: now, in milliseconds since 1970. */
+export function outcomeOf({ status, retryAfter = '' }: WebhookResponse, dateMs: number): Outcome {
+  if (status >= 200 && status < 300) return { kind: 'accepted' }
+  if (status === 410) return { kind: 'gone' }
+  // Seconds or a date (RFC 9110, 10.2.3).
+  const isSeconds = /^\d+$/.test(retryAfter)
+  const askedMs = isSeconds ? Number(retryAfter) * 1_000 : Date.parse(retryAfter) - dateMs
+  // 408 and 429 are about the receiver, not about the event.
+  const isRefused = status >= 400 && status < 500 && status !== 408 && status !== 429
+  return { kind: isRefused ? 'refused' : 'failed', retryAfterMs: askedMs > 0 ? askedMs : 0 }
+}
+
+function discard(response: IncomingMessage): void {
+  const late = setTimeout(() => response.destroy(), BODY_MS).unref()
+  let byteLength = 0
+  response.once('close', () => clearTimeout(late))
+  response.on('data', (piece: Buffer) => {
+    byteLength += piece.length
+    if (byteLength > BODY_BYTES_MAX) response.destroy()
+  })
 }

@@ -4,8 +4,13 @@ import type { Counter } from '../../../metrics/counter.ts'
 import { describeError } from '../../../std/errors.ts'
 import { documentOf, type PikoEvent } from '../../events/event.ts'
 import type { WebhookConfig } from './settings.ts'
-import { WebhookQueue, type WebhookQueueHost } from './webhook-queue.ts'
-import { WebhookReceiver } from './webhook-receiver.ts'
+import {
+  WebhookQueue,
+  type DropReason,
+  type Outcome,
+  type WebhookQueueHost,
+} from './webhook-queue.ts'
+import { outcomeOf, WebhookReceiver, type WebhookResponse } from './webhook-receiver.ts'
 import { signatureFields } from './webhook-signature.ts'
 
 export interface WebhookOptions {
@@ -34,13 +39,19 @@ export class Webhook implements WebhookQueueHost {
     this.queue = new WebhookQueue(this, Math.random)
   }
 
+  reload(config: WebhookConfig): void {
+    this.config = config
+    this.queue.enable()
+  }
+
   send(event: PikoEvent): void {
     const body = JSON.stringify(documentOf(event))
     const timestampSeconds = Math.floor(Date.now() / 1_000)
     const message = { id: event.id, timestampSeconds, body }
     this.receiver.post(body, signatureFields(message, this.config.secret.reveal())).then(
-      () => this.accepted(event),
-      (error: unknown) => this.failed(event, error),
+      (response) => this.responded(event, response),
+      (error: unknown) =>
+        this.completed(event, { kind: 'failed', retryAfterMs: 0 }, describeError(error)),
     )
   }
 
@@ -48,39 +59,45 @@ export class Webhook implements WebhookQueueHost {
     this.options.settled(event)
   }
 
-  dropped({ id, type, subject }: PikoEvent, reason: 'expired' | 'full'): void {
+  dropped({ id, type, subject }: PikoEvent, reason: DropReason): void {
     const { logger, counters } = this.options
     counters.dropped.inc()
     const about = { webhook: this.host, event: type, subject, id }
-    logger.error(DROPPED[reason], about)
+    logger[reason === 'gone' ? 'debug' : 'error'](DROPPED[reason], about)
   }
 
   close(): void {
     this.receiver.close()
   }
 
-  private accepted(event: PikoEvent): void {
-    const { logger, counters } = this.options
-    counters.sent.inc()
-    if (this.isFailing) logger.info('webhook accepts events again', { webhook: this.host })
-    this.isFailing = false
-    this.queue.completed(event, true, performance.now())
+  private responded(event: PikoEvent, response: WebhookResponse): void {
+    const reason = `the response has status ${response.status}`
+    this.completed(event, outcomeOf(response, Date.now()), reason)
   }
 
-  private failed(event: PikoEvent, error: unknown): void {
+  private completed(event: PikoEvent, outcome: Outcome, reason: string): void {
     const { logger, counters } = this.options
-    counters.failed.inc()
-    const about = { webhook: this.host, id: event.id, reason: describeError(error) }
-    // One warning until it accepts events again: an hour of attempts would fill the log.
-    logger[this.isFailing ? 'debug' : 'warn']('webhook did not accept an event; retrying', about)
-    this.isFailing = true
-    this.queue.completed(event, false, performance.now())
+    const about = { webhook: this.host, id: event.id, reason }
+    if (outcome.kind === 'accepted') {
+      counters.sent.inc()
+      if (this.isFailing) logger.info('webhook accepts events again', { webhook: this.host })
+    } else if (outcome.kind === 'gone') {
+      counters.failed.inc()
+      logger.error('webhook wants no more events; it is off until a reload', about)
+    } else {
+      counters.failed.inc()
+      // One warning until it accepts events again: an hour of attempts would fill the log.
+      logger[this.isFailing ? 'debug' : 'warn']('webhook did not accept an event; retrying', about)
+    }
+    this.isFailing = outcome.kind !== 'accepted'
+    this.queue.completed(event, outcome, performance.now())
   }
 }
 
 const DROPPED = {
   expired: 'event given up: the webhook did not accept it within an hour',
   full: 'event given up: too many wait for the webhook',
+  gone: 'event given up: the webhook wants no more events',
 } as const
 
 /** Identifies the webhook on all nodes, without its URL, which may contain a password. */

@@ -1,5 +1,5 @@
 import type { Logger } from '../../../log/logger.ts'
-import type { Metrics } from '../../../metrics/metrics.ts'
+import type { GaugeReading, Metrics } from '../../../metrics/metrics.ts'
 import type { Caller, CallHandler } from '../../calls/call.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { isWanted } from '../../events/event-filter.ts'
@@ -63,11 +63,7 @@ class Webhooks {
     metrics.gauge(
       'piko_webhooks_waiting_events',
       'Events that a webhook has not accepted yet; `webhook` is the host of its URL.',
-      () =>
-        Array.from(this.webhooks.values(), ({ host, queue }) => ({
-          labels: { webhook: host },
-          value: queue.size,
-        })),
+      () => this.waitingByHost(),
     )
     this.timer = setInterval(() => this.tick(), TICK_MS).unref()
   }
@@ -89,7 +85,7 @@ class Webhooks {
     for (const [key, config] of wanted) {
       const webhook = this.webhooks.get(key)
       if (webhook === undefined) this.webhooks.set(key, this.create(key, config))
-      else webhook.config = config
+      else webhook.reload(config)
     }
   }
 
@@ -123,6 +119,15 @@ class Webhooks {
         dropped: this.counters.dropped.with(host),
       },
     })
+  }
+
+  /** Several webhooks may have one host. */
+  private waitingByHost(): GaugeReading {
+    const sizes = new Map<string, number>()
+    for (const { host, queue } of this.webhooks.values()) {
+      sizes.set(host, (sizes.get(host) ?? 0) + queue.size)
+    }
+    return Array.from(sizes, ([webhook, value]) => ({ labels: { webhook }, value }))
   }
 
   private add(event: PikoEvent): void {
@@ -172,7 +177,7 @@ function countersOf(metrics: Metrics) {
     ),
     dropped: metrics.counterFamily(
       'piko_webhooks_dropped_total',
-      'Events that a webhook never got: it failed for an hour, or too many waited.',
+      'Events that a webhook never got: it failed for an hour, responded 410, or too many waited.',
       ['webhook'],
     ),
   }
