@@ -4,8 +4,9 @@ import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { run } from '../../src/cli/run.ts'
 import { TestAuthority } from '../support/certificates.ts'
-import { startCluster, startNodeProcess } from '../support/cluster.ts'
+import { startNodeProcess } from '../support/cluster.ts'
 import { startServer, type RunningServer } from '../support/piko.ts'
+import { stateFolder } from '../support/state-folder.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 
@@ -22,10 +23,31 @@ async function findings(
   return { code, stdout, found: checks.filter(({ status }) => status !== 'ok') }
 }
 
+/** A node with lasting storage. */
+async function startLasting(flags: readonly string[]): Promise<RunningServer> {
+  return startServer([...flags, '--state-dir', stateFolder()])
+}
+
+/** Two such nodes; resolves with the first when it knows the second. */
+async function startPair(flags: readonly string[]): Promise<RunningServer> {
+  const n1 = await startLasting([...flags, '--cluster.node-id', 'n1'])
+  const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
+  await startLasting([...flags, '--cluster.node-id', 'n2', join])
+  await n1.log.entry('node told its address', (fields) => fields['node-id'] === 'n2')
+  return n1
+}
+
+test('piko server doctor finds a node without lasting storage', async () => {
+  const { code, found } = await findings(await startServer(['--cluster.node-id', 'n1']))
+  const detail = expect.stringMatching(/^n1: no state_dir/)
+  expect(found).toEqual([expect.objectContaining({ check: 'storage', status: 'warning', detail })])
+  expect(code).toBe(0)
+})
+
 test('piko server doctor: a cluster without a fault has no finding', async () => {
   const secret = ['--cluster.secret', 's'.repeat(32)]
-  const [n1] = await startCluster(2, { flags: secret })
-  const { code, found, stdout } = await findings(n1 as RunningServer)
+  const n1 = await startPair(secret)
+  const { code, found, stdout } = await findings(n1)
   expect([code, found]).toEqual([0, []])
   expect(stdout).toContain('n2 responds')
 })
@@ -47,7 +69,7 @@ test.each([
     found: { check: 'keys', status: 'error', detail: /upstream\.auth has 12 bytes/ },
   },
 ])('piko server doctor finds $fault', async ({ flags, found: { detail, ...expected } }) => {
-  const { code, found, stdout } = await findings(await startServer(flags))
+  const { code, found, stdout } = await findings(await startLasting(flags))
   expect(found).toEqual([
     expect.objectContaining({ ...expected, detail: expect.stringMatching(detail) }),
   ])
@@ -59,7 +81,7 @@ test('piko server doctor finds a certificate that expires soon, and one that exp
   const authority = new TestAuthority()
   for (const expired of [false, true]) {
     const { cert, key } = authority.issue({ expired })
-    const node = await startServer(['--proxy.tls.cert', cert, '--proxy.tls.key', key])
+    const node = await startLasting(['--proxy.tls.cert', cert, '--proxy.tls.key', key])
     const { code, found } = await findings(node)
     const detail = expect.stringMatching(expired ? /proxy port expired at 2020/ : /expires at 20/)
     const status = expired ? 'error' : 'warning'
@@ -69,7 +91,7 @@ test('piko server doctor finds a certificate that expires soon, and one that exp
 })
 
 test('piko server doctor finds a node that another one does not see', async () => {
-  const n1 = await startServer(['--cluster.node-id', 'n1'])
+  const n1 = await startLasting(['--cluster.node-id', 'n1'])
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [join])
   await n1.log.entry('node told its address', (fields) => fields['node-id'] === 'victim')
@@ -82,10 +104,10 @@ test('piko server doctor finds a node that another one does not see', async () =
 })
 
 test('piko server doctor finds an admin address that leads to another node', async () => {
-  const n1 = await startServer(['--cluster.node-id', 'n1'])
+  const n1 = await startLasting(['--cluster.node-id', 'n1'])
   const { admin, gossip } = n1.addresses
   const flags = ['--cluster.node-id', 'n2', '--admin.advertise-addr', formatHostPort(admin)]
-  await startServer([...flags, '--cluster.join', formatHostPort(gossip)])
+  await startLasting([...flags, '--cluster.join', formatHostPort(gossip)])
   await n1.log.logged('node told its address', 2)
   const { code, found } = await findings(n1)
   const detail = 'the address of the admin port of n2 leads to n1'
@@ -103,17 +125,17 @@ test('piko server doctor skips what nodes of older versions do not report', asyn
   onTestFinished(() => void older.close())
   const { port } = older.address() as AddressInfo
   const { code, found } = await findings({ addresses: { admin: { port } } })
-  expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 6 }, () => 'skipped'))
+  expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 7 }, () => 'skipped'))
   expect(code).toBe(0)
 })
 
 test('piko server doctor needs the token of the admin port, and passes it on', async () => {
   const key = makeSigningKey('HS256')
-  const [n1] = await startCluster(2, { flags: ['--admin.auth.hmac-secret-key', key.verifier] })
-  const refused = await findings(n1 as RunningServer)
+  const n1 = await startPair(['--admin.auth.hmac-secret-key', key.verifier])
+  const refused = await findings(n1)
   expect(refused.code).toBe(1)
   expect(refused.stdout).toContain('give a token with --token')
   const token = await signToken(key, {})
-  const accepted = await findings(n1 as RunningServer, ['--token', token])
+  const accepted = await findings(n1, ['--token', token])
   expect([accepted.code, accepted.found]).toEqual([0, []])
 })

@@ -9,6 +9,7 @@ const REPORT: ClockedReport = {
   open_ports: [],
   hmac_keys: [],
   certificates: [],
+  durable: true,
 }
 
 /** A node that sees `others`: active ones by their ids, or with a status: `n2 left`. */
@@ -60,6 +61,12 @@ test('clusterChecks: the same finding of several nodes is listed once', () => {
   const report = { hmac_keys: [{ auth: 'proxy.auth', bytes: 31 }] }
   expect(findingsOf(node('n1', ['n2'], report), node('n2', ['n1'], report))).toEqual([
     'error keys: n1, n2: the HMAC key of proxy.auth has 31 bytes: tokens can be forged',
+  ])
+})
+
+test('clusterChecks: storage is not ok for nodes that do not report theirs', () => {
+  expect(findingsOf(node('n1', [], { durable: undefined }))).toEqual([
+    'skipped storage: n1: runs an older version, which does not report it',
   ])
 })
 

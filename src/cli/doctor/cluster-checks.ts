@@ -37,6 +37,7 @@ const CHECKS: readonly {
     ok: `none expires within ${formatDuration(EXPIRES_SOON_MS)}`,
     find: (reports) => expiringCertificates(reports, Date.now()),
   },
+  { check: 'storage', ok: 'every node has a state_dir', find: missingStorage },
 ]
 
 /** Compares what the nodes of a cluster say. Without an answer every check is skipped. */
@@ -141,6 +142,22 @@ function expiringCertificates(reports: readonly Report[], nowMs: number): readon
         advice: `renew the files of ${port}.tls; a node reads them again by itself`,
       })),
   )
+}
+
+function missingStorage(reports: readonly Report[]): readonly Finding[] {
+  return merged(reports, ({ durable }): Finding[] => {
+    if (durable === undefined) {
+      return [{ status: 'skipped', detail: 'runs an older version, which does not report it' }]
+    }
+    if (durable) return []
+    return [
+      {
+        status: 'warning',
+        detail: 'no state_dir: a stop of all nodes can lose revocations, blocks and tenants',
+        advice: 'set state_dir on every node; with the Helm chart, set state.enabled',
+      },
+    ]
+  })
 }
 
 /** The findings of all nodes; the same one of several nodes is listed once, with their ids. */

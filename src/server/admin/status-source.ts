@@ -32,6 +32,8 @@ export interface NodeReport {
     readonly file?: string | undefined
     readonly expires: string
   }[]
+  /** Whether the node saves the shared records. Nodes of 0.2.0 do not report it. */
+  readonly durable?: boolean | undefined
 }
 
 /** An upstream as the status API shows it. */

@@ -12,7 +12,7 @@ import { type PortSettings, openPortWarnings } from './port-exposure.ts'
 
 /** The version, clock and protection of this node. */
 export function nodeReport(
-  settings: PortSettings,
+  settings: PortSettings & { readonly stateDir: string },
   { authentication, tls }: Pick<Foundation, 'authentication' | 'tls'>,
 ): NodeReport {
   return {
@@ -25,6 +25,7 @@ export function nodeReport(
       file,
       expires: new Date(expiresMs).toISOString(),
     })),
+    durable: settings.stateDir !== '',
   }
 }
 
