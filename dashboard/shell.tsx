@@ -73,6 +73,7 @@ export function Shell(): JSX.Element {
           <>
             <Staleness cluster={cluster} />
             <CurrentPage />
+            <WriteWarning />
           </>
         )}
       </main>
@@ -109,6 +110,30 @@ function Staleness({ cluster: { failure } }: { cluster: Shown<ClusterDocument> }
       <strong>{failure.status === 0 ? 'The node does not respond.' : failure.message}</strong>{' '}
       {receivedAtMs > 0 && `These are the values of ${spanText(ageMs)} ago.`}
     </p>
+  )
+}
+
+/** Says that the operator's last change may be lost, or is not in force on every node. */
+function WriteWarning(): JSX.Element | null {
+  const { written } = useApp().api
+  const { durable = true, missing_nodes: missing = [] } = written.value ?? {}
+  if (durable && missing.length === 0) return null
+  const each = missing.map(({ id, error }) => `${id} (${error})`).join(', ')
+  return (
+    <div class="notice row pinned" role="alert">
+      <div>
+        {!durable && (
+          <p>
+            <strong>The node has not saved your last change to a disk.</strong> A stop of all nodes
+            can lose it. Check <code>state_dir</code>.
+          </p>
+        )}
+        {each !== '' && <p>These nodes do not enforce your last change yet: {each}.</p>}
+      </div>
+      <button type="button" onClick={() => (written.value = undefined)}>
+        Dismiss
+      </button>
+    </div>
   )
 }
 

@@ -1,4 +1,5 @@
 import { signal } from '@preact/signals'
+import type { Written } from '../../src/server/records/record-store.ts'
 
 const TOKEN_KEY = 'piko-token'
 
@@ -32,6 +33,8 @@ export class ApiClient {
   private readonly base: string
   /** '' without one. */
   readonly token = signal(sessionStorage.getItem(TOKEN_KEY) ?? '')
+  /** The response to the last write of a shared record, until the operator dismisses it. */
+  readonly written = signal<Written | undefined>(undefined)
   /** How far the clock of the node is ahead of this machine's. */
   private clockAheadMs = 0
 
@@ -62,7 +65,9 @@ export class ApiClient {
       }),
     })
     try {
-      return (await response.json()) as Document
+      const result = (await response.json()) as object
+      if (method !== 'GET' && 'durable' in result) this.written.value = result as Written
+      return result as Document
     } catch (cause) {
       throw new ApiFailure(response.status, 'the response broke off', { cause })
     }

@@ -6,6 +6,7 @@ import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { stateFolder } from '../support/state-folder.ts'
 
 /** Endpoints on the dashboard, in a real browser. */
 
@@ -62,4 +63,28 @@ test('An endpoint is blocked and served again, and a tunnel moves, by a click', 
   expect(await status()).toBe(403)
   await page.getByRole('button', { name: 'Unblock' }).click()
   await expect.poll(status).toBe(200)
+})
+
+test.each([false, true])('A change has a warning unless it is on a disk (%s)', async (isSaved) => {
+  const node = await startServer(isSaved ? ['--state-dir', stateFolder()] : [])
+  const service = await HttpService.start((_request, response) => void response.end())
+  await startAgent(node.addresses.upstream, service)
+  const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints/${ENDPOINT}`
+  const dashboard = await openDashboard(url)
+  const { page } = dashboard
+  const warning = page.getByRole('alert').filter({ hasText: 'has not saved your last change' })
+  await page.getByRole('button', { name: 'Block' }).click()
+  await page.getByRole('button', { name: 'Block' }).click()
+  await page.getByRole('button', { name: 'Unblock' }).waitFor()
+  await expect.poll(async () => warning.count()).toBe(isSaved ? 0 : 1)
+  if (isSaved) return
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await warning.getByRole('button', { name: 'Dismiss' }).click()
+  await warning.waitFor({ state: 'detached' })
+
+  // Each write warns anew, and names the nodes that lack it.
+  const json = { durable: false, missing_nodes: [{ id: 'n2', error: 'unreachable' }] }
+  await page.route('**/block', async (route) => route.fulfill({ json }))
+  await page.getByRole('button', { name: 'Unblock' }).click()
+  await warning.getByText('do not enforce your last change yet: n2 (unreachable)').waitFor()
 })

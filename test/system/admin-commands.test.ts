@@ -1,12 +1,18 @@
 import { expect, test } from 'vitest'
 import { run } from '../../src/cli/run.ts'
-import { startCluster, type ClusterMember } from '../support/cluster.ts'
+import { formatHostPort } from '../../src/std/host-port.ts'
+import { startCluster, startNodeProcess, type ClusterMember } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { ENDPOINT, startServer, type RunningServer } from '../support/piko.ts'
 import { startListener } from '../support/sdk.ts'
+import { stateFolder } from '../support/state-folder.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
 /** `piko admin` and the lists of `piko status`, against real nodes. */
+
+const NOT_DURABLE =
+  'piko: warning: the node has not saved this change to a disk, so a stop of all nodes can ' +
+  'lose it; check state_dir\n'
 
 /** Runs `piko` with the admin port of a node. */
 async function piko({ addresses }: RunningServer, line: string) {
@@ -29,7 +35,8 @@ test('piko admin acts on any node of a cluster, and piko status shows it', async
   await startListener(upstream, { name: 'vm1', tunnels: 1 })
   const done = async (line: string) => {
     const { code, stderr, result } = await piko(first, line)
-    expect({ line, code, stderr }).toEqual({ line, code: 0, stderr: '' })
+    const warning = (result as { durable?: boolean }).durable === false ? NOT_DURABLE : ''
+    expect({ line, code, stderr }).toEqual({ line, code: 0, stderr: warning })
     return result
   }
 
@@ -64,6 +71,26 @@ test('piko admin acts on any node of a cluster, and piko status shows it', async
   expect(await done('admin revoke --sub a/b')).toMatchObject({ id: 'sub:a/b' })
   expect(await done('status revocations')).toMatchObject({ revocations: [{ id: 'sub:a/b' }] })
   expect(await done('admin unrevoke sub:a/b')).toEqual({ durable: false })
+})
+
+test('piko admin does not warn of a change that is on a disk', async () => {
+  const node = await startServer(['--state-dir', stateFolder()])
+  const blocked = { code: 0, stderr: '', result: { durable: true } }
+  expect(await piko(node, 'admin block shop')).toMatchObject(blocked)
+})
+
+test('piko admin names the nodes that lack a change', async () => {
+  const secret = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
+  const n1 = await startServer([secret, '--state-dir', stateFolder()])
+  const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
+  const victim = await startNodeProcess('victim', [secret, join])
+  await n1.log.entry('node told its address', (fields) => fields['node-id'] === 'victim')
+  await victim.program.stop('SIGKILL')
+  expect(await piko(n1, 'admin block shop')).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/^piko: warning: node victim does not enforce .* yet: .+\n$/),
+    result: { missing_nodes: [{ id: 'victim' }] },
+  })
 })
 
 test('piko admin says why an action failed', async () => {

@@ -6,8 +6,8 @@ import { type Command, defineCommand, type Invocation } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { type ApiCall, callApi } from '../status/admin-client.ts'
 import { apiConfig } from '../status/settings.ts'
-import { renderStatus } from '../status/status-output.ts'
-import type { TableRow } from '../status/text-table.ts'
+import { renderResult } from '../status/status-output.ts'
+import { writeWarnings } from '../status/write-warnings.ts'
 import { UsageError } from '../usage.ts'
 
 interface AdminCommandOptions<Own extends Section> {
@@ -33,9 +33,8 @@ function adminCommand<Own extends Section>(options: AdminCommandOptions<Own>): C
     async run(invocation) {
       const { config, context } = invocation
       const result = (await callApi(config, call(invocation))) as Readonly<Record<string, unknown>>
-      const headings = Object.keys(result).map((name) => name.replaceAll('_', ' ').toUpperCase())
-      const rows = [Object.values(result) as TableRow]
-      context.print(renderStatus({ value: result, headings, rows }, config.output))
+      context.print(renderResult(result, config.output))
+      for (const warning of writeWarnings(result)) context.warn(warning)
       return ExitCode.ok
     },
   })

@@ -58,6 +58,14 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
   }
 }
 
+/** The response to a change. Its table has one row; warnings name the missing nodes. */
+export function renderResult(result: object, format: OutputFormat): string {
+  const members = Object.entries(result).filter(([name]) => name !== 'missing_nodes')
+  const headings = members.map(([name]) => name.replaceAll('_', ' ').toUpperCase())
+  const row = members.map(([, value]) => value as TableRow[number])
+  return renderStatus({ value: result, headings, rows: [row] }, format)
+}
+
 function plainObject(_key: string, value: unknown): unknown {
   return value instanceof Map ? Object.fromEntries(value) : value
 }
