@@ -5,11 +5,23 @@ import { FUZZ } from './fuzz/command.ts'
 import { PRESENCE } from './presence/command.ts'
 import { SIM } from './sim/command.ts'
 import { SIM_FIGURES } from './sim/figures-command.ts'
+import { SIM_RECORDS } from './sim/records/command.ts'
 import { SOAK } from './soak/command.ts'
 import { SOAK_SPREAD } from './soak/spread-command.ts'
 import { STORM } from './storm/command.ts'
 
-const CAMPAIGNS = [ATTACK, CHAOS, FUZZ, PRESENCE, SIM, SIM_FIGURES, SOAK, SOAK_SPREAD, STORM]
+const CAMPAIGNS = [
+  ATTACK,
+  CHAOS,
+  FUZZ,
+  PRESENCE,
+  SIM,
+  SIM_FIGURES,
+  SIM_RECORDS,
+  SOAK,
+  SOAK_SPREAD,
+  STORM,
+]
 
 /**
  * `npm run campaign -- <name> [flags]`: starts a campaign. Exit codes: 0 if all checks passed, 1 if

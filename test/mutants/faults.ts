@@ -2,6 +2,7 @@ import type { Fault } from './fault.ts'
 import { FEATURE_FAULTS } from './feature-faults.ts'
 import { GOSSIP_FAULTS } from './gossip-faults.ts'
 import { PROTOCOL_FAULTS } from './protocol-faults.ts'
+import { RECORD_FAULTS } from './record-faults.ts'
 import { ROUTING_FAULTS } from './routing-faults.ts'
 
 /** All faults of `npm run mutants`. Each was planted, and a test of its `tests` failed. */
@@ -9,5 +10,6 @@ export const FAULTS: readonly Fault[] = [
   ...GOSSIP_FAULTS,
   ...FEATURE_FAULTS,
   ...ROUTING_FAULTS,
+  ...RECORD_FAULTS,
   ...PROTOCOL_FAULTS,
 ]

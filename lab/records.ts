@@ -1,0 +1,101 @@
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { resolve, join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { CORE, pinToLoadCore } from './cores.ts'
+import { serverPorts, bindFlags } from './piko-pair.ts'
+import { ProcessGroup, hasEnded, lastWords } from './process-group.ts'
+import { rssBytes, cpuUs } from './process-usage.ts'
+
+/**
+ * Measures what many shared records cost: the processor time of a write in a cluster of two nodes
+ * with `state_dir`, and the start of a node that has to fetch them all.
+ */
+
+const PROGRAM = [process.execPath, resolve('build/piko.cjs'), 'server']
+const SECRET = '--cluster.secret=the-secret-of-a-benchmark-on-loopback'
+const COUNTS = [1_000, 10_000, 100_000]
+/** The first writes are not counted: the code is being compiled. */
+const WARM_WRITES = 1_000
+const WRITES = 3_000
+/** The wait until the garbage of the start is collected. */
+const SETTLE_MS = 3_000
+
+async function measure(group: ProcessGroup, count: number): Promise<void> {
+  const start = async (name: string, flags: readonly string[]) => {
+    const ports = await serverPorts()
+    const stateDir = `--state-dir=${join(group.folder, name)}`
+    const command = [
+      ...PROGRAM,
+      ...bindFlags(ports),
+      SECRET,
+      stateDir,
+      '--shutdown.delay=0',
+      ...flags,
+    ]
+    const startedMs = performance.now()
+    const running = group.start(name, CORE.proxies, command)
+    const admin = `http://127.0.0.1:${ports.admin}`
+    while (
+      !(await fetch(`${admin}/ready`).then(
+        ({ ok }) => ok,
+        () => false,
+      ))
+    ) {
+      if (hasEnded(running)) throw new Error(`${name} has ended: ${lastWords(running)}`)
+      await delay(20)
+    }
+    return { pid: running.pid, ports, admin, readyMs: performance.now() - startedMs }
+  }
+  writeRevocations(join(group.folder, `first-${count}`), count)
+  const first = await start(`first-${count}`, [])
+  const second = await start(`second-${count}`, [`--cluster.join=127.0.0.1:${first.ports.gossip}`])
+  await delay(SETTLE_MS)
+  const memoryMb = rssBytes(second.pid) / 1e6
+  await revoke(first.admin, WARM_WRITES)
+  const beforeUs = cpuUs([first.pid, second.pid])
+  await revoke(first.admin, WRITES)
+  const writeUs = (cpuUs([first.pid, second.pid]) - beforeUs) / WRITES
+  console.log(
+    `${count} records: ${writeUs.toFixed(0)} µs of CPU a write on both nodes; ` +
+      `a new node is ready in ${second.readyMs.toFixed(0)} ms, with ${memoryMb.toFixed(0)} MB`,
+  )
+  await group.stop()
+}
+
+function writeRevocations(folder: string, count: number): void {
+  const nowMs = Date.now()
+  const records = Array.from({ length: count }, (_, i) => {
+    return {
+      kind: 'revocation',
+      key: `jti:${i}`,
+      counter: nowMs,
+      nodeId: 'n',
+      value: { sinceMs: nowMs },
+    }
+  })
+  mkdirSync(folder)
+  writeFileSync(join(folder, 'records.json'), JSON.stringify({ savedAtMs: nowMs, records }))
+}
+
+/** Revokes tokens anew, one after the other, so that the number of records stays. */
+async function revoke(admin: string, count: number): Promise<void> {
+  for (let i = 0; i < count; i++) {
+    const response = await fetch(`${admin}/api/v1/tokens/revoke`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ jti: String(i % 1_000) }),
+    })
+    const text = await response.text()
+    if (!response.ok || text.includes('missing_nodes')) throw new Error(`a write failed: ${text}`)
+  }
+}
+
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
+
+pinToLoadCore()
+const processes = new ProcessGroup()
+try {
+  for (const count of COUNTS) await measure(processes, count)
+} finally {
+  await processes.close()
+}

@@ -1,0 +1,112 @@
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, test, onTestFinished } from 'vitest'
+import { formatHostPort } from '../../src/std/host-port.ts'
+import { Build } from '../releases/build.ts'
+import { type NodeProcess, startNodeProcess } from '../support/cluster.ts'
+import { knock } from '../support/knock.ts'
+import { whyNoPreviousRelease } from '../support/previous-release.ts'
+import { BUNDLE } from '../support/running-program.ts'
+import { makeSigningKey, signToken } from '../support/token-keys.ts'
+
+/** Revocations outlive nodes that are killed, and a roll to the release before and back. */
+
+const key = makeSigningKey('HS256')
+const FLAGS = [
+  '--cluster.secret=a-secret-of-at-least-thirty-two-bytes',
+  `--upstream.auth.hmac-secret-key=${key.verifier}`,
+]
+
+const joining = (nodes: readonly NodeProcess[]) =>
+  nodes.map(({ gossip }) => `--cluster.join=${formatHostPort(gossip)}`)
+
+async function api(node: NodeProcess, path: string, body?: object): Promise<unknown> {
+  const write = { method: 'POST', headers: { 'content-type': 'application/json' } }
+  const url = `http://${formatHostPort(node.admin)}${path}`
+  const response = await fetch(url, body && { ...write, body: JSON.stringify(body) })
+  expect(response.status).toBe(200)
+  return response.json()
+}
+
+const revoke = async (node: NodeProcess, jti: string) => api(node, '/api/v1/tokens/revoke', { jti })
+
+async function admits(node: NodeProcess, jti: string): Promise<boolean> {
+  const fields = { authorization: `Bearer ${await signToken(key, { jti })}` }
+  const listener = { path: '/piko/v1/upstream/orders', upgrade: true, fields }
+  return (await knock(node.upstream, listener)).status === 101
+}
+
+test('25 nodes are killed right behind a write: the next admits none of the tokens', async () => {
+  const stays = await startNodeProcess('stays', FLAGS)
+  expect(await admits(stays, 'valid')).toBe(true)
+  const admitted: string[] = []
+  for (let round = 0; round <= 25; round++) {
+    const node = await startNodeProcess(`n${round}`, [...FLAGS, ...joining([stays])])
+    for (let before = 0; before < round; before++) {
+      if (await admits(node, `t${before}`)) admitted.push(`t${before} on n${round}`)
+    }
+    await revoke(node, `t${round}`)
+    await node.program.stop('SIGKILL')
+    if (await admits(stays, `t${round}`)) admitted.push(`t${round} on the node that stays`)
+  }
+  expect(admitted).toEqual([])
+}, 300_000)
+
+test('the only node is killed right behind each of 20 writes: its disk has them all', async () => {
+  const flags = [...FLAGS, `--state-dir=${mkdtempSync(join(tmpdir(), 'piko-state-'))}`]
+  for (let round = 0; round <= 20; round++) {
+    const node = await startNodeProcess('n1', flags)
+    expect(await api(node, '/api/v1/tokens/revocations')).toMatchObject({
+      revocations: { length: round },
+    })
+    await revoke(node, `t${round}`)
+    await node.program.stop('SIGKILL')
+  }
+})
+
+test.skipIf(whyNoPreviousRelease() !== undefined)(
+  'a roll from 0.2.0 and back keeps all records, and leaves no node pulling',
+  async () => {
+    const previous = await Build.of('0fc9a1b')
+    onTestFinished(() => previous.remove())
+    const folders = [0, 1, 2].map(() => mkdtempSync(join(tmpdir(), 'piko-state-')))
+    const nodes = new Map<number, NodeProcess>()
+    const revoked: string[] = []
+    for (const program of [previous.program, BUNDLE, previous.program]) {
+      for (const [i, folder] of folders.entries()) {
+        await nodes.get(i)?.program.stop('SIGTERM')
+        nodes.delete(i)
+        if (program === BUNDLE && i === 0) addLaterRecord(folder)
+        const flags = [...FLAGS, `--state-dir=${folder}`, ...joining([...nodes.values()])]
+        const node = await startNodeProcess(`n${i}`, flags, program)
+        nodes.set(i, node)
+        revoked.push(`t${revoked.length}`)
+        await revoke(node, revoked.at(-1) as string)
+        // A node of 0.2.0 pulls for as long as another one gossips another digest than its own.
+        const digests = async () =>
+          new Set(await Promise.all([...nodes.values()].map(digestOf))).size
+        await expect.poll(digests).toBe(1)
+        for (const other of nodes.values()) {
+          for (const jti of revoked) expect(await admits(other, jti)).toBe(false)
+        }
+      }
+    }
+  },
+  300_000,
+)
+
+/** Adds a record of a kind that 0.2.0 drops. */
+function addLaterRecord(folder: string): void {
+  const path = join(folder, 'records.json')
+  const saved = JSON.parse(readFileSync(path, 'utf8')) as { records: object[] }
+  saved.records.push({ kind: 'later', key: 'a', counter: Date.now(), nodeId: 'n9', value: {} })
+  writeFileSync(path, JSON.stringify(saved))
+}
+
+async function digestOf(node: NodeProcess): Promise<string> {
+  const { id } = (await api(node, '/status/cluster/nodes/local')) as { id: string }
+  const own = await api(node, `/status/gossip/nodes/${id}`)
+  const { Entries: entries } = own as { Entries: { key: string; value: string }[] }
+  return entries.find((entry) => entry.key === 'records')?.value ?? `none on ${id}`
+}
