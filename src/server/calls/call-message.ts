@@ -5,7 +5,7 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 /** The longest body and the longest response of a call, as JSON. */
 export const CALL_BYTES_MAX = 4 * 1024 * 1024
 
-/** What a stream brought: a JSON value, or the reason why there is none. */
+/** The content of a stream: a JSON value, or the reason why there is none. */
 export type CallMessage =
   | { readonly kind: 'value'; readonly value: unknown }
   | { readonly kind: 'invalid' | 'lost' | 'timeout'; readonly reason: string }

@@ -23,7 +23,7 @@ export const EVENT_TYPES = {
 
 export type EventType = keyof typeof EVENT_TYPES
 
-/** What an event tells beside its subject; written as JSON. */
+/** The facts of an event beside its subject; written as JSON. */
 export type EventData = Readonly<Record<string, unknown>>
 
 /** A change that operators want to hear of. */
@@ -34,8 +34,8 @@ export interface PikoEvent {
   /** When it happened, in milliseconds since 1970. */
   readonly timeMs: number
   /**
-   * What changed: the id of a node or an endpoint (also of tunnels), a port, a limit or a token.
-   * Events of one subject are delivered in order.
+   * The thing that changed: the id of a node or an endpoint (also of tunnels), a port, a limit or a
+   * token. Events of one subject are delivered in order.
    */
   readonly subject: string
   /** '' outside of tenants. */

@@ -8,7 +8,7 @@ export interface Departure {
   readonly hasOthers: boolean
   /** Only this worker leaves: listeners can go to the others of the node. */
   readonly isWorker?: boolean
-  /** What is in flight may take so long. */
+  /** Requests in flight may take so long. */
   readonly withinMs: number
 }
 

@@ -26,7 +26,7 @@ interface PortKeys {
 
 const PORTS = ['proxy', 'upstream', 'admin'] as const
 
-/** What a host can do at a port that asks for no key. */
+/** The harm that a host can do at a port that asks for no key. */
 const OPEN_TO = {
   proxy: 'send requests to every endpoint',
   upstream: 'register as an upstream of every endpoint',
@@ -86,7 +86,7 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
   yield* gossipWarning(settings)
 }
 
-/** What web pages can do at a port that takes every origin. */
+/** The harm that web pages can do at a port that takes every origin. */
 const OPEN_TO_PAGES = {
   proxy: 'open connections to every TCP endpoint through the browser of its visitor',
   upstream: 'register as an upstream through the browser of its visitor',

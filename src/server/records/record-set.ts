@@ -183,7 +183,7 @@ export class RecordSet {
     if (entry !== undefined) this.remove(entry)
   }
 
-  /** The same text on two nodes means the same records of known kinds. */
+  /** Equal on two nodes that hold the same records of known kinds. */
   get digest(): string {
     return this.digestOfAll(0, KNOWN_BUCKETS)
   }

@@ -10,7 +10,7 @@ import { RelayedConnection, type SplicedHandlers } from './relayed-connection.ts
 
 interface Joined {
   readonly tunnel: Stream
-  /** What hears the streams of the relay (`fromA`) and of the tunnel. */
+  /** The handlers of the streams of the relay (`fromA`) and of the tunnel. */
   spliced: SplicedHandlers
 }
 

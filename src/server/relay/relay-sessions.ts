@@ -78,7 +78,7 @@ export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 
  */
 export class RelaySessions {
   private readonly options: RelaySessionsOptions
-  /** What other nodes may call here. */
+  /** Responds to the calls of other nodes. */
   readonly calls: CallHandlers
   private readonly outgoing = new Map<string, OutgoingSession>()
   private readonly incoming = new Set<IncomingSession>()

@@ -56,7 +56,7 @@ export class RelaySpan {
     })
   }
 
-  /** The same handler of a stream; the span ends with the stream. */
+  /** Wraps the handler of a stream, so that the span ends with the stream. */
   until(handler: StreamHandler): StreamHandler {
     return {
       data: (bytes) => handler.data(bytes),

@@ -3,7 +3,7 @@ import type { ClientConnection, DisappearedClients } from '../../net/socket/disa
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
-/** What handles the two streams of a splice. */
+/** The handlers of the two streams of a splice. */
 export type SplicedHandlers = ReturnType<typeof spliceStreams>
 
 /** A TCP connection that was relayed to this node, or a request that became one by its upgrade. */

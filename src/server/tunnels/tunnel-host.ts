@@ -46,7 +46,7 @@ export interface TunnelHostOptions {
   readonly logger: Logger
 }
 
-/** What every tunnel of a node shares. */
+/** The parts that all tunnels of a node share. */
 export class TunnelHost {
   readonly options: TunnelHostOptions
   readonly requests: Counter

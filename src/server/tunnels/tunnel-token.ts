@@ -16,7 +16,7 @@ const SEND_MS = 30_000
 
 /** A token that has passed the checks of the handshake. */
 export interface AdmittedToken extends TokenTerm {
-  /** What it permits; undefined without one. */
+  /** The permissions of the token; undefined without one. */
   readonly grant: Grant | undefined
 }
 

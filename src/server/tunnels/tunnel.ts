@@ -68,18 +68,18 @@ export interface TunnelOptions {
   readonly tokenExpiresAtMs: number
   /** '' outside of tenants. */
   readonly tenantId: string
-  /** What its token permits; undefined without one. */
+  /** The permissions of its token; undefined without one. */
   readonly grant: Grant | undefined
 }
 
-/** What happened on a tunnel so far. Times are in milliseconds since 1970. */
+/** The counts and times of a tunnel so far. Times are in milliseconds since 1970. */
 export interface TunnelRecord {
   readonly connectedAtMs: number
   /** Undefined before the first request. */
   readonly lastRequestAtMs: number | undefined
   /** Requests and connections that were handed to the listener. */
   readonly requests: number
-  /** Those that it could not hand to its service. */
+  /** Requests that it could not hand to its service. */
   readonly declined: number
   /** From the listener, and to it. */
   readonly receivedBytes: number

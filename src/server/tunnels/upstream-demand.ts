@@ -4,7 +4,7 @@ const HELPS_WITHIN_MS = 6_000
 /** After a search that did not help: upstreams of other nodes do not move for nothing. */
 const REST_MS = 600_000
 
-/** What a node knows of the listeners that dialled it. */
+/** Facts about the listeners that dialled a node. */
 export interface DialledListeners {
   /** Whether a listener that needs another node is led to this one again and again. */
   readonly hasStuckListener: boolean

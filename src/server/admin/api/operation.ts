@@ -4,7 +4,7 @@ import type { EventStream } from './event-stream.ts'
 import type { Members, MembersOf, Schema } from './schema.ts'
 
 /**
- * What an operation asks of its caller.
+ * The permission that an operation needs.
  *
  *     scope   admin.auth with keys              admin.auth without keys
  *     read    a token that reads                every caller
@@ -52,7 +52,7 @@ export interface OperationFacts<Params extends Members, Query extends Members, B
   readonly query?: Query
   /** The JSON that the request has to have. */
   readonly body?: Schema<Body>
-  /** What the audit log tells of the body, which may hold secrets. */
+  /** The fields of the audit log about the body, which may hold secrets. */
   auditFields?(body: Body): Readonly<Record<string, string>>
 }
 

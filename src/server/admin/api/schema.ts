@@ -106,7 +106,7 @@ export function object<Of extends Members>(
   return { json: { ...(title !== '' && { title }), ...membersJson(members), description } }
 }
 
-/** The same without a title, for parameters. */
+/** An object without a title, for parameters. */
 export function membersJson(members: Members): JsonSchema {
   const entries = Object.entries(members)
   const required = entries.filter(([, { isOptional }]) => isOptional !== true)

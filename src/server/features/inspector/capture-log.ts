@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { CapturedRequestDocument } from './capture-operations.ts'
 
-/** What a process keeps of a capture. */
+/** Requests and bytes that a process keeps of a capture. */
 export const REQUESTS_MAX = 5_000
 const BYTES_MAX = 8 * 1024 * 1024
 /** A longer request is kept without its header fields and bodies. */

@@ -18,7 +18,7 @@ const headers = table(
   list('', text('')),
 )
 
-/** What nodes tell of each request. */
+/** The members of every document of a request. */
 export const requestMembers = {
   time: time('When it was over.'),
   node_id: text('The node that the client was connected to.'),

@@ -29,7 +29,7 @@ const SHOWN_FIELDS = [
   'user-agent',
 ]
 
-/** What a viewer has not seen yet. */
+/** Requests that a viewer has not seen yet. */
 export interface SeenRequests {
   readonly requests: readonly RequestDocument[]
   readonly skipped: number

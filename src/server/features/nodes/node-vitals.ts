@@ -5,7 +5,7 @@ import { buildInfo } from '../../../build-info.ts'
 /** The load of the event loop is that of the last complete window and of the time since. */
 const LOAD_WINDOW_MS = 5_000
 
-/** What the process knows of itself: the build, its age, its load and its memory. */
+/** The build of the process, its age, its load and its memory. */
 export class NodeVitals {
   private previous = performance.eventLoopUtilization()
   private last = this.previous

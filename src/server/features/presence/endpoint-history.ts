@@ -47,7 +47,7 @@ export class EndpointHistory {
     return this.online.get(routeKey) ?? this.gone.get(routeKey)
   }
 
-  /** Those that are online, gone, or both. */
+  /** Endpoints that are online, gone, or both. */
   *records(state: 'online' | 'gone' | 'all', nowMs: number): Generator<EndpointRecord> {
     this.forget(nowMs)
     if (state !== 'gone') yield* this.online.values()

@@ -2,7 +2,7 @@
 export const STEPS = 90
 export const STEP_MS = 10_000
 
-/** What was counted within a step, in the order of the totals. */
+/** The counts of a step, in the order of the totals. */
 export interface TrafficStep {
   /** The number of the step since 1970: the same on all nodes. */
   readonly step: number
@@ -43,7 +43,7 @@ export class TrafficHistory {
     this.next = (this.next + 1) % STEPS
   }
 
-  /** What was counted in all steps since `first`. */
+  /** The counts of all steps since `first`. */
   totalSince(first: number): number[] {
     const total = Array.from({ length: this.width }, () => 0)
     for (let row = 0; row < STEPS; row++) {

@@ -5,7 +5,7 @@ import type { TrafficPointDocument } from './traffic-operations.ts'
 import type { TrafficTotals } from '../../proxy/endpoint-metrics.ts'
 import { STEP_MS, STEPS, type TrafficStep } from './traffic-history.ts'
 
-/** What a node counted within a step. Errors have names: another version may know other causes. */
+/** The counts of a node in a step. Errors have names: another version may know other causes. */
 export interface StepReport {
   readonly step: number
   /** Requests by bucket of their latency (LATENCY_BUCKETS). */
