@@ -31,6 +31,8 @@ export class RecordFiles implements RecordStorage {
   /** Bytes of the log that are whole lines. A write that failed may have left more. */
   private logBytes = 0
   private snapshotBytes = 0
+  /** Someone else has removed lines of the log: only a snapshot brings them back. */
+  private isCut = false
 
   constructor(folder: string, logger: Logger) {
     this.path = join(folder, 'records.json')
@@ -41,7 +43,7 @@ export class RecordFiles implements RecordStorage {
 
   /** So a record is written twice on average, however many there are. */
   get isLong(): boolean {
-    return this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
+    return this.isCut || this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
   }
 
   /** Rejects with a StateFileError. */
@@ -69,6 +71,10 @@ export class RecordFiles implements RecordStorage {
     const line = Buffer.from(`${JSON.stringify({ atMs, records })}\n`)
     const file = await open(this.logPath, constants.O_WRONLY | constants.O_CREAT, OWNER_ONLY.file)
     try {
+      if ((await file.stat()).size < this.logBytes) {
+        this.isCut = true
+        this.logBytes = 0
+      }
       await file.truncate(this.logBytes)
       const { bytesWritten } = await file.write(line, 0, line.length, this.logBytes)
       if (bytesWritten < line.length) throw new Error('no space left on the device')
@@ -84,6 +90,7 @@ export class RecordFiles implements RecordStorage {
     await this.snapshot.write(() => content)
     await rm(this.logPath, { force: true })
     this.logBytes = 0
+    this.isCut = false
     this.snapshotBytes = (await stat(this.path)).size
   }
 

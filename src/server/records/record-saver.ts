@@ -46,6 +46,7 @@ export class RecordSaver {
   /** The newest version of each record that the storage lacks. */
   private readonly unsaved = new Map<string, SharedRecord>()
   private wantsReplace = false
+  private isShortening = false
   private isFailing = false
   private triedMs: number
   private writing: Promise<unknown> = Promise.resolve()
@@ -81,8 +82,15 @@ export class RecordSaver {
     const { storage, nowMs } = this.options
     const waitedMs = Math.abs(nowMs() - this.triedMs)
     if (waitedMs < RETRY_MS && this.isFailing) return
-    if (storage.isLong) void this.saveAll()
+    if (storage.isLong) void this.shorten()
     else if (this.isFailing || waitedMs >= ALIVE_MS) void this.save([])
+  }
+
+  private async shorten(): Promise<void> {
+    if (this.isShortening) return
+    this.isShortening = true
+    await this.saveAll()
+    this.isShortening = false
   }
 
   private async write(): Promise<boolean> {

@@ -266,6 +266,27 @@ test('RecordStore: a long log becomes a snapshot', async () => {
   expect(await readFile(join(folder, 'records.json'), 'utf8')).toContain('"i":19')
 })
 
+test('RecordStore: a log that is removed under a node is made good by a snapshot', async () => {
+  const folder = await temporaryFolder()
+  const a = await new FakeCluster().start('a', { folder })
+  await a.put(TENANT, 'acme', {})
+  await rm(join(folder, 'records.log'))
+  await a.put(TENANT, 'globex', {})
+  await ticks(1)
+  await eventually(async () => expect(await readdir(folder)).toEqual(['records.json']))
+  expect(keysOf(await new FakeCluster().start('a', { folder }))).toEqual(['acme', 'globex'])
+})
+
+test('RecordStore: a snapshot that fails leaves nothing that takes room of the log', async () => {
+  const folder = await temporaryFolder()
+  const a = await new FakeCluster().start('a', { folder })
+  await a.put(TENANT, 'acme', {})
+  await rm(join(folder, 'records.json'))
+  await mkdir(join(folder, 'records.json'))
+  await a.close()
+  expect(await readdir(folder)).toEqual(['records.json', 'records.log'])
+})
+
 test('RecordStore: a write that no disk takes is an error, and is saved later', async () => {
   const folder = await temporaryFolder()
   const logger = new RecordingLogger()

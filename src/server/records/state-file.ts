@@ -1,4 +1,4 @@
-import { type FileHandle, mkdir, open, readFile, rename } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { CodedError, errorCode } from '../../std/errors.ts'
 
@@ -98,13 +98,19 @@ export class StateFile {
 
   private async replace(text: string): Promise<void> {
     const beside = `${this.path}.new`
-    const file = await open(beside, 'w', OWNER_ONLY.file)
     try {
-      await file.writeFile(text)
-    } finally {
-      await synced(file)
+      const file = await open(beside, 'w', OWNER_ONLY.file)
+      try {
+        await file.writeFile(text)
+      } finally {
+        await synced(file)
+      }
+      await rename(beside, this.path)
+    } catch (error) {
+      // On a full disk, half a file would take the last room.
+      await rm(beside, { force: true }).catch(() => {})
+      throw error
     }
-    await rename(beside, this.path)
     await syncFolderOf(this.path)
   }
 }
