@@ -9,7 +9,7 @@ import type { KeySetStatus } from './jwks-keys.ts'
 import type { KeySource } from './key-source.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
 import { fewerThan, HMAC_BYTES_MIN } from './verification-key.ts'
-import { KeySources } from './key-sources.ts'
+import { hasFixedKeys, KeySources } from './key-sources.ts'
 import { PortGate, type RefusalCounts } from './port-gate.ts'
 import { ProxyGate } from './proxy-gate.ts'
 import { RevokedTokens } from './revoked-tokens.ts'
@@ -38,10 +38,7 @@ export class Authentication {
   private readonly keys: KeySources
   private readonly tokens: Family<Counter>
   private readonly verifiers = new Map<AuthConfig, JwtVerifier>()
-  private readonly tenants = new TenantVerifiers({
-    open: (auth) => this.verifierOf(auth),
-    close: (auth) => this.closeVerifier(auth),
-  })
+  private readonly tenants: TenantVerifiers
   private readonly sources = new Map<AuthConfig, KeySource>()
   /** Undefined until all keys are loaded, and where the admin port requires no token. */
   private sharing: KeySharing | undefined
@@ -72,7 +69,7 @@ export class Authentication {
       loaded: (isGood) => loads.with(isGood ? 'loaded' : 'failed').inc(),
       changed: () => this.sharing?.look(),
     })
-    this.tenants.replace(tenants)
+    this.tenants = this.tenantVerifiers(tenants)
     const { verifiers, domains, outliving } = this.tenants
     const hasTenants = () => this.tenants.areInUse
     if (options.upstream.disableDisconnectOnExpiry) outliving.add('')
@@ -109,16 +106,19 @@ export class Authentication {
     const own = this.sources.get(this.options.admin)
     if (own === undefined) return
     this.sharing = new KeySharing(own, this.sharersOfAdmin(), this.options.logger)
-    this.sharing.look()
   }
 
-  /** See TenantVerifiers.replace; those of the configuration come first. */
-  replaceTenants(tenants: readonly TenantConfig[], hadOthers: boolean): void {
-    // A key that was shared with a tenant that goes is remembered.
-    this.sharing?.look()
-    this.tenants.replace(tenants, hadOthers)
-    this.sharing?.replace(this.sharersOfAdmin())
-    this.sharing?.look()
+  /** Adds or replaces a tenant that was made at run time; undefined deletes it. */
+  setTenant(id: string, tenant: TenantConfig | undefined): void {
+    const name = `tenant ${id}`
+    this.sharing?.remove(name)
+    this.tenants.set(id, tenant)
+    if (tenant !== undefined) this.sharing?.add(this.sharerOf(name, tenant.auth))
+  }
+
+  /** The tenants that list the domain. */
+  claimantsOf(domain: string): readonly string[] {
+    return this.tenants.claimantsOf(domain)
   }
 
   /** The state of each key set. */
@@ -181,18 +181,24 @@ export class Authentication {
    * audience and issuer.
    */
   private sharersOfAdmin(): KeySharer[] {
-    const { proxy, upstream, admin } = this.options
-    const tenants = [...this.tenants.all()]
-    const others = [
-      { name: 'proxy', auth: proxy },
-      { name: 'upstream', auth: upstream },
-      ...tenants.map(({ id, auth }) => ({ name: `tenant ${id}`, auth })),
+    const { proxy, upstream } = this.options
+    return [
+      ...this.sharerOf('proxy', proxy),
+      ...this.sharerOf('upstream', upstream),
+      ...[...this.tenants.all()].flatMap(({ id, auth }) => this.sharerOf(`tenant ${id}`, auth)),
     ]
-    return others.flatMap(({ name, auth }) => {
-      const source = this.sources.get(auth)
-      if (source === undefined || areToldApart(admin, auth)) return []
-      return [{ name, source, isSameSet: haveSameSet(admin, auth) }]
-    })
+  }
+
+  private sharerOf(name: string, auth: AuthConfig): KeySharer[] {
+    const { admin } = this.options
+    const source = this.sources.get(auth)
+    if (source === undefined || areToldApart(admin, auth)) return []
+    return [{ name, source, isSameSet: haveSameSet(admin, auth), isFixed: hasFixedKeys(auth) }]
+  }
+
+  private tenantVerifiers(ofFile: readonly TenantConfig[]): TenantVerifiers {
+    const open = (auth: AuthConfig) => this.verifierOf(auth)
+    return new TenantVerifiers({ open, close: (auth) => this.closeVerifier(auth) }, ofFile)
   }
 
   private verifierIfEnabled(auth: AuthConfig): JwtVerifier | undefined {

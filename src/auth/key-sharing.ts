@@ -8,10 +8,12 @@ export interface KeySharer {
   readonly source: KeySource
   /** It uses the same key set, perhaps loaded at another time: all of its keys are shared. */
   readonly isSameSet: boolean
+  /** Its keys never change, so they are compared once. */
+  readonly isFixed?: boolean
 }
 
 /** The most keys on record: more than all ports and tenants have. */
-const REMEMBERED_MAX = 10_000
+const REMEMBERED_MAX = 400_000
 
 /**
  * Finds the admin port's keys that other ports or tenants use, too. A key that was shared counts as
@@ -19,7 +21,8 @@ const REMEMBERED_MAX = 10_000
  */
 export class KeySharing {
   private readonly admin: KeySource
-  private sharers: readonly KeySharer[] = []
+  /** The sharers whose keys can change, by name. */
+  private readonly sharers = new Map<string, KeySharer>()
   private readonly logger: Logger
   /** Fingerprints of the sharers' keys, present and past, the newest last. */
   private readonly fingerprints = new Set<string>()
@@ -31,13 +34,23 @@ export class KeySharing {
   constructor(admin: KeySource, sharers: readonly KeySharer[], logger: Logger) {
     this.admin = admin
     this.logger = logger
-    this.replace(sharers)
+    this.add(sharers)
   }
 
-  /** Takes over the ports and tenants of now. Keys that were shared stay so. */
-  replace(sharers: readonly KeySharer[]): void {
-    this.sharers = sharers
-    this.isAllShared ||= sharers.some(({ isSameSet }) => isSameSet)
+  add(sharers: readonly KeySharer[]): void {
+    for (const sharer of sharers) {
+      this.isAllShared ||= sharer.isSameSet
+      if (sharer.isFixed !== true) this.sharers.set(sharer.name, sharer)
+    }
+    this.compare(sharers)
+  }
+
+  /** A tenant is gone. Keys that it shared stay shared. */
+  remove(name: string): void {
+    const sharer = this.sharers.get(name)
+    if (sharer === undefined) return
+    this.compare([sharer])
+    this.sharers.delete(name)
     this.version = -1
   }
 
@@ -49,29 +62,33 @@ export class KeySharing {
 
   /** Compares the keys when any has changed, and warns of shared ones. */
   look(): void {
-    const version = this.sharers.reduce(
-      (sum, { source }) => sum + source.version,
-      this.admin.version,
-    )
+    let { version } = this.admin
+    for (const { source } of this.sharers.values()) version += source.version
     if (version === this.version) return
     this.version = version
-    for (const { source } of this.sharers) {
+    this.compare([...this.sharers.values()])
+  }
+
+  private compare(sharers: readonly KeySharer[]): void {
+    for (const { source } of sharers) {
       for (const { fingerprint } of source.keys) this.remember(fingerprint)
     }
-    this.warn()
+    this.warn(sharers)
   }
 
   private remember(fingerprint: string): void {
     this.fingerprints.delete(fingerprint)
     this.fingerprints.add(fingerprint)
     if (this.fingerprints.size <= REMEMBERED_MAX) return
-    const [oldest] = this.fingerprints
-    this.fingerprints.delete(oldest as string)
+    for (const oldest of this.fingerprints) {
+      const isOwn = this.admin.keys.some((key) => key.fingerprint === oldest)
+      if (!isOwn) return void this.fingerprints.delete(oldest)
+    }
   }
 
-  private warn(): void {
+  private warn(sharers: readonly KeySharer[]): void {
     const own = new Set(this.admin.keys.map(({ fingerprint }) => fingerprint))
-    const names = this.sharers
+    const names = sharers
       .filter(
         ({ isSameSet, source }) =>
           isSameSet || source.keys.some(({ fingerprint }) => own.has(fingerprint)),

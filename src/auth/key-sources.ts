@@ -156,6 +156,11 @@ function longEnough(key: VerificationKey, minKeyBytes: number): VerificationKey 
   return key
 }
 
+/** Whether the keys come from neither a key set nor a file, and so never change. */
+export function hasFixedKeys(auth: AuthConfig): boolean {
+  return auth.jwks.endpoint === '' && keyFiles(auth).length === 0
+}
+
 /** The files that the configured keys are read from. */
 function keyFiles(auth: AuthConfig): readonly string[] {
   const { hmacSecretKeyFile, rsaPublicKeyFile, ecdsaPublicKeyFile } = auth

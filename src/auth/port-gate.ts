@@ -66,9 +66,11 @@ export class PortGate {
     const responsible = isOutside ? verifier : tenants?.get(tenantId)
     if (responsible === undefined) return this.refuse(this.unknownTenant())
     if (typeof token !== 'string') return this.refuse(token)
-    return whenKnown(responsible.verify(token, address), (verdict) =>
-      this.conclude(identity(verdict, { field, tenantId })),
-    )
+    return whenKnown(responsible.verify(token, address), (verdict) => {
+      // The tenant may have been deleted or replaced while its token was verified.
+      if (!isOutside && tenants?.get(tenantId) !== responsible) return this.admit(credentials)
+      return this.conclude(identity(verdict, { field, tenantId }))
+    })
   }
 
   /** When a tunnel with this identity must be closed, in milliseconds since 1970. */

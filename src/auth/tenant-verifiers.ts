@@ -18,46 +18,69 @@ export class TenantVerifiers {
   /** Tenants whose tunnels may outlive their tokens. */
   readonly outliving = new Set<string>()
   private readonly factory: VerifierFactory
-  private tenants: ReadonlyMap<string, TenantConfig> = new Map()
-  /** Whether there are tenants, or were some lately. */
+  private readonly ofFile: ReadonlySet<string>
+  private readonly tenants = new Map<string, TenantConfig>()
+  /** All tenants that list a domain. Tenants that were made in a partition may have the same. */
+  private readonly claims = new Map<string, readonly string[]>()
+  /** Whether there are tenants, or were some. */
   areInUse = false
 
-  constructor(factory: VerifierFactory) {
+  constructor(factory: VerifierFactory, ofFile: readonly TenantConfig[]) {
     this.factory = factory
+    this.ofFile = new Set(ofFile.map(({ id }) => id))
+    for (const tenant of ofFile) this.set(tenant.id, tenant)
   }
 
   all(): Iterable<TenantConfig> {
     return this.tenants.values()
   }
 
-  /**
-   * Takes over a list of tenants. One that is the same object as before keeps its verifier.
-   * `hadOthers`: others were deleted, and clients may still name them.
-   */
-  replace(tenants: readonly TenantConfig[], hadOthers = false): void {
-    this.areInUse = tenants.length > 0 || hadOthers
-    const next = new Map(tenants.map((tenant) => [tenant.id, tenant]))
-    for (const [id, tenant] of this.tenants) if (next.get(id) !== tenant) this.remove(tenant)
-    for (const [id, tenant] of next) if (this.tenants.get(id) !== tenant) this.add(tenant)
-    this.tenants = next
-    this.domains.clear()
-    for (const { id, domains } of tenants) for (const domain of domains) this.addDomain(domain, id)
+  /** The tenants that list the domain. */
+  claimantsOf(domain: string): readonly string[] {
+    return this.claims.get(nameOf(domain)) ?? []
   }
 
-  private add({ id, auth }: TenantConfig): void {
+  /** Adds or replaces one tenant; undefined deletes it. */
+  set(id: string, tenant: TenantConfig | undefined): void {
+    this.areInUse = true
+    const before = this.tenants.get(id)
+    if (before !== undefined) this.remove(before)
+    if (tenant !== undefined) this.add(tenant)
+  }
+
+  private add(tenant: TenantConfig): void {
+    const { id, auth, domains } = tenant
+    this.tenants.set(id, tenant)
     this.verifiers.set(id, this.factory.open(auth))
     if (auth.disableDisconnectOnExpiry) this.outliving.add(id)
+    for (const domain of domains) this.setClaimants(domain, [...this.claimantsOf(domain), id])
   }
 
-  private remove({ id, auth }: TenantConfig): void {
+  private remove({ id, auth, domains }: TenantConfig): void {
+    this.tenants.delete(id)
     this.factory.close(auth)
     this.verifiers.delete(id)
     this.outliving.delete(id)
+    for (const domain of domains) {
+      const others = this.claimantsOf(domain).filter((other) => other !== id)
+      this.setClaimants(domain, others)
+    }
   }
 
-  /** Two tenants that were made in a partition may have the same domain: the first one keeps it. */
-  private addDomain(domain: string, id: string): void {
-    const name = domain.toLowerCase().replace(/^\./, '')
-    if (!this.domains.has(name)) this.domains.set(name, id)
+  /** Each node gives the domain to the same tenant: one of the file, else the lowest id. */
+  private setClaimants(domain: string, ids: readonly string[]): void {
+    const name = nameOf(domain)
+    const owner = ids.find((id) => this.ofFile.has(id)) ?? ids.toSorted()[0]
+    if (owner === undefined) {
+      this.claims.delete(name)
+      this.domains.delete(name)
+    } else {
+      this.claims.set(name, ids)
+      this.domains.set(name, owner)
+    }
   }
+}
+
+function nameOf(domain: string): string {
+  return domain.toLowerCase().replace(/^\./, '')
 }

@@ -12,6 +12,14 @@ const PACED = 'src/server/upstreams/paced-upstream.test.ts'
 /** Faults in the routing table, relay sessions and tunnels. */
 export const ROUTING_FAULTS: readonly Fault[] = [
   {
+    name: 'tenant-outlives-its-deletion',
+    file: 'src/server/features/tenants/tenant-records.ts',
+    search: 'if (before !== incarnation)',
+    replace: 'if (incarnation === undefined)',
+    why: 'The agents of a deleted tenant answer the clients of the next tenant with its id.',
+    tests: ['test/system/tenant-records.test.ts'],
+  },
+  {
     name: 'unreachable-nodes-routed-to',
     file: 'src/cluster/cluster-table.ts',
     search: "return node !== this.local && node.status === 'reachable'",

@@ -1,7 +1,8 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
+import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
-import { type ClusterMember, startCluster } from '../support/cluster.ts'
+import { type ClusterMember, startCluster, startMember } from '../support/cluster.ts'
 import { startServer } from '../support/piko.ts'
 import { ask, startServing } from '../support/sdk.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
@@ -58,6 +59,67 @@ test('a tenant made on one node is served by all until it is deleted', async () 
   const gone = await ask(first, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
   expect([gone.status, await gone.json()]).toEqual([401, { error: 'unknown tenant' }])
   expect(await (await ask(first)).text()).toBe('of none')
+})
+
+/** Two nodes that took their writes apart, and are one cluster from the returned call on. */
+async function startApart(): Promise<[ClusterMember, ClusterMember, () => Promise<unknown>]> {
+  const nodes = await Promise.all([startMember('n1', [SECRET]), startMember('n2', [SECRET])])
+  const join = nodes.map(({ addresses }) => formatHostPort(addresses.gossip)).join(',')
+  return [...nodes, async () => startMember('n3', [SECRET, `--cluster.join=${join}`])]
+}
+
+test('a node that never sees the deletion of a tenant ends its old tunnels', async () => {
+  const [first, second, unite] = await startApart()
+  const acme = (auth: object) => ({ body: { id: 'acme', auth } })
+  await new ApiClient(first).get('createTenant', acme({ hmac_secret_key: key.verifier }))
+  const options = { tenantId: 'acme', token: await signToken(key, {}), tunnels: 1 }
+  const failed = once(await startServing(urlOf(first), () => new Response(''), options), 'error')
+
+  await new ApiClient(second).get('createTenant', acme({ ecdsa_public_key: other.verifier }))
+  await unite()
+  expect(await failed).toMatchObject([{ message: '401: invalid token' }])
+})
+
+test('a tunnel ends when its tenant no longer permits its host, and others stay', async () => {
+  const node = await startMember('n1')
+  const put = async (hosts: string[]) => {
+    const body = { auth: { hmac_secret_key: key.verifier }, hosts }
+    await new ApiClient(node).get('putTenant', { params: { id: 'acme' }, body })
+  }
+  await put(['*.acme.com'])
+  const token = await signToken(key, { piko: { hosts: ['*.acme.com'] } })
+  const claim = async (host: string) => {
+    const options = { tenantId: 'acme', token, tunnels: 1, hosts: [host] }
+    return startServing(urlOf(node), () => new Response(host), options)
+  }
+  await claim('kept.acme.com')
+  const failed = once(await claim('lost.acme.com'), 'error')
+
+  await put(['kept.acme.com'])
+  expect(await failed).toMatchObject([{ message: '403: host not permitted: lost.acme.com' }])
+  expect(node.log.fieldsOf('upstream connected')).toHaveLength(2)
+  const kept = await ask(node, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
+  expect(await kept.text()).toBe('kept.acme.com')
+})
+
+test('two tenants with one domain block only each other', async () => {
+  const [first, second, unite] = await startApart()
+  const put = async (node: ClusterMember, id: string, domains: string[]) => {
+    const body = { auth: { hmac_secret_key: key.verifier }, domains }
+    return (await new ApiClient(node).call('putTenant', { params: { id }, body })).status
+  }
+  await put(first, 'acme', ['shop.example.com'])
+  await put(second, 'globex', ['shop.example.com'])
+  await unite()
+  const params = { id: 'globex' }
+  await expect
+    .poll(async () => (await new ApiClient(first).call('getTenant', { params })).status)
+    .toBe(200)
+
+  expect(await put(first, 'initech', ['initech.example.com'])).toBe(200)
+  expect(await put(first, 'acme', ['shop.example.com'])).toBe(409)
+  expect(await put(first, 'globex', [])).toBe(200)
+  expect(await put(first, 'acme', ['shop.example.com'])).toBe(200)
 })
 
 test('tenants of the configuration win, and mistakes are explained', async () => {

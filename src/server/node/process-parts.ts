@@ -75,16 +75,15 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   }
 
   readonly endRefusedTunnels = oncePerTurn(() => {
-    const { policies, authentication, upstream, tenants, logger } = this
+    const { policies, authentication, upstream, logger } = this
     const refused = [...upstream.tunnels.all()].filter(
       ({ routeKey, grant, tenantId }) =>
         policies.listenerRefusal(routeKey) !== undefined ||
-        (grant !== undefined && authentication.revoked.has(grant, tenantId)) ||
-        (tenantId !== '' && tenants.get(tenantId) === undefined),
+        (grant !== undefined && authentication.revoked.has(grant, tenantId)),
     )
     for (const tunnel of refused) tunnel.end()
     if (refused.length === 0) return
-    const text = 'ended tunnels of blocked endpoints, revoked tokens or deleted tenants'
+    const text = 'ended tunnels of blocked endpoints or revoked tokens'
     logger.child('upstream').info(text, { tunnels: refused.length })
   })
 

@@ -87,7 +87,8 @@ export class AccessControl {
   decide(received: EdgeRequest, client: Client): Deciding {
     const target = received.isNamedByHost ? this.options.hosts.find(received.host) : undefined
     const request = target === undefined ? received : withTarget(received, target)
-    if (this.options.gate.isOpen && !namesTenant(request.fields)) {
+    const isOfTenant = (target?.tenantId ?? '') !== '' || namesTenant(request.fields)
+    if (this.options.gate.isOpen && !isOfTenant) {
       const resolved = this.resolved(request, '')
       if (resolved === undefined) return { request, errorResponse: ERROR_RESPONSES.ambiguous }
       return this.admitted(resolved, '', client)

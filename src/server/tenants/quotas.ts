@@ -52,7 +52,7 @@ export interface TenantUsage {
 
 /** Counts the use that each tenant makes of this node, and applies the limits of tenants. */
 export class TenantQuotas {
-  private usages: ReadonlyMap<string, Usage>
+  private readonly usages: Map<string, Usage>
   private readonly exceeded: (tenantId: string, limit: TenantLimit) => void
   private readonly processCount: number
   /** Other processes of this node count towards the limits; by tenant, known here or not yet. */
@@ -102,19 +102,16 @@ export class TenantQuotas {
     return quotas
   }
 
-  /** Takes over the tenants and limits of now. What is in use stays counted. */
-  replaceTenants(tenants: readonly TenantConfig[]): void {
-    this.noteAllInUse()
-    const usages = tenants.map((tenant) => {
-      const usage = this.usages.get(tenant.id)
-      if (usage === undefined) return [tenant.id, this.unused(tenant)] as const
-      const { limits } = tenant
-      if (limits.bytesPerSecond !== usage.limits.bytesPerSecond) usage.rate = this.newRate(limits)
-      usage.limits = limits
-      return [tenant.id, usage] as const
-    })
-    this.usages = new Map(usages)
-    this.noteAllInUse()
+  /** Adds a tenant or changes its limits; undefined deletes it. What is in use stays counted. */
+  setTenant(id: string, tenant: TenantConfig | undefined): void {
+    const usage = this.usages.get(id)
+    if (usage !== undefined) this.noteIfInUse(usage)
+    if (tenant === undefined) return void this.usages.delete(id)
+    if (usage === undefined) return void this.usages.set(id, this.unused(tenant))
+    const { limits } = tenant
+    if (limits.bytesPerSecond !== usage.limits.bytesPerSecond) usage.rate = this.newRate(limits)
+    usage.limits = limits
+    this.noteIfInUse(usage)
   }
 
   private get readings(): GaugeReading {
@@ -208,11 +205,9 @@ export class TenantQuotas {
     if (this.processCount > 1 && isLimited(usage)) this.changed.add(usage.tenantId)
   }
 
-  /** Before and after the tenants or their limits change. */
-  private noteAllInUse(): void {
-    for (const usage of this.usages.values()) {
-      if (usage.connections + usage.requests > 0) this.noteChange(usage)
-    }
+  /** Before and after the limits of a tenant change. */
+  private noteIfInUse(usage: Usage): void {
+    if (usage.connections + usage.requests > 0) this.noteChange(usage)
   }
 
   private unused({ id, limits }: TenantConfig): Usage {

@@ -7,10 +7,10 @@ export class TenantDirectory {
   /** Whether tenants have endpoints of their own, or share them all. */
   readonly hasNamespaces: boolean
   private readonly ofFile: ReadonlyMap<string, TenantConfig>
-  private made: ReadonlyMap<string, TenantConfig> = new Map()
+  private readonly made = new Map<string, TenantConfig>()
 
   constructor(ofFile: readonly TenantConfig[], hasNamespaces = true) {
-    this.ofFile = byId(ofFile)
+    this.ofFile = new Map(ofFile.map((tenant) => [tenant.id, tenant]))
     this.hasNamespaces = hasNamespaces
   }
 
@@ -31,17 +31,15 @@ export class TenantDirectory {
     return this.ofFile.has(id)
   }
 
-  /** Those of the file first. */
+  /** Those of the file first, then the others by id. */
   all(): readonly TenantConfig[] {
-    return [...this.ofFile.values(), ...this.made.values()]
+    const made = [...this.made.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))
+    return [...this.ofFile.values(), ...made]
   }
 
-  /** Replaces all tenants that were made at run time. */
-  replaceMade(tenants: readonly TenantConfig[]): void {
-    this.made = byId(tenants.filter(({ id }) => !this.ofFile.has(id)))
+  /** Adds or replaces a tenant that was made at run time; undefined deletes it. */
+  setMade(id: string, tenant: TenantConfig | undefined): void {
+    if (tenant === undefined) this.made.delete(id)
+    else this.made.set(id, tenant)
   }
-}
-
-function byId(tenants: readonly TenantConfig[]): ReadonlyMap<string, TenantConfig> {
-  return new Map(tenants.map((tenant) => [tenant.id, tenant]))
 }

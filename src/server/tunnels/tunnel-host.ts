@@ -124,6 +124,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       acceptsStreams: registration.renewsToken,
       tokenExpiresAtMs: registration.expiresAtMs,
       tenantId,
+      hosts: registration.hosts,
       grant: registration.grant,
     })
     this.unregister = registry.add(routeKey, this.tunnel)

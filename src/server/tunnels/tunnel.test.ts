@@ -58,6 +58,7 @@ class TunnelPair {
       acceptsStreams: false,
       tokenExpiresAtMs: Number.POSITIVE_INFINITY,
       tenantId: '',
+      hosts: [],
       grant: undefined,
     })
   }

@@ -68,6 +68,8 @@ export interface TunnelOptions {
   readonly tokenExpiresAtMs: number
   /** '' outside of tenants. */
   readonly tenantId: string
+  /** The hosts that its listener claims. */
+  readonly hosts: readonly string[]
   /** The permissions of its token; undefined without one. */
   readonly grant: Grant | undefined
 }
@@ -101,6 +103,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   tokenExpiresAtMs: number
   /** '' outside of tenants. */
   readonly tenantId: string
+  readonly hosts: readonly string[]
   grant: Grant | undefined
   private readonly conn: MuxConnection
   private readonly handler: TunnelHandler
@@ -126,6 +129,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.movesFirst = movesFirst
     this.tokenExpiresAtMs = options.tokenExpiresAtMs
     this.tenantId = options.tenantId
+    this.hosts = options.hosts
     this.grant = options.grant
     this.handler = handler
     this.requests = requests

@@ -125,8 +125,8 @@ const putTenant = operation({
   scope: 'write',
   summary: 'Makes a tenant, or replaces all of its settings.',
   description:
-    'Tunnels stay when keys change: revoke their tokens to end them. A tenant of the ' +
-    'configuration cannot be changed.',
+    'Tunnels stay when keys change: revoke their tokens to end them. Tunnels that claim a host ' +
+    'which `hosts` no longer permits end. A tenant of the configuration cannot be changed.',
   params: { id: text('Up to 64 of `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' }) },
   body: object('TenantSettings', 'The settings of a tenant, as in `upstream.tenants`.', settings),
   response: written,

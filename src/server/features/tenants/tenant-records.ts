@@ -1,3 +1,5 @@
+import { randomUUID } from 'node:crypto'
+import { covers } from '../../../auth/host-grant.ts'
 import {
   isNamed,
   type TenantConfig,
@@ -21,26 +23,44 @@ import {
   TENANT_OPERATIONS,
 } from './tenant-operations.ts'
 
-/** A tenant that was made by the API, under its id. */
+/**
+ * A tenant that was made by the API, under its id. `incarnation` is chosen when it is made: a node
+ * that sees only the last version can tell a new tenant of that id from a change. Nodes of 0.2.0
+ * write none.
+ */
 const TENANT = defineRecordKind({
   name: 'tenant',
-  parse: shaped({ sinceMs: 'integer?', settings: 'object?' }),
+  parse: shaped({ sinceMs: 'integer?', settings: 'object?', incarnation: 'text?' }),
   budget: 100_000,
 })
+
+type TenantValue = NonNullable<ReturnType<typeof TENANT.parse>>
 
 type Outcome = Promise<TenantWrittenDocument | ApiError>
 
 /** Operators make tenants on any node; each node then serves them beside those of its file. */
 class TenantRecords {
-  readonly recordHandlers = [
-    recordHandler(
-      TENANT,
-      oncePerTurn(() => this.update()),
-    ),
-  ]
+  readonly recordHandlers = [recordHandler(TENANT, (id, record) => this.changed(id, record?.value))]
   private readonly node: NodeServices
-  /** The tenants of the records: one that did not change keeps its tenant, and that its keys. */
-  private readonly read = new WeakMap<object, TenantConfig | undefined>()
+  /** Of the tenants that were made by the API and are served. */
+  private readonly incarnations = new Map<string, string>()
+  /** Tenants that were deleted in this turn, even if their id is in use again. */
+  private readonly deleted = new Set<string>()
+
+  /** Ends the tunnels of deleted tenants, and those with claims that are no longer permitted. */
+  private readonly reviewTunnels = oncePerTurn(() => {
+    const { upstream, tenants, logger } = this.node
+    const refused = [...upstream.tunnels.all()].filter(({ tenantId, hosts }) => {
+      if (tenantId === '') return false
+      const permitted = tenants.get(tenantId)?.hosts ?? []
+      return this.deleted.has(tenantId) || hosts.some((host) => !covers(permitted, host))
+    })
+    this.deleted.clear()
+    for (const tunnel of refused) tunnel.end()
+    if (refused.length === 0) return
+    const text = 'ended tunnels of deleted tenants, or with hosts that are no longer permitted'
+    logger.child('upstream').info(text, { tunnels: refused.length })
+  })
 
   constructor(node: NodeServices) {
     this.node = node
@@ -66,11 +86,11 @@ class TenantRecords {
     if (tenants.isOfFile(id)) return ofFile(id)
     const tenant = readTenant(id, settings)
     if (typeof tenant === 'string') return new ApiError(400, tenant)
-    const others = tenants.all().filter((other) => other.id !== id)
-    for (const mistake of tenantMistakes([...others, tenant])) {
-      return new ApiError(409, typeof mistake === 'string' ? mistake : mistake.text)
-    }
-    return { id, ...(await records.put(TENANT, id, { sinceMs: Date.now(), settings })) }
+    const conflict = this.conflictOf(tenant)
+    if (conflict !== undefined) return new ApiError(409, conflict)
+    const { incarnation } = records.get(TENANT, id)?.value ?? { incarnation: randomUUID() }
+    const value = { sinceMs: Date.now(), settings, ...(incarnation && { incarnation }) }
+    return { id, ...(await records.put(TENANT, id, value)) }
   }
 
   async delete(id: string): Outcome {
@@ -80,31 +100,40 @@ class TenantRecords {
     return { id, ...(await records.delete(TENANT, id)) }
   }
 
-  private update(): void {
-    const { records, tenants, authentication, quotas, endRefusedTunnels } = this.node
-    // In the same order on each node: the first of two tenants with the same domain has it.
-    const sorted = records.list(TENANT).toSorted((a, b) => (a.key < b.key ? -1 : 1))
-    tenants.replaceMade(sorted.flatMap(({ key, value }) => this.tenantOf(key, value) ?? []))
-    authentication.replaceTenants(tenants.all(), records.knows(TENANT))
-    quotas.replaceTenants(tenants.all())
-    endRefusedTunnels()
+  /** Only conflicts of this tenant count: those of others must not block it. */
+  private conflictOf(tenant: TenantConfig): string | undefined {
+    const [mistake] = tenantMistakes([tenant])
+    if (mistake !== undefined) return typeof mistake === 'string' ? mistake : mistake.text
+    const taken = tenant.domains.find((domain) =>
+      this.node.authentication.claimantsOf(domain).some((id) => id !== tenant.id),
+    )
+    return taken && `${taken.toLowerCase()} is defined twice`
   }
 
-  private tenantOf(
-    id: string,
-    value: { settings?: TenantSettings | undefined },
-  ): TenantConfig | undefined {
-    if (this.read.has(value)) return this.read.get(value)
-    const tenant = readTenant(id, value.settings ?? {})
-    if (typeof tenant === 'string') {
-      const about = { 'tenant-id': id, reason: tenant }
-      this.node.logger
-        .child('records')
-        .warn('a tenant made on another node is not served here', about)
-    }
-    const usable = typeof tenant === 'string' ? undefined : tenant
-    this.read.set(value, usable)
-    return usable
+  private changed(id: string, value: TenantValue | undefined): void {
+    const { tenants, authentication, quotas } = this.node
+    if (tenants.isOfFile(id)) return
+    const tenant = value && this.tenantOf(id, value.settings ?? {})
+    const before = this.incarnations.get(id)
+    const incarnation = tenant && (value.incarnation ?? '')
+    if (incarnation === undefined) this.incarnations.delete(id)
+    else this.incarnations.set(id, incarnation)
+    tenants.setMade(id, tenant)
+    authentication.setTenant(id, tenant)
+    quotas.setTenant(id, tenant)
+    if (before === undefined) return
+    if (before !== incarnation) this.deleted.add(id)
+    this.reviewTunnels()
+  }
+
+  private tenantOf(id: string, settings: TenantSettings): TenantConfig | undefined {
+    const tenant = readTenant(id, settings)
+    if (typeof tenant !== 'string') return tenant
+    const about = { 'tenant-id': id, reason: tenant }
+    this.node.logger
+      .child('records')
+      .warn('a tenant made on another node is not served here', about)
+    return undefined
   }
 
   private documentOf({ id, auth, domains, hosts, limits }: TenantConfig): TenantDocument {
