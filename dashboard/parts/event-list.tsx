@@ -16,6 +16,7 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'node.unreachable': { tone: 'bad', text: 'does not respond' },
   'node.returned': { tone: 'good', text: 'is back' },
   'node.draining': { tone: 'warning', text: 'sends its agents to other nodes' },
+  'node.uninformed': { tone: 'bad', text: 'started without the records of the cluster' },
   'node.left': { tone: 'idle', text: 'was stopped' },
   'endpoint.online': { tone: 'good', text: 'is online' },
   'endpoint.offline': { tone: 'bad', text: 'has no agent' },

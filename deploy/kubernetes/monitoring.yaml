@@ -101,8 +101,17 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: Node {{ $labels.instance }} runs and takes no requests
-            description: It has not finished its start, usually because it finds no other node.
+            description: It has not finished its start, usually because it finds no other node, or its gossip port receives nothing.
             runbook_url: docs/manage/runbooks/node-not-ready.md
+  
+        - alert: PikoNodeUninformed
+          expr: piko_node_uninformed == 1
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: Node {{ $labels.instance }} serves without the records of the cluster
+            description: It reached no serving node at its start. It may admit revoked tokens and blocked endpoints.
+            runbook_url: docs/manage/runbooks/node-uninformed.md
   
         - alert: PikoClusterSplit
           expr: |

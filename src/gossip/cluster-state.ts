@@ -103,6 +103,16 @@ export class ClusterState {
     return behind
   }
 
+  /** Whether this node has the keys up to the entry's version, or has no use for them. */
+  holds(digestEntry: DigestEntry): boolean {
+    const { id, generation, liveness, heartbeat, version } = digestEntry
+    if (liveness !== 'alive' || heartbeat === 0 || id === this.self.id) return true
+    if (this.tombstones.covers(id, digestEntry)) return true
+    const peer = this.peersById.get(id)
+    if (peer === undefined || peer.generation < generation) return false
+    return peer.generation > generation || peer.status === 'left' || peer.state.version >= version
+  }
+
   /**
    * Whether the entry is of a process that this node does not know, that the sender vouches for,
    * and that is not known to have ended.

@@ -85,13 +85,13 @@ export class Server implements Reloadable<ServerConfig> {
     const gossip = await parts.gossipPort.listen(config.cluster.gossip.bindAddr)
     const advertised = config.cluster.gossip.advertiseAddr ?? advertisedAddress(gossip)
     parts.membership.start({ bound: gossip, advertised })
-    await parts.membership.join()
-    // What the others know of tenants, blocks and revocations, before anything depends on it.
     parts.records.start()
-    if (config.cluster.secret.isSet) {
-      await Promise.allSettled(parts.order.peers().map(async (id) => parts.records.catchUp(id)))
-    }
+    // Endpoints, tenants, blocks and revocations of the others, before anything depends on them.
+    await parts.membership.join()
     void parts.features.start()
+    if (parts.membership.isUninformed) {
+      parts.events.emit({ type: 'node.uninformed', subject: this.nodeId })
+    }
     // Listeners before clients, so that a request finds upstreams when it can be sent.
     const upstream = await parts.upstream.listen(config.upstream.bindAddr)
     const proxy = await parts.proxy.listen(config.proxy.bindAddr)

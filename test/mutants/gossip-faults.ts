@@ -10,6 +10,30 @@ const PEER = 'src/gossip/peer.test.ts'
 /** Faults in membership, failure detection and replication. */
 export const GOSSIP_FAULTS: readonly Fault[] = [
   {
+    name: 'starting-node-counts-as-serving',
+    file: 'src/server/peers/node-visits.ts',
+    search: "node.proxyAddress === '' || ",
+    replace: '',
+    why: 'Nodes that restart together take each other for proof and admit revoked tokens.',
+    tests: ['src/server/peers/node-visits.test.ts'],
+  },
+  {
+    name: 'records-of-a-successor-count',
+    file: 'src/server/peers/node-visits.ts',
+    search: ' && second.sender.generation === generation',
+    replace: '',
+    why: 'The empty records of a restarted node pass for those of the node that crashed.',
+    tests: ['src/server/peers/node-visits.test.ts'],
+  },
+  {
+    name: 'silence-is-not-waited-for',
+    file: 'src/server/peers/readiness.ts',
+    search: "hasRecords || findings.has('pending')",
+    replace: "findings.has('pending')",
+    why: 'A node that cannot reach its peers admits revoked tokens after a second.',
+    tests: ['src/server/peers/readiness.test.ts'],
+  },
+  {
     name: 'direct-heartbeats-only',
     file: 'src/gossip/gossiper.ts',
     search: 'for (const digestEntry of message.digestEntries) this',

@@ -81,6 +81,11 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     },
     labels: NODE,
   },
+  PikoNodeUninformed: {
+    fires: { [`piko_node_uninformed{${OF_NODE}}`]: constant(1) },
+    silent: { [`piko_node_uninformed{${OF_NODE}}`]: '1x60 0x60' },
+    labels: NODE,
+  },
   PikoClusterSplit: {
     fires: {
       [`piko_cluster_nodes{${OF_NODE}, status="active"}`]: constant(3),

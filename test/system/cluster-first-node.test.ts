@@ -117,7 +117,7 @@ test('a node that waits says for what, and is not ready', async () => {
   ])
   await log.logged('waiting for the nodes to join')
   const [said] = log.fieldsOf('waiting for the nodes to join')
-  expect(said?.['tried']).toMatch(`${silent} (no answer), nowhere.invalid (`)
+  expect(said?.['tried']).toMatch(`${silent} (connection refused), nowhere.invalid (`)
   const ready = await fetch(`http://${formatHostPort(admin)}/ready`)
   expect(ready.status).toBe(503)
 })

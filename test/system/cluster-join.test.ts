@@ -86,8 +86,9 @@ test('a node that finds no node to join does not start', async () => {
   await expect(starting).rejects.toMatchObject({
     code: 'join',
     message:
-      'cluster: none of the nodes to join answered within 200ms: 127.0.0.1:1 (no answer), ' +
-      '127.0.0.1:2 (no answer); check the addresses and the secret, or set ' +
+      'cluster: none of the nodes to join answered within 200ms: ' +
+      '127.0.0.1:1 (connection refused), 127.0.0.1:2 (connection refused); ' +
+      'check the addresses and the secret, or set ' +
       'cluster.abort_if_join_fails to false',
   })
 })
@@ -100,7 +101,7 @@ test('a node that may start alone finds the others when they come', async () => 
     '--cluster.abort-if-join-fails=false',
   ])
   const [said] = early.log.fieldsOf('failed to join the cluster; retrying')
-  expect(said).toMatchObject({ tried: `${address} (no answer)` })
+  expect(said).toMatchObject({ tried: `${address} (connection refused)` })
   const late = await startMember('late', ['--cluster.gossip.bind-addr', address])
   await Promise.all([early, late].map(async ({ log }) => log.logged('node joined')))
   expect(await answersAcross(early, late)).toEqual(['hello', 'hello'])

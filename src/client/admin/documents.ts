@@ -76,6 +76,7 @@ export interface PikoEvent {
     | 'node.unreachable'
     | 'node.returned'
     | 'node.draining'
+    | 'node.uninformed'
     | 'node.left'
     | 'endpoint.online'
     | 'endpoint.offline'

@@ -29,6 +29,7 @@ test('EVENT_PATTERNS: each type, and one group for each first word', () => {
     'node.unreachable',
     'node.returned',
     'node.draining',
+    'node.uninformed',
     'node.left',
     'node.*',
   ])

@@ -9,6 +9,7 @@ export const EVENT_TYPES = {
   'node.unreachable': 'A node does not answer the others: it crashed, or the network is cut.',
   'node.returned': 'A node that was unreachable answers again, or takes tunnels again.',
   'node.draining': 'A node was told to stop, and sends its agents to other nodes.',
+  'node.uninformed': 'A node began to serve without the records of the cluster.',
   'node.left': 'A node stopped in order.',
   'endpoint.online': 'An endpoint has an agent: requests for it are served.',
   'endpoint.offline': 'An endpoint has had no agent on any node for `events.settle`.',

@@ -53,6 +53,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       config: config.cluster,
       port: gossipPort,
       logger: logger.child('gossip'),
+      catchUp: config.cluster.secret.isSet ? async (id) => this.records.catchUp(id) : undefined,
       changed: pool && ((event) => pool.peerChanged(event)),
     })
     gossipPort.attach({

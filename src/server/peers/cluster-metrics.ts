@@ -20,6 +20,11 @@ export function measureCluster(
     'Endpoints that have an upstream on any node, as this node sees them.',
     () => status.endpointCount,
   )
+  metrics.gauge(
+    'piko_node_uninformed',
+    'Whether the node serves without the records of the cluster: 1, else 0.',
+    () => Number(membership.isUninformed),
+  )
   const counts = () => membership.core?.counts
   metrics.counterOf(
     'piko_gossip_packet_bytes_inbound_total',

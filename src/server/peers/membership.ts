@@ -12,8 +12,10 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
 import type { MembershipEvent } from '../../gossip/events.ts'
 import { Gossiper, type GossipHost } from '../../gossip/gossiper.ts'
+import { readSurvey, surveyAsk, type Survey } from '../../gossip/survey.ts'
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
+import { errorCode } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import { RELAY_VERSION } from '../relay/preamble.ts'
 import { ClusterJoin } from './cluster-join.ts'
@@ -25,6 +27,7 @@ import {
   type MembershipEventsOptions,
   type PeerEvent,
 } from './membership-events.ts'
+import { NodeVisits } from './node-visits.ts'
 import type { GossipPlace } from './own-addresses.ts'
 import type { ClusterConfig } from './settings.ts'
 import { SyncTally, runSync } from './sync-stream.ts'
@@ -34,6 +37,8 @@ export interface MembershipOptions extends MembershipEventsOptions {
   readonly config: ClusterConfig
   readonly port: Pick<GossipPort, 'send' | 'dial'>
   readonly logger: Logger
+  /** Merges the records of another node; undefined where the nodes share none. */
+  readonly catchUp?: ((nodeId: string) => Promise<void>) | undefined
   /** Hears what changed at other nodes, after the routing table. */
   readonly changed?: ((event: PeerEvent) => void) | undefined
 }
@@ -47,6 +52,8 @@ export type Announcer = Pick<
 /** How many peers have to know that this node leaves before it stops, and for how long it waits. */
 const FAREWELLS = 3
 const FAREWELL_MS = 1_000
+/** An address that does not answer a survey within this time is silent. */
+const SURVEY_MS = 5_000
 
 /** The parts that exist from `start` on, when the address of this node is known. */
 interface Started {
@@ -83,6 +90,11 @@ export class Membership implements GossipHost {
     return this.started?.gossiper
   }
 
+  /** Whether this node began without the state of the cluster, and still lacks it. */
+  get isUninformed(): boolean {
+    return this.started?.join.isUninformed === true
+  }
+
   /**
    * Begins to gossip. The port of the advertised address is that of join addresses which name none.
    */
@@ -92,9 +104,11 @@ export class Membership implements GossipHost {
     table.settle(address)
     this.rivals.settle(address)
     const gossiper = this.createGossiper(address)
+    const visits = this.createVisits(gossiper)
     const join = new ClusterJoin({
       config,
       place,
+      visit: async (visited) => visits.visit(visited),
       contact: (addresses, nowMs) => gossiper.contact(addresses, nowMs),
       idTaken: () => {
         const holder = gossiper.idHolder
@@ -110,13 +124,12 @@ export class Membership implements GossipHost {
   }
 
   /**
-   * Resolves when another node was met, or when this one begins without; rejects with a JoinError
-   * when it has to meet one and none answered within the time.
+   * Resolves when this node may serve (Readiness); rejects with a JoinError when it has to meet
+   * another one and none answered within the time.
    */
   async join(): Promise<void> {
-    const { config, table } = this.options
     const { join, gossiper } = this.running
-    if (config.join.length === 0 || [...table.nodes()].length > 1) return
+    if (this.options.config.join.length === 0) return join.cancel()
     await join.wait()
     // Nothing to do when another node was met.
     gossiper.beginAlone()
@@ -230,7 +243,7 @@ export class Membership implements GossipHost {
       default:
         this.events.apply(event, performance.now())
         this.options.changed?.(event)
-        if (event.type === 'joined') this.started?.join.met()
+        if (event.type === 'joined') this.started?.join.met(event.address)
     }
   }
 
@@ -258,6 +271,46 @@ export class Membership implements GossipHost {
       },
       performance.now(),
     )
+  }
+
+  private createVisits({ cluster }: Gossiper): NodeVisits {
+    const { table, catchUp } = this.options
+    return new NodeVisits({
+      cluster,
+      table,
+      survey: async (address) => this.survey(address),
+      catchUp:
+        catchUp &&
+        (async (nodeId) => {
+          if (this.running.join.isVisiting) await catchUp(nodeId)
+        }),
+      sleep: async (delayMs) => new Promise((resolve) => void setTimeout(resolve, delayMs).unref()),
+    })
+  }
+
+  /** Asks the node at an address over a stream who it is and what it holds. */
+  private async survey(address: string): Promise<Survey | 'refused' | 'silent'> {
+    return new Promise((resolve) => {
+      const cancel = this.options.port.dial(address, StreamKind.sync, (outcome) => {
+        if (!(outcome instanceof Socket)) {
+          return resolve(errorCode(outcome) === 'ECONNREFUSED' ? 'refused' : 'silent')
+        }
+        outcome.once('close', () => resolve('silent'))
+        return runSync(outcome, {
+          first: surveyAsk(),
+          bytesMax: DEFAULT_GOSSIP.syncBytesMax,
+          tally: this.syncs,
+          receive: (message): undefined => {
+            resolve(readSurvey(message) ?? 'silent')
+          },
+        })
+      })
+      const giveUp = (): void => {
+        cancel()
+        resolve('silent')
+      }
+      setTimeout(giveUp, SURVEY_MS).unref()
+    })
   }
 
   private runSync(socket: Socket, first?: Uint8Array): void {

@@ -31,13 +31,13 @@ export const clusterSection = section(
     joinTimeoutMs: duration({
       default: '1m',
       required: true,
-      help: 'How long a starting node waits for one of the nodes to join to answer.',
+      help: 'How long a starting node waits for the records and endpoints of the nodes to join.',
     }),
     abortIfJoinFails: flag({
       default: true,
       help:
         'Whether a node fails to start when none of the nodes to join answers, and it is not ' +
-        'among them itself. Turned off, it begins after a second without an answer.',
+        'among them itself. Turned off, it begins without them.',
     }),
     ...orFile(
       'secret',

@@ -66,6 +66,15 @@ groups:
           description: It has not finished its start, usually because it finds no other node.
           runbook_url: docs/manage/runbooks/node-not-ready.md
 
+      - alert: PikoNodeUninformed
+        expr: piko_node_uninformed == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} serves without the records of the cluster
+          description: It reached no serving node at its start. It may admit revoked tokens and blocked endpoints.
+          runbook_url: docs/manage/runbooks/node-uninformed.md
+
       - alert: PikoClusterSplit
         expr: |
           max by (job) (piko_cluster_nodes{status="active"})

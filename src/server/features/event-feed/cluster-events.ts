@@ -99,6 +99,7 @@ function subjectOf({ kind, name }: Subject): Pick<NewEvent, 'subject' | 'tenantI
 
 /** The inverse of `subjectOf`; undefined for events that are no reports of the cluster. */
 function reportOf({ type, id, subject, tenantId }: PikoEvent): Report | undefined {
+  if (type === 'node.uninformed') return undefined
   if (type.startsWith('node.')) return { kind: 'node', name: subject, type, id }
   if (!type.startsWith('endpoint.')) return undefined
   return { kind: 'endpoint', name: routeKeyOf(tenantId, subject), type, id }

@@ -1,0 +1,96 @@
+import { expect, test } from 'vitest'
+import { ClusterTable } from '../../cluster/cluster-table.ts'
+import { PROXY_ADDRESS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
+import { ClusterState } from '../../gossip/cluster-state.ts'
+import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
+import type { DigestEntry } from '../../gossip/digest.ts'
+import { ADDRESS_KEY } from '../../gossip/entry.ts'
+import { LocalNode } from '../../gossip/local-node.ts'
+import { NodeVisits } from './node-visits.ts'
+
+const ADDRESS = '10.0.0.2:8003'
+const SERVING = { [RECORDS_KEY]: 'digest 1', [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }
+
+/** This node, and the node `n2`, of which gossip has brought these keys. */
+class Scene {
+  /** What the process at the address says of itself. */
+  sender: DigestEntry = {
+    id: 'n2',
+    generation: 5,
+    life: 0,
+    heartbeat: 9,
+    liveness: 'alive',
+    version: 1,
+  }
+  others: DigestEntry[] = []
+  catchUp = async (): Promise<void> => {}
+  readonly table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  readonly cluster: ClusterState
+
+  constructor(keys: Record<string, string>) {
+    const config = { ...DEFAULT_GOSSIP, address: '10.0.0.1:8003', generation: 1, join: [] }
+    this.cluster = new ClusterState(new LocalNode('n1', config, Math.random), config, () => {})
+    this.gossip()
+    this.table.joined('n2', ADDRESS, 0)
+    for (const [key, value] of Object.entries(keys)) this.table.upserted('n2', key, value, 0)
+  }
+
+  gossip(): void {
+    const entries = [{ key: ADDRESS_KEY, value: ADDRESS, version: 1, deleted: false }]
+    const delta = { from: 0, to: 1, collected: 0, entries }
+    this.cluster.absorb({ digestEntry: this.sender, delta }, 0)
+  }
+
+  async visit(): Promise<string> {
+    return new NodeVisits({
+      cluster: this.cluster,
+      table: this.table,
+      survey: async () => ({ sender: this.sender, nodes: [this.sender, ...this.others] }),
+      catchUp: async () => this.catchUp(),
+      sleep: async () => {},
+    }).visit(ADDRESS)
+  }
+}
+
+test('NodeVisits: a node serves when it has told its proxy address', async () => {
+  expect(await new Scene(SERVING).visit()).toBe('serving')
+  expect(await new Scene({ [RECORDS_KEY]: 'digest 1' }).visit()).toBe('merged')
+})
+
+test('NodeVisits: records that a node gave before it served prove nothing', async () => {
+  const scene = new Scene({ [RECORDS_KEY]: 'digest 1' })
+  scene.catchUp = async () => scene.table.upserted('n2', PROXY_ADDRESS_KEY, '10.0.0.2:8000', 0)
+  expect(await scene.visit()).toBe('merged')
+})
+
+test('NodeVisits: a serving node that shares no records proves nothing', async () => {
+  expect(await new Scene({ [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }).visit()).toBe('merged')
+})
+
+test('NodeVisits: a younger node proves nothing to one that serves uninformed', async () => {
+  const scene = new Scene(SERVING)
+  scene.table.upserted('n1', PROXY_ADDRESS_KEY, '10.0.0.1:8000', 0)
+  expect(await scene.visit()).toBe('merged')
+})
+
+test('NodeVisits: the keys of the node, and of all that it knows, have to arrive', async () => {
+  const [behind, unaware] = [new Scene(SERVING), new Scene(SERVING)]
+  behind.sender = { ...behind.sender, version: 2 }
+  unaware.others = [{ ...unaware.sender, id: 'n3' }]
+  expect([await behind.visit(), await unaware.visit()]).toEqual(['pending', 'pending'])
+})
+
+test('NodeVisits: records that were not fetched are pending', async () => {
+  const scene = new Scene(SERVING)
+  scene.catchUp = async () => Promise.reject(new Error('timeout'))
+  expect(await scene.visit()).toBe('pending')
+})
+
+test('NodeVisits: the successor of a serving node does not speak for it', async () => {
+  const scene = new Scene(SERVING)
+  scene.catchUp = async () => {
+    scene.sender = { ...scene.sender, generation: 6 }
+    scene.gossip()
+  }
+  expect(await scene.visit()).toBe('pending')
+})

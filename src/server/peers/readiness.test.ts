@@ -1,0 +1,102 @@
+import { expect, test } from 'vitest'
+import { Readiness, type FoundAddress, type ReadinessConfig } from './readiness.ts'
+
+const OWN: FoundAddress = { address: '10.0.0.1:8003', isOwn: true }
+const OTHER: FoundAddress = { address: '10.0.0.2:8003', isOwn: false }
+const THIRD: FoundAddress = { address: '10.0.0.3:8003', isOwn: false }
+const TIMEOUT_MS = 60_000
+const WAIT = { kind: 'wait', untilMs: TIMEOUT_MS }
+
+function failure(code: string): Error {
+  return Object.assign(new Error(`getaddrinfo ${code}`), { code })
+}
+
+/** The name `a` was resolved to `found` at 100 ms. */
+function readinessOf(found: FoundAddress[], config: Partial<ReadinessConfig> = {}): Readiness {
+  const usual = { join: ['a'], joinTimeoutMs: TIMEOUT_MS, abortIfJoinFails: true, hasRecords: true }
+  const readiness = new Readiness({ ...usual, ...config }, 0)
+  readiness.found('a', found, 100)
+  return readiness
+}
+
+test('Readiness: the state of one serving node is enough', () => {
+  const readiness = readinessOf([OTHER, THIRD])
+  readiness.met(OTHER.address)
+  expect(readiness.decide(200)).toEqual(WAIT)
+  readiness.visited(OTHER.address, 'serving')
+  expect(readiness.decide(200)).toEqual({ kind: 'informed' })
+})
+
+test('Readiness: another starting node proves nothing while an address is silent', () => {
+  const readiness = readinessOf([OWN, OTHER, THIRD])
+  readiness.visited(OTHER.address, 'merged')
+  expect(readiness.open).toEqual([THIRD.address])
+  expect(readiness.decide(TIMEOUT_MS - 1)).toEqual(WAIT)
+  expect(readiness.decide(TIMEOUT_MS)).toEqual({ kind: 'uninformed' })
+})
+
+test.each(['ENOTFOUND', 'ENODATA'])('Readiness: a cold start does not wait, with %s', (code) => {
+  const readiness = readinessOf([OWN, OTHER, THIRD], { join: ['a', 'b'] })
+  readiness.visited(OTHER.address, 'merged')
+  readiness.visited(THIRD.address, 'refused')
+  expect(readiness.decide(200)).toEqual(WAIT)
+  readiness.failed('b', failure(code), 200)
+  expect(readiness.decide(200)).toEqual({ kind: 'cold' })
+})
+
+test('Readiness: serving nodes may be behind a failing resolver', () => {
+  const [shared, unshared] = [true, false].map((hasRecords) => {
+    const readiness = readinessOf([OWN], { join: ['a', 'b'], hasRecords })
+    readiness.failed('b', failure('EAI_AGAIN'), 500)
+    return readiness.decide(500)
+  })
+  expect([shared, unshared]).toEqual([WAIT, { kind: 'wait', untilMs: 1_500 }])
+})
+
+test('Readiness: a node that gossip tells of is visited, also where none was before', () => {
+  const readiness = readinessOf([OWN, OTHER])
+  readiness.visited(OTHER.address, 'refused')
+  readiness.met(OTHER.address)
+  readiness.met(THIRD.address)
+  expect(readiness.open).toEqual([OTHER.address, THIRD.address])
+})
+
+test('Readiness: a node that is not in its list has to meet another, unless it may not', () => {
+  const [must, may] = [true, false].map((abortIfJoinFails) => {
+    const readiness = readinessOf([OTHER], { abortIfJoinFails, join: ['a', 'b'] })
+    readiness.failed('b', failure('ENOTFOUND'), 100)
+    readiness.visited(OTHER.address, 'refused')
+    return [readiness.decide(200).kind, readiness.decide(TIMEOUT_MS).kind]
+  })
+  expect(must).toEqual(['wait', 'fail'])
+  expect(may).toEqual(['cold', 'cold'])
+})
+
+test('Readiness: without records silence is waited for a second, and endpoints longer', () => {
+  const readiness = readinessOf([OWN, OTHER], { hasRecords: false })
+  expect(readiness.decide(1_099)).toEqual({ kind: 'wait', untilMs: 1_100 })
+  expect(readiness.decide(1_100)).toEqual({ kind: 'unanswered' })
+  readiness.met(OTHER.address)
+  expect(readiness.decide(1_100)).toEqual(WAIT)
+})
+
+test('Readiness: without records a slow look-up is waited for, for a while', () => {
+  const readiness = readinessOf([OWN], { join: ['a', 'b'], hasRecords: false })
+  expect(readiness.decide(200)).toEqual({ kind: 'wait', untilMs: 6_000 })
+})
+
+test('Readiness: an address that leads back to this node is its own', () => {
+  const readiness = readinessOf([OTHER])
+  readiness.visited(OTHER.address, 'own')
+  readiness.visited(OTHER.address, 'silent')
+  expect([readiness.isAlone, readiness.decide(200).kind]).toEqual([true, 'cold'])
+})
+
+test('Readiness: addresses that were tried are shown with their outcomes', () => {
+  const readiness = readinessOf([OWN, OTHER], { join: ['a', 'b', 'c'] })
+  readiness.failed('b', failure('ENOTFOUND'), 20)
+  expect(readiness.tried()).toBe(
+    '10.0.0.1:8003 (this node), 10.0.0.2:8003 (no answer), b (getaddrinfo ENOTFOUND), ' +
+      'c (being looked up)',
+  )
+})
