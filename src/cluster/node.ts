@@ -88,6 +88,11 @@ export interface ClusterNode {
   readonly endpoints: ReadonlyMap<RouteKey, number>
 }
 
+/** The status for operators. A node that announced its leave and then fell silent was not lost. */
+export function reportedStatus({ status, isLeaving }: ClusterNode): NodeStatus {
+  return status === 'unreachable' && isLeaving ? 'left' : status
+}
+
 const KINDS = {
   [PROXY_ADDRESS_KEY]: 'proxy-address',
   [ADMIN_ADDRESS_KEY]: 'admin-address',

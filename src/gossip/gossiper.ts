@@ -39,6 +39,8 @@ const CONTACTS_MAX = 64
 const REFLECTING_MAX = 256
 /** Tolerates timers that fire slightly early, and rounding of fractions. */
 const EARLY_MS = 1
+/** A node that has peers receives a datagram within so many intervals. */
+const HEARING_INTERVALS = 5
 
 /**
  * The gossip protocol of one node: bytes and `nowMs` in, calls on the host out. The caller calls
@@ -69,6 +71,8 @@ export class Gossiper {
   private readonly reflecting = new Set<string>()
   private nextTick = 0
   private syncUntil = -1
+  /** When the last datagram of another node arrived. */
+  private heardAt: number
 
   constructor({ id, config, random, host }: GossiperOptions, nowMs: number) {
     checkGossipConfig(config)
@@ -76,6 +80,7 @@ export class Gossiper {
     this.random = random
     this.host = host
     this.clock = new AwakeClock(nowMs, config.intervalMs)
+    this.heardAt = this.clock.nowMs
     this.health = new LocalHealth(config.intervalMs)
     // Proofs expire before this node forgets a peer, so that a replayed packet cannot revive it.
     this.proof = new AddressProof(random, config.forgetAfterMs / 2)
@@ -101,6 +106,20 @@ export class Gossiper {
   /** The number of peers that confirmed that this node left. */
   get farewellsHeard(): number {
     return this.farewellHeardBy.size
+  }
+
+  /** Whether datagrams of other nodes arrive. It turns false before any peer is unreachable. */
+  get isHearing(): boolean {
+    const { unreachableAfterMinMs, intervalMs } = this.config
+    const toleratedMs = Math.max(unreachableAfterMinMs / 2, HEARING_INTERVALS * intervalMs)
+    return this.clock.nowMs - this.heardAt <= toleratedMs
+  }
+
+  /** The addresses at which other nodes may live: those of peers, of dead ones, and to join. */
+  otherAddresses(): string[] {
+    const peers = [...this.cluster.peers()].filter(({ status }) => status !== 'left')
+    const addresses = peers.map(({ address }) => address)
+    return [...new Set([...addresses, ...this.rejoin.deadAddresses(), ...this.sought])]
   }
 
   /** When the peer will be forgotten, on the host's clock; undefined while it is reachable. */
@@ -164,7 +183,8 @@ export class Gossiper {
     const { nowMs } = this.clock
     if (nowMs < this.nextTick - EARLY_MS) return
     const { self } = this.cluster
-    self.beat()
+    // A node that can only send must not look alive: its peers would relay to it, and wait for it.
+    if (this.isHearing) self.beat()
     self.collect(nowMs)
     this.cluster.judge(nowMs, this.health.patience)
     if (!self.isClaimed && this.claim.isDue(nowMs)) this.takeId()
@@ -213,6 +233,7 @@ export class Gossiper {
 
   private dispatch(from: string, message: Message, bytes: number): void {
     if (this.isReflection(message)) return
+    this.heardAt = this.clock.nowMs
     const isProven = this.proof.accepts(from, message.echo, this.clock.nowMs)
     // The content of an unproven packet is ignored: it may be old or forged. The answer has at most
     // the length of the packet, and carries a proof that the sender can send back.

@@ -84,7 +84,7 @@ export class Rejoin {
    * Addresses of dead nodes, without those of nodes that left and those that a reachable peer uses
    * now.
    */
-  private deadAddresses(): string[] {
+  deadAddresses(): string[] {
     const inTouch = this.addressesInTouch()
     return [...this.cluster.tombstones.values()]
       .filter(({ left, address }) => !left && address !== '' && !inTouch.has(address))

@@ -10,6 +10,14 @@ const PEER = 'src/gossip/peer.test.ts'
 /** Faults in membership, failure detection and replication. */
 export const GOSSIP_FAULTS: readonly Fault[] = [
   {
+    name: 'deaf-node-beats',
+    file: 'src/gossip/gossiper.ts',
+    search: 'if (this.isHearing) self.beat()',
+    replace: 'self.beat()',
+    why: 'A node that hears nobody stays active for its peers.',
+    tests: ['src/server/peers/membership.test.ts'],
+  },
+  {
     name: 'starting-node-counts-as-serving',
     file: 'src/server/peers/node-visits.ts',
     search: "node.proxyAddress === '' || ",

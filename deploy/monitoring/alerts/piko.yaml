@@ -63,7 +63,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.instance }} runs and takes no requests
-          description: It has not finished its start, usually because it finds no other node.
+          description: It has not finished its start, usually because it finds no other node, or its gossip port receives nothing.
           runbook_url: docs/manage/runbooks/node-not-ready.md
 
       - alert: PikoNodeUninformed

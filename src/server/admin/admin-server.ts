@@ -33,6 +33,8 @@ export interface AdminServerOptions {
   readonly isOwnHost: (host: string) => boolean
   /** Whether the port is bound to a loopback address. */
   readonly isLoopbackPort: boolean
+  /** Whether the node hears no other node although they live: then it is not ready. */
+  readonly isDeaf: () => boolean
   /** Whether /metrics needs no token. */
   readonly openMetrics: boolean
   /** The files of the dashboard; undefined where the port has none. */
@@ -85,7 +87,7 @@ export class AdminServer {
       handler: { respond: async (request) => this.respond(request) },
     })
     metrics.gauge('piko_node_ready', 'Whether the node takes requests: 1, else 0.', () =>
-      Number(this.state === 'ready'),
+      Number(this.isReady),
     )
     metrics.gauge('piko_node_draining', 'Whether the node is stopping: 1, else 0.', () =>
       Number(this.state === 'draining'),
@@ -108,6 +110,10 @@ export class AdminServer {
 
   async close(): Promise<void> {
     await this.server.close()
+  }
+
+  private get isReady(): boolean {
+    return this.state === 'ready' && !this.options.isDeaf()
   }
 
   private async respond(request: LocalRequest): Promise<Reply | undefined> {
@@ -161,7 +167,7 @@ export class AdminServer {
   private async page(request: LocalRequest, url: URL): Promise<Reply> {
     const { metrics, status } = this.options
     if (!isRead(request)) return NOT_ALLOWED
-    const isReady = this.state === 'ready'
+    const { isReady } = this
     const probe = await probeReply(request, url.pathname, { metrics, isReady })
     if (probe !== undefined) return probe
     const page = await statusPage(status, url)

@@ -56,6 +56,8 @@ export interface NodeServices {
 /** The parts that a node has once, in its primary process. */
 export interface PrimaryServices {
   readonly order: NodeOrder
+  /** Whether the node hears no other node although they live: its routing table is wrong. */
+  readonly isDeaf: () => boolean
   /** The tunnels of all workers. */
   readonly tunnels: NodeTunnels
   /** The values with which the node works, and each setting with its source. */

@@ -38,6 +38,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly rebalancer: Rebalancer
   readonly features: Features
   readonly admin: AdminServer
+  readonly isDeaf = (): boolean => this.membership.isDeaf
 
   constructor(
     config: ServerConfig,
@@ -125,6 +126,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       gate: authentication.admin,
       isOwnHost: webPages.isAdminHost,
       isLoopbackPort: isLoopback(config.admin.bindAddr.host),
+      isDeaf: this.isDeaf,
       openMetrics: config.admin.openMetrics,
       dashboard: config.admin.ui ? new StaticPages(builtPages().dashboard) : undefined,
     })

@@ -1,5 +1,5 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import type { ClusterNode } from '../../cluster/node.ts'
+import { reportedStatus, type ClusterNode } from '../../cluster/node.ts'
 import { ADDRESS_KEY } from '../../gossip/entry.ts'
 import { shownName } from '../tenants/route-key.ts'
 import type { Membership } from './membership.ts'
@@ -103,8 +103,8 @@ export class ClusterStatus {
       ['unreachable', 0],
       ['left', 0],
     ])
-    for (const { status } of this.table.nodes()) {
-      const word = wordOf(status)
+    for (const node of this.table.nodes()) {
+      const word = statusWordOf(node)
       counts.set(word, (counts.get(word) as number) + 1)
     }
     return counts
@@ -112,13 +112,13 @@ export class ClusterStatus {
 
   /** Every node as gossip knows it, sorted by id. */
   gossipNodes(): GossipNode[] {
-    return Array.from(this.table.nodes(), ({ id, gossipAddress, status }) => ({
-      id,
-      addr: gossipAddress,
-      version: this.stateOf(id)?.version ?? 0,
-      left: status === 'left',
-      unreachable: status === 'unreachable',
-      expiry: this.expiryOf(id),
+    return Array.from(this.table.nodes(), (node) => ({
+      id: node.id,
+      addr: node.gossipAddress,
+      version: this.stateOf(node.id)?.version ?? 0,
+      left: reportedStatus(node) === 'left',
+      unreachable: reportedStatus(node) === 'unreachable',
+      expiry: this.expiryOf(node.id),
     })).sort((a, b) => (a.id < b.id ? -1 : 1))
   }
 
@@ -156,12 +156,14 @@ export class ClusterStatus {
   }
 }
 
-function identityOf({ id, status, proxyAddress, adminAddress }: ClusterNode): NodeIdentity {
-  return { id, status: wordOf(status), proxy_addr: proxyAddress, admin_addr: adminAddress }
+function identityOf(node: ClusterNode): NodeIdentity {
+  const { id, proxyAddress, adminAddress } = node
+  return { id, status: statusWordOf(node), proxy_addr: proxyAddress, admin_addr: adminAddress }
 }
 
 /** The API calls a reachable node active. */
-function wordOf(status: ClusterNode['status']): StatusWord {
+export function statusWordOf(node: ClusterNode): StatusWord {
+  const status = reportedStatus(node)
   return status === 'reachable' ? 'active' : status
 }
 

@@ -10,6 +10,7 @@ import { VALUE_BYTES_MAX } from '../../gossip/config.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import type { Dialled } from '../../net/socket/socket-dialer.ts'
 import { serverConfig } from '../settings.ts'
+import { ClusterStatus } from './cluster-status.ts'
 import { Membership } from './membership.ts'
 
 /** Memberships in virtual time, on a network in memory. */
@@ -51,11 +52,15 @@ class Network {
   readonly members = new Map<string, Member>()
   /** Addresses that are cut off. */
   readonly cut = new Set<string>()
+  /** Addresses that can send and dial, but get no datagram and no connection. */
+  readonly deaf = new Set<string>()
+  /** Whether streams reach those addresses. */
+  passesStreams = false
 
   carry(from: string, to: string, bytes: Uint8Array): void {
     const copy = Uint8Array.from(bytes)
     setImmediate(() => {
-      if (this.cut.has(from) || this.cut.has(to)) return
+      if (this.cut.has(from) || this.cut.has(to) || this.deaf.has(to)) return
       this.members.get(to)?.membership.packet(from, copy)
     })
   }
@@ -63,7 +68,8 @@ class Network {
   dial(from: string, to: string, done: Dialled): () => void {
     const dial = setImmediate(() => {
       const member = this.members.get(to)
-      if (member === undefined || this.cut.has(from) || this.cut.has(to)) {
+      const isBlocked = this.deaf.has(to) && !this.passesStreams
+      if (member === undefined || isBlocked || this.cut.has(from) || this.cut.has(to)) {
         return done(new Error('no route'))
       }
       const [asking, asked] = MemorySocket.pair()
@@ -272,6 +278,48 @@ test('Membership: a node that is reachable again may be the goal of tunnels', as
   network.cut.clear()
   await vi.advanceTimersByTimeAsync(10_000)
   expect([second.statuses['n1'], second.opened]).toEqual(['reachable', 1])
+})
+
+test('Membership: a node that hears nobody is unreachable, and knows that first', async () => {
+  const { network, first, second } = await twoMembers()
+  network.deaf.add(first.address)
+  await vi.advanceTimersByTimeAsync(3_500)
+  expect([first.membership.isDeaf, first.statuses['n2']]).toEqual([true, 'reachable'])
+  await vi.advanceTimersByTimeAsync(10_000)
+  expect(second.statuses['n1']).toBe('unreachable')
+  await vi.advanceTimersByTimeAsync(120_000)
+  expect([first.membership.isDeaf, second.membership.isDeaf]).toEqual([true, false])
+  network.deaf.clear()
+  await vi.advanceTimersByTimeAsync(10_000)
+  const both = { n1: 'reachable', n2: 'reachable' }
+  expect([first.membership.isDeaf, first.statuses, second.statuses]).toEqual([false, both, both])
+})
+
+test('Membership: the last survivor is not deaf, even if it was', async () => {
+  const { network, first, second } = await twoMembers()
+  network.deaf.add(first.address)
+  await vi.advanceTimersByTimeAsync(10_000)
+  network.cut.add(second.address)
+  await vi.advanceTimersByTimeAsync(6_000)
+  expect([first.membership.isDeaf, second.membership.isDeaf]).toEqual([false, false])
+})
+
+test('Membership: where no datagram passes at all, no node gives up', async () => {
+  const { network, first, second } = await twoMembers()
+  network.passesStreams = true
+  network.deaf.add(first.address).add(second.address)
+  await vi.advanceTimersByTimeAsync(15_000)
+  expect([first.membership.isDeaf, second.membership.isDeaf]).toEqual([false, false])
+})
+
+test('Membership: a node that is killed after it announced its leave has left', async () => {
+  const { network, first, second } = await twoMembers()
+  first.membership.tellLeaving()
+  await vi.advanceTimersByTimeAsync(1_000)
+  network.cut.add(first.address)
+  await vi.advanceTimersByTimeAsync(15_000)
+  const counts = new ClusterStatus(second.table, second.membership).counts()
+  expect(Object.fromEntries(counts)).toEqual({ active: 1, unreachable: 0, left: 1 })
 })
 
 test('Membership: a node that failed to start has nothing to leave', () => {

@@ -20,6 +20,7 @@ import { formatHostPort } from '../../std/host-port.ts'
 import { RELAY_VERSION } from '../relay/preamble.ts'
 import { ClusterJoin } from './cluster-join.ts'
 import { SEAL_BYTES } from './datagram-seal.ts'
+import { Deafness } from './deafness.ts'
 import { StreamKind, type GossipPort } from './gossip-port.ts'
 import { IdRivals } from './id-rivals.ts'
 import {
@@ -70,6 +71,7 @@ export class Membership implements GossipHost {
   private readonly options: MembershipOptions
   private readonly rivals: IdRivals
   private readonly events: MembershipEvents
+  private readonly deafness = new Deafness()
   private started: Started | undefined
   private timer: NodeJS.Timeout | undefined
   private onFarewell: (() => void) | undefined
@@ -88,6 +90,11 @@ export class Membership implements GossipHost {
   /** The gossip core; undefined before `start`. */
   get core(): Gossiper | undefined {
     return this.started?.gossiper
+  }
+
+  /** Whether this node receives no datagrams although other nodes live. */
+  get isDeaf(): boolean {
+    return this.deafness.isDeaf(performance.now())
   }
 
   /** Whether this node began without the state of the cluster, and still lacks it. */
@@ -329,8 +336,28 @@ export class Membership implements GossipHost {
 
   private tick(): void {
     this.running.gossiper.tick(performance.now())
+    this.checkHearing()
     this.onFarewell?.()
     this.schedule()
+  }
+
+  private checkHearing(): void {
+    const { gossiper } = this.running
+    if (gossiper.isHearing) return this.deafness.hears()
+    for (const address of this.deafness.due(() => gossiper.otherAddresses(), performance.now())) {
+      void this.seekEvidence(address)
+    }
+  }
+
+  private async seekEvidence(address: string): Promise<void> {
+    const { nodeId, logger } = this.options
+    const survey = await this.survey(address)
+    if (typeof survey === 'string' || survey.sender.id === nodeId) return
+    if (this.running.gossiper.isHearing) return
+    const wasDeaf = this.isDeaf
+    this.deafness.answered(address, survey.sender, performance.now())
+    if (wasDeaf || !this.isDeaf) return
+    logger.warn('not ready: other nodes live, but no datagram reaches the gossip port', { address })
   }
 
   private async untilKnownBy(enough: number): Promise<void> {

@@ -8,7 +8,7 @@ const N2 = { kind: 'node', name: 'n2' } as const
 class World {
   readonly said: string[] = []
   /** How many live nodes report before this one. */
-  rank = 0
+  rank: number | undefined = 0
   nowMs = 0
   readonly changes = new ClusterChanges({
     settleMs: 10_000,
@@ -39,6 +39,23 @@ class World {
     return this.said.splice(0)
   }
 }
+
+test('ClusterChanges: a deaf node reports nothing, and that time does not count', () => {
+  const world = new World([])
+  world.is(SHOP, 'online')
+  world.is(N2, 'up')
+  world.newly()
+  world.rank = undefined
+  world.is(SHOP, 'offline')
+  world.is(N2, 'unreachable')
+  world.pass(60_000)
+  world.is(N2, 'up')
+  world.rank = 0
+  world.pass(9_500)
+  expect(world.newly()).toEqual([])
+  world.pass(500)
+  expect(world.newly()).toEqual(['endpoint.offline shop'])
+})
 
 test('ClusterChanges: an endpoint is online at once, and offline when it stays away', () => {
   const world = new World([])

@@ -52,8 +52,11 @@ interface SubjectRecord extends Subject {
 export interface ClusterChangesOptions {
   /** How long an endpoint must be without upstreams before it is reported as offline. */
   readonly settleMs: number
-  /** How many live nodes come before this one: the first one reports at once. */
-  readonly rank: () => number
+  /**
+   * How many live nodes come before this one: the first one reports at once. Undefined while this
+   * node knows that its view is wrong: that time does not count.
+   */
+  readonly rank: () => number | undefined
   /** Reports an event. `last` is the report before, if any. Returns the id of the event. */
   readonly report: (change: Subject & { type: EventType; last: string }) => string
 }
@@ -156,7 +159,8 @@ export class ClusterChanges {
     this.reportIfDue(record, nowMs, this.options.rank())
   }
 
-  private reportIfDue(record: SubjectRecord, nowMs: number, rank: number): void {
+  private reportIfDue(record: SubjectRecord, nowMs: number, rank: number | undefined): void {
+    if (rank === undefined) return void (record.sinceMs = nowMs)
     const { settleMs, report } = this.options
     const type = nextReport(record)
     assert(type !== undefined, 'a pending subject has something to report')

@@ -1,5 +1,5 @@
 import type { ClusterTable, ClusterTableWatcher } from '../../../cluster/cluster-table.ts'
-import type { ClusterNode } from '../../../cluster/node.ts'
+import { reportedStatus, type ClusterNode } from '../../../cluster/node.ts'
 import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
 import type { Caller } from '../../calls/call.ts'
 import { listHandler } from '../../calls/peer-pages.ts'
@@ -18,6 +18,7 @@ export interface ClusterEventsOptions {
   readonly bus: EventBus
   readonly calls: Caller
   readonly order: NodeOrder
+  readonly isDeaf: () => boolean
   /** How long an endpoint must be without upstreams before it is reported as offline. */
   readonly settleMs: number
 }
@@ -33,10 +34,10 @@ export class ClusterEvents implements ClusterTableWatcher {
 
   constructor(options: ClusterEventsOptions) {
     this.options = options
-    const { table, bus, order, settleMs } = options
+    const { table, bus, order, isDeaf, settleMs } = options
     this.changes = new ClusterChanges({
       settleMs,
-      rank: () => order.rank,
+      rank: () => (isDeaf() ? undefined : order.rank),
       report: ({ kind, name, type, last }) => {
         const id = last === '' ? {} : { id: eventId(type, kind, name, last) }
         return bus.emit({ type, ...subjectOf({ kind, name }), ...id }).id
@@ -85,7 +86,9 @@ export class ClusterEvents implements ClusterTableWatcher {
 }
 
 /** Undefined before the node has opened its ports. */
-function stateOf({ status, isLeaving, proxyAddress }: ClusterNode): SubjectState | undefined {
+function stateOf(node: ClusterNode): SubjectState | undefined {
+  const { isLeaving, proxyAddress } = node
+  const status = reportedStatus(node)
   if (status !== 'reachable') return status
   if (isLeaving) return 'draining'
   return proxyAddress === '' ? undefined : 'up'

@@ -17,7 +17,7 @@ import { EventView } from './event-view.ts'
  */
 export const eventFeed = definePrimaryFeature({
   operations: EVENT_OPERATIONS,
-  build: ({ config, events: bus, table, calls, tls }, { order }) => {
+  build: ({ config, events: bus, table, calls, tls }, { order, isDeaf }) => {
     const log = new EventLog(randomUUID().slice(0, 8))
     const sharing = new EventSharing({ calls, order, bus, log })
     const cluster = new ClusterEvents({
@@ -25,6 +25,7 @@ export const eventFeed = definePrimaryFeature({
       bus,
       calls,
       order,
+      isDeaf,
       settleMs: config.events.settleMs,
     })
     const certificates = new CertificateWatch(bus, () => tls.expiries())

@@ -1,6 +1,7 @@
-import type { ClusterNode, NodeStatus } from '../../../cluster/node.ts'
+import type { ClusterNode } from '../../../cluster/node.ts'
 import { VERSION } from '../../../std/version.ts'
 import { defineCall, noBody, handler } from '../../calls/call.ts'
+import { statusWordOf } from '../../peers/cluster-status.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type ClusterDocument,
@@ -68,7 +69,7 @@ class ClusterView implements ClusterSource {
     )
     return {
       id: node.id,
-      status: wordOf(node.status),
+      status: statusWordOf(node),
       proxy_addr: node.proxyAddress,
       admin_addr: node.adminAddress,
       gossip_addr: node.gossipAddress,
@@ -96,7 +97,7 @@ class ClusterView implements ClusterSource {
   /** The nodes that this one knows. */
   private sight(): Pick<NodeReport, 'sees'> {
     const { table } = this.services
-    const sees = Array.from(table.nodes(), ({ id, status }) => [id, wordOf(status)] as const)
+    const sees = Array.from(table.nodes(), (node) => [node.id, statusWordOf(node)] as const)
     return { sees: Object.fromEntries(sees) }
   }
 }
@@ -121,11 +122,6 @@ function mergeReports(reports: readonly NodeReport[]): NodeReport {
     heap_bytes: total((report) => report.heap_bytes),
     heap_limit_bytes: total((report) => report.heap_limit_bytes),
   }
-}
-
-/** The API calls a reachable node active, as the status pages do. */
-function wordOf(status: NodeStatus): NodeDocument['status'] {
-  return status === 'reachable' ? 'active' : status
 }
 
 /** The nodes that a node sees as active, in an order that can be compared. */
