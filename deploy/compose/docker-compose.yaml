@@ -2,7 +2,8 @@
 services:
   piko:
     image: piko:latest
-    command: [server]
+    command: [server, --state-dir, /var/lib/piko]
+    volumes: ["state:/var/lib/piko"]
     restart: unless-stopped
     stop_grace_period: 75s
     read_only: true
@@ -27,3 +28,6 @@ services:
 
   service:
     image: nginx:1.27
+
+volumes:
+  state:

@@ -20,7 +20,7 @@ RUN PIKO_COMMIT="${COMMIT}" npm run --silent bundle && sed -i '1s|.*|#!/usr/bin/
 # What Node needs and nothing else: no shell, no package manager.
 FROM ${NODE_IMAGE} AS root
 RUN set -eux; \
-    mkdir -p /out/usr/bin /out/etc/ssl/certs /out/tmp /out/usr/share; \
+    mkdir -p /out/usr/bin /out/etc/ssl/certs /out/tmp /out/usr/share /out/var/lib/piko; \
     cp /usr/local/bin/node /out/usr/bin/node; \
     ldd /usr/local/bin/node | awk '/=> \// { print $3 } /^[ \t]*\/.*ld-linux/ { print $1 }' \
       | sort -u | xargs -I '{}' cp --parents -L '{}' /out; \
@@ -36,7 +36,7 @@ RUN set -eux; \
     cp -r /usr/share/zoneinfo /out/usr/share/ 2>/dev/null || true; \
     printf 'root:x:0:0:root:/:/none\npiko:x:65532:65532:piko:/:/none\n' > /out/etc/passwd; \
     printf 'root:x:0:\npiko:x:65532:\n' > /out/etc/group; \
-    chmod 1777 /out/tmp
+    chmod 1777 /out/tmp /out/var/lib/piko
 
 FROM scratch
 ARG VERSION=""

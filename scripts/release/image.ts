@@ -119,6 +119,9 @@ function makeRoot(root: string, arch: Architecture): void {
     `root:x:0:0:root:/:/none\npiko:x:${UID}:${UID}:piko:/:/none\n`,
   )
   writeFileSync(join(root, 'etc/group'), `root:x:0:\npiko:x:${UID}:\n`)
+  // For state_dir. A new volume gets the mode of this folder, whichever user runs the node.
+  mkdirSync(join(root, 'var/lib/piko'))
+  chmodSync(join(root, 'var/lib/piko'), 0o1777)
 }
 
 /** The entries of the installed packages in the format of dpkg's status file. */

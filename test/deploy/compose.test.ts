@@ -11,31 +11,58 @@ interface ComposeService {
   readonly image: string
   readonly command?: readonly string[]
   readonly ports?: readonly string[]
+  readonly volumes?: readonly string[]
   readonly read_only?: boolean
   readonly cap_drop?: readonly string[]
 }
 
 const FILE = 'deploy/compose/docker-compose.yaml'
-const { services } = parse(readFileSync(FILE, 'utf8')) as {
+const { services, volumes } = parse(readFileSync(FILE, 'utf8')) as {
   services: Readonly<Record<string, ComposeService>>
+  volumes: Readonly<Record<string, unknown>>
 }
 
 /** Runs a service of the file as compose does: its name is its host name. */
-function up(name: string): void {
+function up(name: string, flags: readonly string[] = []): void {
   const { image, command = [], ports = [], ...safe } = services[name] as ComposeService
   const options = [
     ...ports.flatMap((port) => ['--publish', port]),
+    ...(safe.volumes ?? []).flatMap((volume) => ['--volume', `compose-${volume}`]),
     ...(safe.read_only === true ? ['--read-only'] : []),
     ...(safe.cap_drop ?? []).flatMap((capability) => ['--cap-drop', capability]),
   ]
   const network = ['--network', 'piko-compose', '--network-alias', name]
-  docker('run', '--detach', '--name', `compose-${name}`, ...network, ...options, image, ...command)
+  const program = [image, ...command, ...flags]
+  docker('run', '--detach', '--name', `compose-${name}`, ...network, ...options, ...program)
   onTestFinished(() => void docker('rm', '--force', `compose-${name}`))
 }
 
-test('compose: an agent carries requests to the service', async () => {
+/** Makes the network and the volumes of the file. */
+function prepare(): void {
   docker('network', 'create', 'piko-compose')
   onTestFinished(() => void docker('network', 'rm', 'piko-compose'))
+  for (const name of Object.keys(volumes)) {
+    docker('volume', 'create', `compose-${name}`)
+    onTestFinished(() => void docker('volume', 'rm', `compose-${name}`))
+  }
+}
+
+test('compose: a revocation outlives the container of the node', async () => {
+  const piko = (line: string) =>
+    JSON.parse(docker('exec', 'compose-piko', 'piko', ...line.split(' '), '--output', 'json'))
+  prepare()
+  // Without keys, only an admin port on a loopback address takes writes.
+  up('piko', ['--admin.bind-addr', '127.0.0.1:8002'])
+  await ready('compose-piko')
+  expect(piko('admin revoke --sub device')).toMatchObject({ durable: true })
+  docker('rm', '--force', 'compose-piko')
+  up('piko')
+  await ready('compose-piko')
+  expect(piko('status revocations')).toMatchObject({ revocations: [{ id: 'sub:device' }] })
+})
+
+test('compose: an agent carries requests to the service', async () => {
+  prepare()
   for (const name of Object.keys(services)) up(name)
   await ready('compose-piko')
   await ready('compose-agent')
