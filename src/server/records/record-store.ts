@@ -6,7 +6,13 @@ import type { RecordHandler, RecordKind, LiveRecord } from './record-kind.ts'
 import { type RecordStorage, RecordSaver } from './record-saver.ts'
 import { RecordSet, type NewRecord, RecordError } from './record-set.ts'
 import { type SharingOptions, RecordSharing } from './record-sharing.ts'
-import { type SharedRecord, type RecordValue, type RecordParser, parseRecord } from './record.ts'
+import {
+  type SharedRecord,
+  type RecordValue,
+  type RecordParser,
+  parseRecord,
+  replaces,
+} from './record.ts'
 
 /** How often digests are compared, ended records dropped, and failed saves looked at. */
 const TICK_MS = 250
@@ -25,6 +31,17 @@ export interface Written {
   /** Undefined when all nodes enforce it. */
   readonly missing_nodes?: readonly MissingNode[]
 }
+
+/** What became of the records of a backup. */
+export interface Restored {
+  /** The versions that were written. */
+  readonly taken: readonly SharedRecord[]
+  readonly skipped: Readonly<Record<Skip, number>>
+  readonly durable: boolean
+}
+
+/** Why a record of a backup is left out: its time is over, or what this node has is as new. */
+type Skip = 'expired' | 'unchanged' | 'changed' | 'deleted'
 
 export interface RecordStoreOptions extends SharingOptions {
   /** Whether the nodes have a `cluster.secret`; without it they share nothing. */
@@ -124,6 +141,31 @@ export class RecordStore {
     return this.write(kind, { key })
   }
 
+  /**
+   * Takes records of a backup with their versions, so that later changes and deletions stay, also
+   * those on nodes out of reach. `overwrites` writes new versions over those that this node has.
+   * Resolves when they are on the disk; other nodes fetch them. Rejects like `put`, and keeps what
+   * it has taken until then.
+   */
+  async restore(records: readonly SharedRecord[], overwrites: boolean): Promise<Restored> {
+    this.checkSharing()
+    this.tell(this.set.expire(this.nowMs))
+    const taken: SharedRecord[] = []
+    const skipped = { expired: 0, unchanged: 0, changed: 0, deleted: 0 }
+    let durable: boolean
+    try {
+      for (const record of records) {
+        const outcome = this.restoreOne(record, overwrites)
+        if (typeof outcome === 'string') skipped[outcome] += 1
+        else taken.push(outcome)
+      }
+    } finally {
+      durable = await this.changed(taken)
+    }
+    if (this.saver !== undefined && !durable) throw new RecordError('not-saved', NOT_SAVED)
+    return { taken, skipped, durable }
+  }
+
   /** Reads the storage, and writes it, so that a full or read-only disk shows at the start. */
   async load(): Promise<void> {
     const { storage, logger } = this.options
@@ -185,7 +227,8 @@ export class RecordStore {
     return this.options.isShared && this.state === 'running'
   }
 
-  private readonly parse: RecordParser = (parsed) => {
+  /** Checks a record from outside, and its value if its kind is known. */
+  readonly parse: RecordParser = (parsed) => {
     const record = parseRecord(parsed)
     const kind = record?.value && this.kinds.get(record.kind)?.kind
     return kind === undefined || kind.parse(record?.value) !== undefined ? record : undefined
@@ -206,10 +249,8 @@ export class RecordStore {
     { name: kind, budget }: RecordKind<object>,
     change: Omit<NewRecord, 'kind' | 'nodeId'>,
   ): Promise<Written> {
-    const { nodeId, isShared, joins } = this.options
-    if (!isShared && (joins || this.sharing.peers().length > 0)) {
-      throw new RecordError('needs-secret', UNSHARED)
-    }
+    const { nodeId } = this.options
+    this.checkSharing()
     if (this.set.liveCount(kind) >= budget) this.tell(this.set.expire(this.nowMs))
     const record = this.set.put({ kind, ...change, nodeId }, this.nowMs, budget)
     const [durable, { isSaved, missing }] = await Promise.all([
@@ -219,6 +260,31 @@ export class RecordStore {
     if (this.saver !== undefined && !durable && !isSaved)
       throw new RecordError('not-saved', NOT_SAVED)
     return { durable, ...(missing.length > 0 && { missing_nodes: missing }) }
+  }
+
+  private restoreOne(record: SharedRecord, overwrites: boolean): SharedRecord | Skip {
+    const { kind, key, value, expiresAtMs } = record
+    const { set, nowMs } = this
+    if (expiresAtMs !== undefined && expiresAtMs <= nowMs) return 'expired'
+    const budget = this.kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
+    const held = set.latest(kind, key)
+    if (held === undefined || replaces(record, held)) {
+      const hasRoom = set.get(kind, key, nowMs) !== undefined || set.liveCount(kind) < budget
+      if (hasRoom && set.merge([record], nowMs).length > 0) return record
+      throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
+    }
+    const isSame = JSON.stringify(held.value) === JSON.stringify(value)
+    if (isSame && held.expiresAtMs === expiresAtMs) return 'unchanged'
+    if (!overwrites) return held.value === undefined ? 'deleted' : 'changed'
+    return set.put({ kind, key, value, expiresAtMs, nodeId: this.options.nodeId }, nowMs, budget)
+  }
+
+  /** Throws where a write would stay on this node of a cluster. */
+  private checkSharing(): void {
+    const { isShared, joins } = this.options
+    if (!isShared && (joins || this.sharing.peers().length > 0)) {
+      throw new RecordError('needs-secret', UNSHARED)
+    }
   }
 
   /** Resolves with whether the records, and all before them, are on the disk. */
