@@ -5,6 +5,7 @@ import {
   agentTcpCommand,
   agentTlsCommand,
 } from './commands/agent-commands.ts'
+import { BACKUP_COMMANDS } from './commands/backup-commands.ts'
 import { benchHttpCommand } from './commands/bench-command.ts'
 import { completionCommand } from './commands/completion-command.ts'
 import { CONFIG_COMMANDS } from './commands/config-commands.ts'
@@ -34,6 +35,7 @@ export const COMMANDS: readonly Command[] = [
   eventsCommand,
   ...STATUS_COMMANDS,
   ...ADMIN_COMMANDS,
+  ...BACKUP_COMMANDS,
   ...KEY_COMMANDS,
   ...TOKEN_COMMANDS,
   healthCommand,

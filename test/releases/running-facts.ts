@@ -106,6 +106,7 @@ async function observeCluster(observer: Observer, service: string): Promise<void
   const result = await observer.start('bench http', `${load} ${urls}`).ended()
   observer.facts.push(...valueFacts(JSON.parse(result), 'json bench http $'))
   for (const line of ADMIN_COMMANDS) await observer.json(line, `--server.url ${admin}`)
+  await observeBackup(observer, admin)
 
   await agent.ended('SIGTERM')
   await node.ended('SIGTERM')
@@ -131,6 +132,13 @@ async function observeLocalCommands(observer: Observer, { folder }: Build): Prom
   for (const line of ['--version', '--help']) await observer.command(line)
 }
 
+async function observeBackup(observer: Observer, admin: string): Promise<void> {
+  const file = join(observer.build.folder, 'passphrase')
+  writeFileSync(file, KEY)
+  const rest = `${file}.backup --passphrase-file ${file} --server.url ${admin}`
+  for (const line of ['admin export', 'admin import']) await observer.json(line, rest)
+}
+
 function urlOf(port: unknown): string {
   return `http://127.0.0.1:${Number(port)}`
 }
@@ -141,7 +149,7 @@ function urlOf(port: unknown): string {
  */
 class Observer {
   readonly facts: string[] = []
-  private readonly build: Build
+  readonly build: Build
   private readonly ending = new AbortController()
 
   constructor(build: Build) {

@@ -149,6 +149,9 @@ test('every operation responds as the document says, from any node', async () =>
   expect(await api.get('listTenants')).toMatchObject({ tenants: [{ id: 'acme' }] })
   expect(await api.get('deleteTenant', tenant)).toEqual({ id: 'acme', durable: false })
 
+  const { records } = await api.get<{ records: object[] }>('exportRecords', { body: {} })
+  expect(await api.get('importRecords', { body: { records } })).toMatchObject({ restored: 0 })
+
   await api.get('getOpenApi')
   expect([...api.called].sort()).toEqual(OPERATION_IDS.toSorted())
 })

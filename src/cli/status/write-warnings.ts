@@ -1,7 +1,13 @@
-import type { Written } from '../../server/records/record-store.ts'
+import type { MissingNode } from '../../server/calls/gather.ts'
+
+/** The response to a change; only writes of shared records have these members. */
+interface Outcome {
+  readonly durable?: boolean
+  readonly missing_nodes?: readonly MissingNode[] | undefined
+}
 
 /** The lines for standard error when a write may be lost, or is not in force on every node. */
-export function* writeWarnings({ durable, missing_nodes: missing = [] }: Partial<Written>) {
+export function* writeWarnings({ durable, missing_nodes: missing = [] }: Outcome) {
   if (durable === false) {
     yield (
       'piko: warning: the node has not saved this change to a disk, so a stop of all nodes ' +

@@ -1,6 +1,7 @@
 import { openApiDocument } from '../admin/api/open-api.ts'
 import { operation, type DescribedOperation, type BoundOperation } from '../admin/api/operation.ts'
 import { table } from '../admin/api/schema.ts'
+import { backup } from '../features/backup/backup.ts'
 import { blocks } from '../features/blocks/blocks.ts'
 import { eventFeed } from '../features/event-feed/event-feed.ts'
 import type { Feature, FeatureParts, NodeServices, PrimaryServices } from '../features/feature.ts'
@@ -40,6 +41,7 @@ const FEATURES: readonly Feature[] = [
   shares,
   tenantRecords,
   revocations,
+  backup,
 ]
 
 const getOpenApi = operation({

@@ -1,0 +1,170 @@
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { path } from '../../config/schema/file-fields.ts'
+import { flag } from '../../config/schema/number-fields.ts'
+import { section } from '../../config/schema/section.ts'
+import type {
+  ExportedDocument,
+  ImportedDocument,
+} from '../../server/features/backup/backup-operations.ts'
+import { describeError, errorCode } from '../../std/errors.ts'
+import { openBackup, sealBackup } from '../backup/sealed-backup.ts'
+import { type Command, type CommandContext, defineCommand } from '../command.ts'
+import { ExitCode } from '../exit-code.ts'
+import { callApi } from '../status/admin-client.ts'
+import { type ApiConfig, apiConfig } from '../status/settings.ts'
+import { renderResult } from '../status/status-output.ts'
+import { writeWarnings } from '../status/write-warnings.ts'
+import { UsageError } from '../usage.ts'
+
+const PASSPHRASE_VARIABLE = 'PIKO_BACKUP_PASSPHRASE'
+const PASSPHRASE_CHARACTERS_MIN = 12
+/** Below the limit of the API for a body, 512 KiB. */
+const BATCH_BYTES_MAX = 500 * 1024
+/** A node serves no traffic while it takes a batch. */
+const BATCH_RECORDS_MAX = 1_000
+
+/** No flag takes the passphrase itself: other users of the host can read a command line. */
+const passphraseFile = path({
+  help: `File that holds the passphrase; without it, the variable ${PASSPHRASE_VARIABLE}.`,
+})
+
+const exportCommand = defineCommand({
+  words: ['admin', 'export'],
+  arguments: '<file>',
+  summary: 'Make a backup of tenants, revocations and other shared records',
+  description:
+    'Writes the records that are in force to a new file, which only you can read, and seals it ' +
+    'with a passphrase. It needs a token that may write, since records contain keys.',
+  examples: ['piko admin export piko.backup --passphrase-file passphrase.txt'],
+  root: apiConfig,
+  own: section({ passphraseFile }),
+  async run({ config, own, positionals: [file = ''], context }) {
+    const passphrase = readPassphrase(own.passphraseFile, context)
+    if (passphrase.length < PASSPHRASE_CHARACTERS_MIN) {
+      throw new UsageError(`the passphrase needs at least ${PASSPHRASE_CHARACTERS_MIN} characters`)
+    }
+    if (existsSync(file)) throw new UsageError(`${file} exists, and is not replaced`)
+    const records = await exportRecords(config)
+    writeWhole(file, await sealBackup(records, passphrase))
+    context.print(renderResult({ file, records: records.length }, config.output))
+    return ExitCode.ok
+  },
+})
+
+const importCommand = defineCommand({
+  words: ['admin', 'import'],
+  arguments: '<file>',
+  summary: 'Restore a backup of the shared records',
+  description:
+    'Checks the whole file, then adds its records to the cluster. A record that was changed ' +
+    'since the backup, or deleted within the last 30 days, stays so. Nothing is deleted, and an ' +
+    'import can be repeated.',
+  examples: ['piko admin import piko.backup --passphrase-file passphrase.txt'],
+  root: apiConfig,
+  own: section({
+    passphraseFile,
+    overwrite: flag({ help: 'Also restore the records that were changed or deleted since.' }),
+  }),
+  async run({ config, own, positionals: [file = ''], context }) {
+    const records = await readBackup(file, readPassphrase(own.passphraseFile, context))
+    const results = await importRecords(config, records, own.overwrite)
+    const { unknown_kinds: kinds, ...total } = totalOf(results)
+    context.print(renderResult(total, config.output))
+    if (total.changed_since + total.deleted_since > 0) {
+      context.warn(
+        'piko: warning: records that were changed or deleted since the backup stay so; ' +
+          '--overwrite restores them\n',
+      )
+    }
+    for (const kind of kinds) {
+      context.warn(`piko: warning: the node keeps records of kind ${kind}, but does not know it\n`)
+    }
+    for (const warning of writeWarnings(total)) context.warn(warning)
+    return ExitCode.ok
+  },
+})
+
+function readPassphrase(file: string, { env }: CommandContext): string {
+  const text = file === '' ? (env[PASSPHRASE_VARIABLE] ?? '') : readFileSync(file, 'utf8')
+  const passphrase = text.replace(/[\r\n]+$/, '')
+  if (passphrase !== '') return passphrase
+  throw new UsageError(`give a passphrase with --passphrase-file or ${PASSPHRASE_VARIABLE}`)
+}
+
+async function exportRecords(config: ApiConfig): Promise<object[]> {
+  const call = { what: 'export the records', method: 'POST', path: 'records/export' } as const
+  const pages: ExportedDocument[] = []
+  do {
+    const body = { cursor: pages.at(-1)?.next }
+    pages.push((await callApi(config, { ...call, body })) as ExportedDocument)
+  } while (pages.at(-1)?.next !== undefined)
+  return pages.flatMap(({ records }) => records)
+}
+
+/** Leaves no part of a file that could be taken for a backup. */
+function writeWhole(file: string, content: Buffer): void {
+  try {
+    writeFileSync(file, content, { flag: 'wx', mode: 0o600, flush: true })
+  } catch (error) {
+    if (errorCode(error) !== 'EEXIST') rmSync(file, { force: true })
+    throw error
+  }
+}
+
+async function readBackup(file: string, passphrase: string): Promise<object[]> {
+  try {
+    return await openBackup(readFileSync(file), passphrase)
+  } catch (error) {
+    // oxlint-disable-next-line preserve-caught-error -- the text contains that of the cause
+    throw new Error(`failed to import ${file}: ${describeError(error)}; nothing was changed`)
+  }
+}
+
+async function importRecords(config: ApiConfig, records: readonly object[], overwrite: boolean) {
+  const results: ImportedDocument[] = []
+  let count = 0
+  for (const batch of batchesOf(records)) {
+    const what = `import the records (${count} of ${records.length} are done)`
+    const body = { records: batch, overwrite }
+    const call = { what, method: 'POST', path: 'records/import', body } as const
+    results.push((await callApi(config, call)) as ImportedDocument)
+    count += batch.length
+  }
+  return results
+}
+
+/** At least one batch, so that the node responds to an empty backup, too. */
+function* batchesOf(records: readonly object[]): Generator<object[]> {
+  let batch: object[] = []
+  let byteLength = 0
+  for (const record of records) {
+    const more = Buffer.byteLength(JSON.stringify(record)) + 1
+    if (batch.length === BATCH_RECORDS_MAX || byteLength + more > BATCH_BYTES_MAX) {
+      yield batch
+      batch = []
+      byteLength = 0
+    }
+    batch.push(record)
+    byteLength += more
+  }
+  yield batch
+}
+
+function totalOf(results: readonly ImportedDocument[]): ImportedDocument {
+  const sum = (count: (result: ImportedDocument) => number) =>
+    results.reduce((total, result) => total + count(result), 0)
+  const nodes = results.flatMap(({ missing_nodes: some = [] }) => some)
+  const missing = [...new Map(nodes.map((node) => [node.id, node])).values()]
+  return {
+    restored: sum((result) => result.restored),
+    unchanged: sum((result) => result.unchanged),
+    changed_since: sum((result) => result.changed_since),
+    deleted_since: sum((result) => result.deleted_since),
+    expired: sum((result) => result.expired),
+    unknown_kinds: [...new Set(results.flatMap((result) => result.unknown_kinds))],
+    durable: results.every((result) => result.durable),
+    ...(missing.length > 0 && { missing_nodes: missing }),
+  }
+}
+
+export const BACKUP_COMMANDS: readonly Command[] = [exportCommand, importCommand]

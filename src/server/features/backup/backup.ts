@@ -1,0 +1,107 @@
+import { shaped } from '../../../std/shape.ts'
+import { ApiError } from '../../admin/api/operation.ts'
+import { defineCall, handler } from '../../calls/call.ts'
+import { gather } from '../../calls/gather.ts'
+import { RECORD_BYTES_MAX } from '../../records/record-set.ts'
+import { idOf, type SharedRecord } from '../../records/record.ts'
+import { definePrimaryFeature, type NodeServices } from '../feature.ts'
+import {
+  BACKUP_OPERATIONS,
+  type ExportedDocument,
+  type ImportedDocument,
+} from './backup-operations.ts'
+
+const PAGE_BYTES = 1024 * 1024
+/** A node that takes 1,000 tenants reads the settings of each. */
+const RESTORE_TIMEOUT_MS = 10_000
+
+/** Gives a node the records that an import has written. */
+const RESTORE = defineCall<{ readonly records: readonly unknown[] }, void>({
+  name: 'backup.restore',
+  parse: shaped({ records: 'list' }),
+  needsSecret: true,
+  merge: 'primary',
+})
+
+/** Reads and writes the records of all kinds in parts; the caller keeps and seals the backup. */
+class Backup {
+  readonly handlers = [
+    handler(RESTORE, async ({ records: sent }) => {
+      const records = this.read(sent)
+      if (records instanceof ApiError) throw new Error(records.error)
+      await this.node.records.restore(records, false)
+    }),
+  ]
+  private readonly node: NodeServices
+
+  constructor(node: NodeServices) {
+    this.node = node
+  }
+
+  /** In the order of their ids, so that writes between two pages make no other record slip. */
+  exportPage(after = ''): ExportedDocument {
+    const nowMs = Date.now()
+    const rest = this.node.records
+      .all()
+      .filter(({ value, expiresAtMs = Infinity }) => value !== undefined && expiresAtMs > nowMs)
+      .map((record) => ({ id: idOf(record), record }))
+      .filter(({ id }) => id > after)
+      .sort((a, b) => (a.id < b.id ? -1 : 1))
+    const records: ExportedDocument['records'][number][] = []
+    let byteLength = 0
+    for (const { id, record } of rest) {
+      records.push({ ...record })
+      byteLength += Buffer.byteLength(JSON.stringify(record))
+      if (byteLength >= PAGE_BYTES) return { records, next: id }
+    }
+    return { records }
+  }
+
+  async importBatch(
+    sent: readonly unknown[],
+    overwrites: boolean,
+  ): Promise<ImportedDocument | ApiError> {
+    const { records: store, calls, table, nodeId } = this.node
+    // All later writes count on from the highest counter: a file must not use the counters up.
+    const records = this.read(sent, Date.now())
+    if (records instanceof ApiError) return records
+    const { taken, skipped, durable } = await store.restore(records, overwrites)
+    const others = [...table.nodes()].filter(({ id, status }) => id !== nodeId && status !== 'left')
+    const ids = taken.length === 0 ? [] : others.map(({ id }) => id)
+    const { missing } = await gather(
+      { call: async (id, call, body) => calls.call(id, call, body, RESTORE_TIMEOUT_MS) },
+      ids,
+      RESTORE,
+      { records: taken },
+    )
+    const known = new Set(store.readings().kinds.map(({ kind }) => kind))
+    return {
+      restored: taken.length,
+      unchanged: skipped.unchanged,
+      changed_since: skipped.changed,
+      deleted_since: skipped.deleted,
+      expired: skipped.expired,
+      unknown_kinds: [...new Set(records.map(({ kind }) => kind))].filter((one) => !known.has(one)),
+      durable,
+      ...(missing.length > 0 && { missing_nodes: missing }),
+    }
+  }
+
+  private read(sent: readonly unknown[], counterMax = Infinity): SharedRecord[] | ApiError {
+    const records: SharedRecord[] = []
+    for (const [index, item] of sent.entries()) {
+      const record = this.node.records.parse(item)
+      if (record?.value === undefined) return new ApiError(400, `records[${index}] is malformed`)
+      if (Buffer.byteLength(JSON.stringify(record.value)) > RECORD_BYTES_MAX) {
+        return new ApiError(413, `records[${index}] has more than ${RECORD_BYTES_MAX} bytes`)
+      }
+      records.push({ ...record, counter: Math.min(record.counter, counterMax) })
+    }
+    return records
+  }
+}
+
+export const backup = definePrimaryFeature({
+  operations: BACKUP_OPERATIONS,
+  build: (node) => new Backup(node),
+})

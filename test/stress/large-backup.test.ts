@@ -1,0 +1,32 @@
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { openBackup, sealBackup } from '../../src/cli/backup/sealed-backup.ts'
+import { run } from '../../src/cli/run.ts'
+import { startNodeProcess } from '../support/cluster.ts'
+import { stateFolder } from '../support/state-folder.ts'
+
+const PASSPHRASE = 'correct horse battery staple'
+
+test('100,000 records are imported, and exported again', async () => {
+  const records = Array.from({ length: 100_000 }, (_, index) => {
+    const key = `jti:${1e6 + index}`
+    return { kind: 'revocation', key, counter: 1, nodeId: 'n0', value: { sinceMs: 1 } }
+  })
+  const folder = stateFolder()
+  const [before, after] = [join(folder, 'before'), join(folder, 'after')]
+  writeFileSync(before, await sealBackup(records, PASSPHRASE))
+  const { admin } = await startNodeProcess('n1', ['--state-dir', stateFolder()])
+  const piko = async (...words: readonly string[]) => {
+    let stderr = ''
+    const code = await run(['admin', ...words, `--server.url=http://127.0.0.1:${admin.port}`], {
+      env: { PIKO_BACKUP_PASSPHRASE: PASSPHRASE },
+      print: () => {},
+      warn: (text) => void (stderr += text),
+    })
+    expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
+  }
+  await piko('import', before)
+  await piko('export', after)
+  expect(await openBackup(readFileSync(after), PASSPHRASE)).toEqual(records)
+})
