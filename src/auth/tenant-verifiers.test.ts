@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { loadText } from '../config/read/load-config.ts'
+import { loadValue } from '../config/read/load-config.ts'
 import type { JwtVerifier } from './jwt-verifier.ts'
 import { tenantSection } from './settings.ts'
 import { TenantVerifiers } from './tenant-verifiers.ts'
@@ -8,7 +8,7 @@ const FACTORY = { open: () => ({}) as JwtVerifier, close: () => {} }
 
 function tenantOf(id: string, domain: string) {
   const auth = { hmac_secret_key: 'secret' }
-  return loadText(tenantSection, JSON.stringify({ id, auth, domains: [domain] }))
+  return loadValue(tenantSection, { id, auth, domains: [domain] })
 }
 
 test.each([

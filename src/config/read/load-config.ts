@@ -11,7 +11,7 @@ import { type ConfigOf, type Section, section } from '../schema/section.ts'
 import { namedFiles, type ValueSources } from '../schema/settled-values.ts'
 import { SourceFile } from '../diagnostics/source-file.ts'
 import { text } from '../schema/text-fields.ts'
-import type { YamlNode } from './yaml-tree.ts'
+import { treeOf, type YamlNode } from './yaml-tree.ts'
 
 /** The flags that every command has. */
 export const configFlags = section({
@@ -57,13 +57,12 @@ export function loadConfig<Root extends Section>(
   return accepted(settled.config, [...problems, ...stray, ...settled.problems])
 }
 
-/** Reads settings that are in no file, in YAML or JSON. Throws a ConfigError. */
-export function loadText<Root extends Section>(root: Root, yaml: string): ConfigOf<Root> {
-  const { source, node, problems } = readContent(root, { file: '', yaml })
-  const diagnostics = new Diagnostics(source)
+/** Reads settings that are in no file: a value of JSON. Throws a ConfigError. */
+export function loadValue<Root extends Section>(root: Root, value: unknown): ConfigOf<Root> {
+  const diagnostics = new Diagnostics(undefined)
   const resolver = new Resolver(root, { flags: new Map() }, diagnostics)
-  const config = resolver.resolve(node) as ConfigOf<Root>
-  return accepted(config, [...problems, ...diagnostics.list])
+  const config = resolver.resolve(treeOf(value)) as ConfigOf<Root>
+  return accepted(config, diagnostics.list)
 }
 
 /** Reads the arguments of a command without a configuration file. Throws a ConfigError. */

@@ -51,6 +51,19 @@ export interface YamlDiagnostic {
   readonly range?: Range
 }
 
+/** The tree of a value of JSON, which has no place in a file. */
+export function treeOf(value: unknown): YamlNode {
+  const key = { start: 0, end: 0 }
+  if (value === null || value === undefined) return { kind: 'null', start: 0, end: 0 }
+  if (Array.isArray(value)) return { kind: 'list', items: value.map(treeOf), start: 0, end: 0 }
+  if (typeof value !== 'object') {
+    const text = typeof value === 'string' ? value : JSON.stringify(value)
+    return { kind: 'text', text, start: 0, end: 0 }
+  }
+  const entries = Object.entries(value).map(([name, item]) => ({ name, key, value: treeOf(item) }))
+  return { kind: 'map', entries, start: 0, end: 0 }
+}
+
 /** The most values that aliases may add. Real files stay far below; an alias bomb exceeds it. */
 const ALIASED_MAX = 20_000
 const TAGS = new Set(['str', 'int', 'float', 'bool', 'null', 'map', 'seq'])

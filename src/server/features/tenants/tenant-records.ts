@@ -7,7 +7,7 @@ import {
   tenantSection,
 } from '../../../auth/settings.ts'
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
-import { loadText } from '../../../config/read/load-config.ts'
+import { loadValue } from '../../../config/read/load-config.ts'
 import { oncePerTurn } from '../../../net/loop/once-per-turn.ts'
 import { shaped } from '../../../std/shape.ts'
 import { unknownTenant } from '../../admin/api/members.ts'
@@ -171,7 +171,7 @@ export const tenantRecords = defineFeature({
 /** The tenant, or what is wrong with its settings: they are read like those of the file. */
 function readTenant(id: string, settings: TenantSettings): TenantConfig | string {
   try {
-    return loadText(tenantSection, JSON.stringify({ ...settings, id }))
+    return loadValue(tenantSection, { ...settings, id })
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     return error.problems.map(({ text }) => text).join('; ')
