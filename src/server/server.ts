@@ -88,6 +88,7 @@ export class Server implements Reloadable<ServerConfig> {
     parts.records.start()
     // Endpoints, tenants, blocks and revocations of the others, before anything depends on them.
     await parts.membership.join()
+    await parts.features.restore()
     void parts.features.start()
     if (parts.membership.isUninformed) {
       parts.events.emit({ type: 'node.uninformed', subject: this.nodeId })

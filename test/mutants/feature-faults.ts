@@ -18,4 +18,12 @@ export const FEATURE_FAULTS: readonly Fault[] = [
     why: 'One event that a receiver refuses delays the events of all subjects.',
     tests: ['src/server/features/webhooks/webhook-queue.test.ts'],
   },
+  {
+    name: 'restarted-peer-not-read',
+    file: 'src/server/calls/peer-meetings.ts',
+    search: ' || startedMs !== this.order.startedMs(id)',
+    replace: '',
+    why: 'Events that only the disk of a restarted node has never reach the node that sends.',
+    tests: ['src/server/calls/peer-meetings.test.ts'],
+  },
 ]

@@ -174,6 +174,47 @@ test('the node that sends is killed with a full queue, and nothing is missing', 
   expect(new Set(receiver.events.map(({ id }) => id)).size).toBe(101)
 })
 
+test('a restart with state_dir keeps waiting events, and repeats no online', async () => {
+  const receiver = await TestReceiver.start()
+  const folder = mkdtempSync(join(tmpdir(), 'piko-webhook-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const yaml = receiver.yaml(['endpoint.online'], 'events: { settle: 1h }')
+  const start = async (endpointId: string) => {
+    const node = await startServer([`--state-dir=${folder}`], yaml)
+    for (const id of new Set(['shop', endpointId])) {
+      await startAgentOf(node.addresses.upstream, SERVICE, { endpointIds: [id] })
+    }
+    return node
+  }
+  receiver.isUp = false
+  const first = await start('shop')
+  await eventually(async () => expect(await waitingEvents(first.addresses.admin)).toBe(1), 10_000)
+  await first.stop()
+  receiver.isUp = true
+  const second = await start('wiki')
+  await receiver.event(({ subject }) => subject === 'wiki')
+  await eventually(async () => expect(await waitingEvents(second.addresses.admin)).toBe(0), 10_000)
+  expect(receiver.summary.toSorted()).toEqual(['endpoint.online shop', 'endpoint.online wiki'])
+})
+
+test('a node that started alone catches up with a node that it meets later', async () => {
+  const receiver = await TestReceiver.start()
+  receiver.isUp = false
+  const yaml = receiver.yaml(['endpoint.online'])
+  const [alone, holder] = [await startMember('n1', [], yaml), await startMember('n2', [], yaml)]
+  await startAgent(holder.addresses.upstream, SERVICE)
+  await eventually(async () => expect(await waitingEvents(holder.addresses.admin)).toBe(1), 10_000)
+  const query = { types: 'endpoint.online' }
+  const { events } = await new ApiClient(holder).get('listEvents', { query })
+  const addresses = [alone, holder].map((node) => formatHostPort(node.addresses.gossip))
+  await startMember('n3', [`--cluster.join=${addresses.join(',')}`], yaml)
+  await eventually(async () => {
+    const listed = await new ApiClient(alone).get('listEvents', { query })
+    expect(listed.events).toEqual(events)
+    expect(await waitingEvents(alone.addresses.admin)).toBe(1)
+  }, 20_000)
+})
+
 test('two webhooks at one host are one series of each metric', async () => {
   const { port, secret } = await TestReceiver.start()
   const webhooks = ['a', 'b'].map((path) => ({ url: `http://127.0.0.1:${port}/${path}`, secret }))

@@ -34,6 +34,11 @@ export class NodeOrder {
     return others.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
   }
 
+  /** Tells the processes of one node id apart. */
+  startedMs(nodeId: string): number | undefined {
+    return this.sources.startOf(nodeId)
+  }
+
   /** Whether a node that was not reached may come back. */
   mayReturn(nodeId: string): boolean {
     return [...this.sources.nodes()].some(({ id, status }) => id === nodeId && status !== 'left')

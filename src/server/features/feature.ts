@@ -86,6 +86,11 @@ export interface FeatureParts {
   tunnelOpened?(tenantId: string, endpointId: string): () => void
   /** Before any port opens; an error ends the start. Primary process only. */
   load?(): Promise<void>
+  /**
+   * The node has joined the cluster: fetches what other nodes hold for it. The node waits for this
+   * before it is ready, 5 s at most. Must not reject. Primary process only.
+   */
+  restore?(): Promise<void>
   /** The node has joined the cluster, and does not wait for this. Primary process only. */
   start?(): Promise<void>
   reload?(config: ServerConfig): void

@@ -44,6 +44,8 @@ const FEATURES: readonly Feature[] = [
   backup,
 ]
 
+const RESTORE_MS = 5_000
+
 const getOpenApi = operation({
   id: 'getOpenApi',
   method: 'GET',
@@ -90,6 +92,14 @@ export class Features {
 
   async load(): Promise<void> {
     for (const feature of this.all) await feature.load?.()
+  }
+
+  /** What is not done in time goes on while the node serves. */
+  async restore(): Promise<void> {
+    let timer: NodeJS.Timeout | undefined
+    const late = new Promise((resolve) => (timer = setTimeout(resolve, RESTORE_MS)))
+    await Promise.race([late, Promise.all(this.all.map(async (feature) => feature.restore?.()))])
+    clearTimeout(timer)
   }
 
   async start(): Promise<void> {

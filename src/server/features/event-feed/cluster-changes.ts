@@ -57,6 +57,8 @@ export interface ClusterChangesOptions {
    * node knows that its view is wrong: that time does not count.
    */
   readonly rank: () => number | undefined
+  /** Whether a node was met whose reports are not known yet: its endpoints may be no news. */
+  readonly isBehind?: () => boolean
   /** Reports an event. `last` is the report before, if any. Returns the id of the event. */
   readonly report: (change: Subject & { type: EventType; last: string }) => string
 }
@@ -97,15 +99,21 @@ export class ClusterChanges {
    */
   begin(known: Iterable<Report> | undefined, nowMs: number): void {
     assert(!this.hasBegun, 'reports begin once')
+    this.learn(known ?? [], nowMs)
     this.hasBegun = true
-    for (const report of known ?? []) {
-      // What came from the other nodes meanwhile is newer.
-      if (this.subjects.get(keyOf(report))?.last === undefined) this.heard(report, nowMs)
-    }
     for (const record of this.subjects.values()) {
       const type = nextReport(record)
       if (known === undefined && type !== undefined) record.last = { type, id: '' }
       this.review(record, nowMs)
+    }
+  }
+
+  /** Takes over reports that this node has missed, also in place of those with `staleIds`. */
+  learn(known: Iterable<Report>, nowMs: number, staleIds?: ReadonlySet<string>): void {
+    for (const report of known) {
+      // What came from the other nodes meanwhile is newer.
+      const last = this.subjects.get(keyOf(report))?.last
+      if (last === undefined || staleIds?.has(last.id) === true) this.heard(report, nowMs)
     }
   }
 
@@ -166,6 +174,7 @@ export class ClusterChanges {
     assert(type !== undefined, 'a pending subject has something to report')
     const patienceMs = type === 'endpoint.offline' ? settleMs : 0
     if (nowMs - record.sinceMs < patienceMs + rank * TAKE_OVER_MS) return
+    if (type === 'endpoint.online' && this.options.isBehind?.() === true) return
     const { kind, name, last } = record
     record.last = { type, id: report({ kind, name, type, last: last?.id ?? '' }) }
     this.review(record, nowMs)

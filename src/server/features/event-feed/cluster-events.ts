@@ -2,7 +2,7 @@ import type { ClusterTable, ClusterTableWatcher } from '../../../cluster/cluster
 import { reportedStatus, type ClusterNode } from '../../../cluster/node.ts'
 import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
 import type { Caller } from '../../calls/call.ts'
-import { listHandler } from '../../calls/peer-pages.ts'
+import { listHandler, readList } from '../../calls/peer-pages.ts'
 import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
 import { ClusterChanges, type Report, type Subject, type SubjectState } from './cluster-changes.ts'
 import { eventId, type EventBus } from '../../events/event-bus.ts'
@@ -19,6 +19,8 @@ export interface ClusterEventsOptions {
   readonly calls: Caller
   readonly order: NodeOrder
   readonly isDeaf: () => boolean
+  /** Whether there is a peer that `catchUp` has not read yet. */
+  readonly isBehind: () => boolean
   /** How long an endpoint must be without upstreams before it is reported as offline. */
   readonly settleMs: number
 }
@@ -30,6 +32,8 @@ export class ClusterEvents implements ClusterTableWatcher {
   )
   private readonly options: ClusterEventsOptions
   private readonly changes: ClusterChanges
+  /** Ids of reports from the disk: a node that has kept running knows better. */
+  private savedIds: ReadonlySet<string> = new Set()
   private readonly timer: NodeJS.Timeout
 
   constructor(options: ClusterEventsOptions) {
@@ -38,6 +42,7 @@ export class ClusterEvents implements ClusterTableWatcher {
     this.changes = new ClusterChanges({
       settleMs,
       rank: () => (isDeaf() ? undefined : order.rank),
+      isBehind: options.isBehind,
       report: ({ kind, name, type, last }) => {
         const id = last === '' ? {} : { id: eventId(type, kind, name, last) }
         return bus.emit({ type, ...subjectOf({ kind, name }), ...id }).id
@@ -51,8 +56,8 @@ export class ClusterEvents implements ClusterTableWatcher {
     })
   }
 
-  /** Begins to report when this node knows what the others have reported. */
-  async begin(): Promise<void> {
+  /** Begins to report when this node knows what the others have reported, or else from `saved`. */
+  async begin(saved: readonly Report[]): Promise<void> {
     const { table, order, calls } = this.options
     const reports = await knownReports({
       calls,
@@ -60,7 +65,22 @@ export class ClusterEvents implements ClusterTableWatcher {
       hasOthers: () => table.stayingCount > 1,
       isOldest: () => order.rank === 0,
     })
-    this.changes.begin(reports, performance.now())
+    const isFirst = reports?.length === 0
+    if (isFirst) this.savedIds = new Set(saved.map(({ id }) => id))
+    this.changes.begin(isFirst ? saved : reports, performance.now())
+  }
+
+  /** Reads what a node has reported that this one did not know when it began. */
+  async catchUp(nodeId: string): Promise<void> {
+    const reports = (await readList(this.options.calls, nodeId, REPORTS_CALL)) ?? []
+    const ofEndpoints = (reports as readonly Report[]).filter(({ kind }) => kind === 'endpoint')
+    this.changes.learn(ofEndpoints, performance.now(), this.savedIds)
+  }
+
+  /** The reports of the endpoints that are online; undefined before `begin`. */
+  online(): Report[] | undefined {
+    if (!this.changes.hasBegun) return undefined
+    return [...this.changes.reports()].filter(({ type }) => type === 'endpoint.online')
   }
 
   close(): void {

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { PeerMeetings } from '../../calls/peer-meetings.ts'
 import { CertificateWatch } from '../../certificates/certificate-watch.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
 import { definePrimaryFeature } from '../feature.ts'
@@ -7,6 +8,10 @@ import { EventLog } from './event-log.ts'
 import { EVENT_OPERATIONS } from './event-operations.ts'
 import { EventSharing } from './event-sharing.ts'
 import { EventView } from './event-view.ts'
+import { SavedReports } from './saved-reports.ts'
+
+/** How often the node looks for peers that it has not caught up with. */
+const TICK_MS = 500
 
 /**
  * Gives every node the events of the whole cluster, for readers of the API.
@@ -17,7 +22,7 @@ import { EventView } from './event-view.ts'
  */
 export const eventFeed = definePrimaryFeature({
   operations: EVENT_OPERATIONS,
-  build: ({ config, events: bus, table, calls, tls }, { order, isDeaf }) => {
+  build: ({ config, events: bus, table, calls, tls, logger }, { order, isDeaf }) => {
     const log = new EventLog(randomUUID().slice(0, 8))
     const sharing = new EventSharing({ calls, order, bus, log })
     const cluster = new ClusterEvents({
@@ -26,21 +31,35 @@ export const eventFeed = definePrimaryFeature({
       calls,
       order,
       isDeaf,
+      isBehind: () => meetings.isBehind,
       settleMs: config.events.settleMs,
     })
     const certificates = new CertificateWatch(bus, () => tls.expiries())
+    const saved = new SavedReports({ config, events: bus, logger }, () => cluster.online())
+    const meetings: PeerMeetings = new PeerMeetings(order, async (nodeId) => {
+      await cluster.catchUp(nodeId)
+      saved.state.changed()
+      await sharing.catchUp(nodeId)
+    })
+    let timer: NodeJS.Timeout | undefined
     return {
       view: new EventView(bus, log),
       handlers: [...sharing.handlers, cluster.handler],
+      load: async () => saved.load(),
       start: async () => {
-        await cluster.begin()
+        timer = setInterval(() => void meetings.tick(performance.now()), TICK_MS).unref()
+        await cluster.begin(saved.loaded)
+        saved.state.changed()
         sharing.start()
         certificates.start()
-        const [oldest] = order.peers()
-        if (oldest !== undefined) await sharing.catchUp(oldest)
+        void meetings.tick(performance.now())
       },
-      flush: async () => lastEventsSent(() => !sharing.isBusy),
+      flush: async () => {
+        await lastEventsSent(() => !sharing.isBusy)
+        await saved.state.close()
+      },
       close: () => {
+        clearInterval(timer)
         cluster.close()
         certificates.stop()
       },

@@ -47,6 +47,6 @@ test('EventLog: events from before the start come first', () => {
   const log = new EventLog('l1', 3)
   log.add(event('c'))
   log.add(event('d'))
-  log.addEarlier([event('a'), event('b'), event('c')])
+  log.addMissed([event('a'), event('b'), event('c')])
   expect(idsOf(log.all())).toBe('bcd')
 })

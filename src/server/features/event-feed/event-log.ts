@@ -1,4 +1,5 @@
 import type { PikoEvent } from '../../events/event.ts'
+import { interleave } from '../../events/interleave.ts'
 
 /** How many events a node remembers: those of a restart in which 2,000 tunnels come back. */
 export const EVENTS_MAX = 5_000
@@ -32,11 +33,12 @@ export class EventLog {
     if (this.events.size > this.eventsMax) this.events.delete(oldest as string)
   }
 
-  /** Adds what another node heard before this one started. */
-  addEarlier(earlier: readonly PikoEvent[]): void {
-    const later = this.all()
+  /** Adds what this node has missed, at its place in time. */
+  addMissed(events: readonly PikoEvent[]): void {
+    const missed = events.filter(({ id }) => !this.has(id))
+    const all = interleave(this.all(), missed, ({ timeMs }) => timeMs)
     this.events.clear()
-    for (const event of [...earlier, ...later]) this.add(event)
+    for (const event of all.slice(-this.eventsMax)) this.events.set(event.id, event)
   }
 
   /** Oldest first. */

@@ -70,3 +70,12 @@ test('EventSharing: a node that starts learns what the others have heard', async
   expect(second.log.all()).toEqual([event])
   expect(second.heard).toEqual([])
 })
+
+test('EventSharing: an event that was caught up on is still heard when it arrives', async () => {
+  const { first, second } = twoNodes()
+  first.bus.emit({ type: 'node.left', subject: 'n3' })
+  await second.sharing.catchUp('n1')
+  first.sharing.start()
+  expect(second.heard).toEqual(['n1: node.left n3'])
+  expect(second.log.all()).toHaveLength(1)
+})

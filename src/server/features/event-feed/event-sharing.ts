@@ -17,6 +17,8 @@ export class EventSharing {
   readonly handlers: readonly CallHandler[]
   private readonly options: EventSharingOptions
   private readonly feed: PeerFeed<PikoEvent>
+  /** Ids that only the log has, from catching up. The bus gets them if their node still sends. */
+  private readonly unheard = new Set<string>()
   /** Events of this node from before `start`; undefined after it. */
   private early: PikoEvent[] | undefined = []
 
@@ -28,8 +30,9 @@ export class EventSharing {
       name: 'events',
       received: (message) => {
         const event = parseEvent(message)
+        if (event === undefined) return
         // Two nodes that report the same change give it the same id.
-        if (event !== undefined && !log.has(event.id)) bus.deliver(event)
+        if (this.unheard.delete(event.id) || !log.has(event.id)) bus.deliver(event)
       },
     })
     this.handlers = [this.feed.handler, listHandler(LOG_CALL, () => log.all())]
@@ -47,11 +50,14 @@ export class EventSharing {
     this.early = undefined
   }
 
-  /** Reads what another node has heard before this one started. */
+  /** Adds what another node has heard and this one has not. Rejects like a call. */
   async catchUp(nodeId: string): Promise<void> {
     const { calls, log } = this.options
-    const events = await readList(calls, nodeId, LOG_CALL).catch(() => undefined)
-    log.addEarlier((events ?? []).map(parseEvent).filter((event) => event !== undefined))
+    const sent = (await readList(calls, nodeId, LOG_CALL)) ?? []
+    const missed = sent.flatMap((one) => parseEvent(one) ?? []).filter(({ id }) => !log.has(id))
+    log.addMissed(missed)
+    for (const { id } of missed) this.unheard.add(id)
+    for (const id of this.unheard) if (!log.has(id)) this.unheard.delete(id)
   }
 
   /** Whether other nodes have not received all events yet. */

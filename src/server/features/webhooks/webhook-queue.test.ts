@@ -242,3 +242,24 @@ test('WebhookQueue: a receiver that is gone gets nothing until it is enabled', (
   world.pass(100)
   expect(world.accepted).toEqual(['e4'])
 })
+
+test('WebhookQueue: missed events go before later ones, and none that was sent returns', () => {
+  const world = new World()
+  const at = (timeMs: number) => ({ ...event(`e${timeMs}`), timeMs })
+  world.add(at(1))
+  world.pass(100)
+  world.nodes[0]?.lead(false, world.nowMs)
+  world.add(at(3), at(5))
+  world.nodes[0]?.addMissed([1, 2, 3, 4].map(at), world.nowMs, 5)
+  world.nodes[0]?.lead(true, world.nowMs)
+  world.pass(3_000)
+  expect(world.accepted).toEqual(['e1', 'e2', 'e3', 'e4', 'e5'])
+})
+
+test('WebhookQueue: an event gets no new hour at another node', () => {
+  const world = new World()
+  world.isReceiverUp = false
+  world.nodes[0]?.addMissed([event('e1')], world.nowMs, 59 * MINUTE_MS)
+  world.pass(2 * MINUTE_MS, 500)
+  expect(world.dropped).toEqual(['e1 expired'])
+})

@@ -2,6 +2,7 @@ import { assert } from '../../../std/assert.ts'
 import { Backoff } from '../../../std/backoff.ts'
 import type { Random } from '../../../std/prng.ts'
 import type { PikoEvent } from '../../events/event.ts'
+import { interleave } from '../../events/interleave.ts'
 
 /** Events that wait for one receiver; the oldest ones are dropped beyond it. */
 const WAITING_MAX = 10_000
@@ -40,6 +41,8 @@ export interface WebhookQueueHost {
   send(event: PikoEvent): void
   /** The receiver has the event, or wants none: other nodes can forget it. */
   settled(event: PikoEvent): void
+  /** The events that wait have changed. */
+  changed?(): void
   /** The receiver never gets the event. */
   dropped(event: PikoEvent, reason: DropReason): void
 }
@@ -77,8 +80,8 @@ export class WebhookQueue {
   private readonly waiting = new Map<string, Waiting>()
   /** Those that failed last are at the end. */
   private readonly lanes = new Map<string, Lane>()
-  /** Ids that another node settled; the events themselves may come later. */
-  private readonly settledIds = new Set<string>()
+  /** Ids that were sent or given up, here or elsewhere. Other nodes may still offer the events. */
+  private readonly done = new Set<string>()
   private readonly pause: Backoff
   private leadsFromMs = Number.POSITIVE_INFINITY
   private pausedUntilMs = 0
@@ -103,22 +106,42 @@ export class WebhookQueue {
     for (const { event } of this.waiting.values()) yield event
   }
 
+  /** The ids of the last events that wait no more. */
+  settledIds(): Iterable<string> {
+    return this.done
+  }
+
   add(event: PikoEvent, nowMs: number): void {
-    if (this.waiting.has(event.id) || this.settledIds.has(event.id)) return
-    const lane = this.laneOf(event)
-    const waiting = { event, lane, heardMs: nowMs }
-    lane.events.set(event.id, waiting)
-    this.waiting.set(event.id, waiting)
-    const [oldest] = this.waiting.values()
-    if (this.waiting.size > WAITING_MAX && oldest !== undefined) this.drop(oldest, 'full')
+    if (!this.isNew(event)) return
+    this.append({ event, lane: this.laneOf(event), heardMs: nowMs })
+    this.trim()
     this.send(nowMs)
   }
 
-  /** Another node has sent the event, or has given it up. */
+  /**
+   * Adds events that waited elsewhere, at their places in time. `dateMs` is now in milliseconds
+   * since 1970: their hour began when they happened.
+   */
+  addMissed(events: readonly PikoEvent[], nowMs: number, dateMs: number): void {
+    const missed = events
+      .filter((event) => this.isNew(event))
+      .map((event) => {
+        const heardMs = nowMs - Math.max(0, dateMs - event.timeMs)
+        return { event, lane: this.laneOf(event), heardMs }
+      })
+    if (missed.length === 0) return
+    const all = interleave([...this.waiting.values()], missed, ({ event }) => event.timeMs)
+    this.waiting.clear()
+    for (const { events: ofLane } of this.lanes.values()) ofLane.clear()
+    for (const waiting of all) this.append(waiting)
+    this.trim()
+  }
+
+  /** The event was sent, or given up. */
   settled(id: string): void {
-    this.settledIds.add(id)
-    const [oldest] = this.settledIds
-    if (this.settledIds.size > WAITING_MAX) this.settledIds.delete(oldest as string)
+    this.done.add(id)
+    const [oldest] = this.done
+    if (this.done.size > WAITING_MAX) this.done.delete(oldest as string)
     this.remove(this.waiting.get(id))
   }
 
@@ -141,7 +164,7 @@ export class WebhookQueue {
       this.repeatsLeft = REPEATS_MAX
       lane.backoff.reset()
       this.host.settled(event)
-      this.remove(this.waiting.get(event.id))
+      this.settled(event.id)
     } else if (outcome.kind === 'gone') {
       this.isGone = true
     } else {
@@ -184,6 +207,23 @@ export class WebhookQueue {
     }
   }
 
+  private isNew({ id }: PikoEvent): boolean {
+    return !this.waiting.has(id) && !this.done.has(id)
+  }
+
+  private append(waiting: Waiting): void {
+    waiting.lane.events.set(waiting.event.id, waiting)
+    this.waiting.set(waiting.event.id, waiting)
+    this.host.changed?.()
+  }
+
+  private trim(): void {
+    for (const oldest of this.waiting.values()) {
+      if (this.waiting.size <= WAITING_MAX) return
+      this.drop(oldest, 'full')
+    }
+  }
+
   private slowDown(untilMs: number): void {
     this.requestsMax = 1
     this.pausedUntilMs = Math.max(this.pausedUntilMs, untilMs)
@@ -214,7 +254,7 @@ export class WebhookQueue {
   }
 
   private drop(waiting: Waiting, reason: DropReason): void {
-    this.remove(waiting)
+    this.settled(waiting.event.id)
     // The other nodes drop it by themselves; the one that sends counts it.
     if (this.leadsFromMs !== Number.POSITIVE_INFINITY) this.host.dropped(waiting.event, reason)
   }
@@ -223,6 +263,7 @@ export class WebhookQueue {
     if (waiting === undefined) return
     const { event, lane } = waiting
     this.waiting.delete(event.id)
+    this.host.changed?.()
     lane.events.delete(event.id)
     // A lane with a request stays: the next event of the subject has to wait for it.
     if (lane.events.size === 0 && !lane.isSending) this.lanes.delete(lane.key)

@@ -18,6 +18,8 @@ export interface WebhookOptions {
   readonly logger: Logger
   /** Tells the other nodes that the receiver has the event. */
   readonly settled: (event: PikoEvent) => void
+  /** The events that wait have changed. */
+  readonly changed: () => void
   readonly counters: Readonly<Record<'sent' | 'failed' | 'dropped', Counter>>
 }
 
@@ -57,6 +59,10 @@ export class Webhook implements WebhookQueueHost {
 
   settled(event: PikoEvent): void {
     this.options.settled(event)
+  }
+
+  changed(): void {
+    this.options.changed()
   }
 
   dropped({ id, type, subject }: PikoEvent, reason: DropReason): void {

@@ -1,15 +1,18 @@
 import type { Logger } from '../../../log/logger.ts'
 import type { GaugeReading, Metrics } from '../../../metrics/metrics.ts'
+import { errorCode } from '../../../std/errors.ts'
 import type { Caller, CallHandler } from '../../calls/call.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { isWanted } from '../../events/event-filter.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { NodeOrder } from '../../calls/node-order.ts'
 import { PeerFeed } from '../../calls/peer-feed.ts'
+import { PeerMeetings } from '../../calls/peer-meetings.ts'
 import { defineListCall, listHandler, readList } from '../../calls/peer-pages.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { definePrimaryFeature } from '../feature.ts'
+import { SavedState } from '../saved-state.ts'
 import type { WebhookConfig } from './settings.ts'
 import { Webhook, webhookKey } from './webhook.ts'
 
@@ -17,6 +20,9 @@ const TICK_MS = 500
 
 /** Asks for the events that a webhook has not got yet. */
 const PENDING_CALL = defineListCall('webhook-events')
+
+/** Asks for the ids of the last events that it has got. Nodes of 0.2.0 do not know this call. */
+const SETTLED_CALL = defineListCall('webhook-settled-ids')
 
 /** A webhook has received an event. */
 interface Settled {
@@ -30,6 +36,7 @@ interface WebhooksOptions {
   readonly order: NodeOrder
   readonly metrics: Metrics
   readonly logger: Logger
+  readonly stateDir: string
 }
 
 /**
@@ -39,12 +46,16 @@ interface WebhooksOptions {
  *     event ─▶ bus of each node ─▶ queue ──the oldest node──▶ receiver
  *                                    ▲                           │ 2xx
  *                                    └── "webhook-settled" ◀─────┘
+ *
+ * A node also reads the queues of each node that it meets, and its own in `state_dir`.
  */
 class Webhooks {
   readonly handlers: readonly CallHandler[]
   private readonly options: WebhooksOptions
   private readonly feed: PeerFeed<Settled>
   private readonly webhooks = new Map<string, Webhook>()
+  private readonly meetings: PeerMeetings
+  private readonly saved: SavedState
   private readonly counters
   private readonly timer: NodeJS.Timeout
 
@@ -57,7 +68,14 @@ class Webhooks {
       received: (message) => this.settledElsewhere(message as Partial<Settled> | null),
     })
     const pending = listHandler(PENDING_CALL, (key) => this.webhooks.get(key)?.queue.events())
-    this.handlers = [this.feed.handler, pending]
+    const settled = listHandler(SETTLED_CALL, (key) => this.webhooks.get(key)?.queue.settledIds())
+    this.handlers = [this.feed.handler, pending, settled]
+    this.meetings = new PeerMeetings(options.order, async (nodeId) => this.catchUp(nodeId))
+    this.saved = new SavedState({
+      ...options,
+      name: 'webhooks.json',
+      content: () => this.content(),
+    })
     bus.subscribe((event) => this.add(event))
     this.counters = countersOf(metrics)
     metrics.gauge(
@@ -70,8 +88,9 @@ class Webhooks {
 
   /** The last node sends what waits; any other leaves that to those that stay. */
   async flush(): Promise<void> {
-    if (this.options.order.peers().length > 0) return
-    await lastEventsSent(() => [...this.webhooks.values()].every(({ queue }) => queue.size === 0))
+    const isDone = () => [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
+    if (this.options.order.peers().length === 0) await lastEventsSent(isDone)
+    await this.saved.close()
   }
 
   /** Takes over the configured webhooks; those that stay keep their events. */
@@ -81,6 +100,7 @@ class Webhooks {
       if (wanted.has(key)) continue
       webhook.close()
       this.webhooks.delete(key)
+      this.saved.changed()
     }
     for (const [key, config] of wanted) {
       const webhook = this.webhooks.get(key)
@@ -89,17 +109,17 @@ class Webhooks {
     }
   }
 
-  /** Reads the events that were sent to no receiver before this node started. */
-  async start(): Promise<void> {
-    const { calls, order } = this.options
-    const [oldest] = order.peers()
-    if (oldest === undefined) return
-    for (const [key, { queue }] of this.webhooks) {
-      const events = await readList(calls, oldest, PENDING_CALL, key).catch(() => undefined)
-      for (const event of (events ?? []).map(parseEvent)) {
-        if (event !== undefined) queue.add(event, performance.now())
-      }
+  /** Reads the events that waited when the node stopped. */
+  async load(): Promise<void> {
+    const { waiting } = await this.saved.load()
+    for (const [key, webhook] of this.webhooks) {
+      const events = (waiting as Readonly<Record<string, unknown>> | null | undefined)?.[key]
+      if (Array.isArray(events)) addMissed(webhook, events)
     }
+  }
+
+  async restore(): Promise<void> {
+    if (this.webhooks.size > 0) await this.meetings.tick(performance.now())
   }
 
   close(): void {
@@ -113,12 +133,33 @@ class Webhooks {
       config,
       logger: this.options.logger,
       settled: ({ id }) => this.feed.send({ webhook: key, id }),
+      changed: () => this.saved.changed(),
       counters: {
         sent: this.counters.sent.with(host),
         failed: this.counters.failed.with(host),
         dropped: this.counters.dropped.with(host),
       },
     })
+  }
+
+  private async catchUp(nodeId: string): Promise<void> {
+    const { calls } = this.options
+    for (const [key, webhook] of this.webhooks) {
+      const ids = await readList(calls, nodeId, SETTLED_CALL, key).catch((error: unknown) => {
+        if (errorCode(error) !== 'failed') throw error
+      })
+      for (const id of ids ?? []) if (typeof id === 'string') webhook.queue.settled(id)
+      addMissed(webhook, (await readList(calls, nodeId, PENDING_CALL, key)) ?? [])
+    }
+  }
+
+  /** The file in `state_dir`: the events by the key of their webhook. */
+  private content(): object {
+    const lists = Array.from(
+      this.webhooks,
+      ([key, { queue }]) => [key, [...queue.events()]] as const,
+    )
+    return { waiting: Object.fromEntries(lists) }
   }
 
   /** Several webhooks may have one host. */
@@ -146,6 +187,7 @@ class Webhooks {
   private tick(): void {
     if (this.webhooks.size === 0) return
     const nowMs = performance.now()
+    void this.meetings.tick(nowMs)
     const isOldest = this.options.order.rank === 0
     for (const { queue } of this.webhooks.values()) {
       queue.lead(isOldest, nowMs)
@@ -154,9 +196,21 @@ class Webhooks {
   }
 }
 
+function addMissed({ queue }: Webhook, sent: readonly unknown[]): void {
+  const events = sent.map(parseEvent).filter((event) => event !== undefined)
+  queue.addMissed(events, performance.now(), Date.now())
+}
+
 export const webhooks = definePrimaryFeature({
   build: ({ config, events: bus, calls, metrics, logger }, { order }) => {
-    const built = new Webhooks({ bus, calls, order, metrics, logger: logger.child('events') })
+    const built = new Webhooks({
+      bus,
+      calls,
+      order,
+      metrics,
+      logger: logger.child('events'),
+      stateDir: config.stateDir,
+    })
     built.reload(config)
     return built
   },

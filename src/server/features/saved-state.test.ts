@@ -1,0 +1,26 @@
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { eventually } from '../../../test/support/eventually.ts'
+import { RecordingLogger } from '../../log/recording-logger.ts'
+import { SavedState } from './saved-state.ts'
+
+test('SavedState: failures are logged, and a failed save is repeated', async () => {
+  const stateDir = await mkdtemp(join(tmpdir(), 'piko-state-'))
+  onTestFinished(async () => rm(stateDir, { recursive: true }))
+  const logger = new RecordingLogger()
+  const options = { stateDir, name: 'a.json', content: () => ({ count: 1 }), logger }
+  await writeFile(join(stateDir, 'a.json'), '{')
+  // A folder in the place of the next version refuses the write, also to root.
+  await mkdir(join(stateDir, 'a.json.new'))
+  const [state, next] = [new SavedState(options), new SavedState(options)]
+  expect(await state.load()).toEqual({})
+  state.changed()
+  await eventually(() => expect(logger.messages).toContain('state not saved; retrying'), 10_000)
+  await rm(join(stateDir, 'a.json.new'), { recursive: true })
+  await state.close()
+  expect(await next.load()).toEqual({ count: 1 })
+  await next.close()
+  expect(logger.messages).toEqual(['state not read', 'state not saved; retrying'])
+})
