@@ -51,7 +51,8 @@ export function UsagePage(): JSX.Element {
 }
 
 function Tables({ usage }: { readonly usage: UsageDocument }): JSX.Element {
-  const { tenants, endpoints, missing_nodes: missing, total } = usage
+  const { tenants, endpoints, missing_nodes: missing, gaps, total } = usage
+  const lost = gaps.map(({ node_id: id, since }) => ({ id, error: `counts lost after ${since}` }))
   if (tenants.length === 0 && endpoints.length === 0) {
     return (
       <Empty title="Nothing was used in this time.">
@@ -62,7 +63,7 @@ function Tables({ usage }: { readonly usage: UsageDocument }): JSX.Element {
   const hasTenants = tenants.some(({ tenant_id: tenant }) => tenant !== '')
   return (
     <>
-      <MissingNodes nodes={missing} />
+      <MissingNodes nodes={[...missing, ...lost]} />
       {hasTenants && (
         <section>
           <h2>Tenants</h2>

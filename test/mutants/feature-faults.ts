@@ -26,4 +26,12 @@ export const FEATURE_FAULTS: readonly Fault[] = [
     why: 'Events that only the disk of a restarted node has never reach the node that sends.',
     tests: ['src/server/calls/peer-meetings.test.ts'],
   },
+  {
+    name: 'lost-usage-not-named',
+    file: 'src/server/features/usage/usage-index.ts',
+    search: 'if (!newest.has(id)) add(',
+    replace: 'if (false) add(',
+    why: 'A total that lacks whole hours looks complete.',
+    tests: ['src/server/features/usage/usage-view.test.ts'],
+  },
 ]

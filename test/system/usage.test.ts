@@ -6,7 +6,12 @@ import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
-import { startBalancer, startMember, type ClusterMember } from '../support/cluster.ts'
+import {
+  startBalancer,
+  startMember,
+  startNodeProcess,
+  type ClusterMember,
+} from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { ENDPOINT, startAgent } from '../support/piko.ts'
@@ -106,5 +111,19 @@ test('usage equals the access logs to the byte, although nodes leave and restart
   const { total, endpoints } = await usage()
   expect(total).toMatchObject(loggedBy(all))
   expect(endpoints).toMatchObject([{ endpoint_id: ENDPOINT }])
-  expect(await new ApiClient(again).get('getUsage')).toMatchObject({ total: loggedBy(all) })
+  expect(await new ApiClient(again).get('getUsage')).toMatchObject({
+    total: loggedBy(all),
+    gaps: [],
+  })
+})
+
+test('a node that is ready has the usage of one that is killed, and names the gap', async () => {
+  const first = await startNodeProcess('n1')
+  await send(first.proxy)
+  const second = await startMember('n2', [`--cluster.join=${formatHostPort(first.gossip)}`])
+  await first.program.stop('SIGKILL')
+  expect(await new ApiClient(second).get('getUsage')).toMatchObject({
+    total: { requests: 1 },
+    gaps: [{ node_id: 'n1' }],
+  })
 })

@@ -1,3 +1,4 @@
+import { shaped } from '../../../std/shape.ts'
 import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage-counts.ts'
 
 export const HOUR_MS = 3_600_000
@@ -11,12 +12,24 @@ const ENDPOINTS_MAX = 2 * ENDPOINTS_KEPT
 export interface BucketJson {
   /** Milliseconds since 1970. */
   readonly sinceMs: number
+  /** The node that counted. Buckets of 0.2.0 lack it. */
+  readonly nodeId?: string | undefined
+  /** When the copy was made, if the count went on. The last copy of a bucket lacks it. */
+  readonly openAtMs?: number | undefined
   readonly tenants: readonly (readonly [
     tenantId: string,
     other: UsageRow,
     endpoints: readonly (readonly [endpointId: string, row: UsageRow])[],
   ])[]
 }
+
+/** A bucket of a file or of another node; undefined when it is none. */
+export const parseBucket = shaped({
+  sinceMs: 'integer',
+  nodeId: 'text?',
+  openAtMs: 'integer?',
+  tenants: 'list',
+}) as (value: unknown) => BucketJson | undefined
 
 interface TenantUsage {
   /** Endpoints without a row, and requests that were refused before they had an endpoint. */

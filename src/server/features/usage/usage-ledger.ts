@@ -5,16 +5,11 @@ import { shaped } from '../../../std/shape.ts'
 import { defineCall, noBody, type CallHandler, handler } from '../../calls/call.ts'
 import type { NodeServices } from '../feature.ts'
 import type { UsageMeter } from './usage-meter.ts'
-import type { BucketJson } from './usage-bucket.ts'
-import { UsageStore, type BucketEntry } from './usage-store.ts'
+import { HOUR_MS, type BucketJson } from './usage-bucket.ts'
+import { BATCH_BYTES, SAVE_MS, UsageCopies, type UsageCopiesOptions } from './usage-copies.ts'
+import { INDEX_CALL, type Period, type UsageIndex } from './usage-index.ts'
+import { hourMsOf, isNewer, UsageStore, type SentBucket } from './usage-store.ts'
 import { UsageSum, type UsageFilter, type UsageSumJson } from './usage-sum.ts'
-
-/** Asks for the buckets that a node has of a period. */
-export const INDEX_CALL = defineCall<Period, UsageIndex>({
-  name: 'usage.index',
-  parse: shaped({ fromMs: 'integer', toMs: 'integer' }),
-  merge: 'primary',
-})
 
 /** Asks for the sum of some of them. */
 export const SUM_CALL = defineCall<SumRequest, UsageSumJson>({
@@ -39,109 +34,123 @@ const HOUR_CALL = defineCall<null, readonly SentBucket[]>({
   merge: (results) => results.flat(),
 })
 
-/** A node that is killed loses what it counted since the last time. */
-const SAVE_MS = 60_000
+/** How often the node looks whether copies are due. */
+const TICK_MS = 1_000
 
 /** The endpoints with the most requests that a node names in a sum. */
 const ENDPOINTS_SENT = 5_000
 
-/** So much JSON, or a single bucket, goes into one call. */
-const BATCH_BYTES = 1_024 * 1_024
-
-interface Period {
-  /** Milliseconds since 1970; whole hours. */
-  readonly fromMs: number
-  readonly toMs: number
-}
-
 interface SumRequest extends UsageFilter {
   readonly ids: readonly unknown[]
-}
-
-export interface UsageIndex {
-  readonly nodeId: string
-  /** The buckets, under the name that nodes of 0.2.0 read. */
-  readonly sheets: readonly BucketEntry[]
-  /** The first count of the node, in whichever hour. */
-  readonly sinceMs: number
-}
-
-export interface UsageLedgerOptions extends Pick<
-  NodeServices,
-  'nodeId' | 'calls' | 'table' | 'logger'
-> {
-  readonly store: UsageStore
 }
 
 /** Hands the counts of a process to the ledger of its node. */
 export function countsFor(
   { nodeId, calls }: Pick<NodeServices, 'nodeId' | 'calls'>,
   meter: UsageMeter,
-): { readonly handler: CallHandler; readonly send: () => Promise<void> } {
+): { readonly handler: CallHandler; send(): Promise<void>; end(): Promise<void> } {
   const processId = randomBytes(8).toString('hex')
-  const sent = (bucket: BucketJson): SentBucket[] => [[UsageStore.idOf(bucket, processId), bucket]]
+  let hasEnded = false
+  const sent = (bucket: BucketJson): SentBucket[] => [
+    [UsageStore.idOf(bucket, processId), { ...bucket, nodeId }],
+  ]
+  const read = () => ({ ...meter.read(), openAtMs: hasEnded ? undefined : Date.now() })
   // It fails only when the primary process is gone, and then this one ends.
-  const send = async (bucket = meter.read()) =>
+  const send = async (bucket: BucketJson = read()) =>
     calls.call(nodeId, KEEP_CALL, sent(bucket)).catch(() => {})
-  meter.onHourEnd((bucket) => void send(bucket))
-  return { handler: handler(HOUR_CALL, () => sent(meter.read())), send }
+  // The next bucket follows at once: only a bucket that is known can be missed.
+  meter.onHourEnd((bucket) => void send(bucket).then(async () => send()))
+  const end = async () => {
+    hasEnded = true
+    await send()
+  }
+  return { handler: handler(HOUR_CALL, () => sent(read())), send, end }
 }
 
 /**
  * Keeps what was used, over restarts and departures:
  *
  *     meter ─ every minute ─▶ store ─┬─▶ files in `state_dir`
- *                                    └─▶ another node, when this one leaves
+ *                                    └─▶ a second node (usage-copies.ts)
  *
  * Copies of a bucket have the same id, so that a sum over the cluster counts each bucket once.
  */
 export class UsageLedger {
-  readonly handlers = [
-    handler(INDEX_CALL, async (period) => this.index(period)),
-    handler(SUM_CALL, async (request) => this.sum(request)),
-    handler(KEEP_CALL, async (buckets, { nodeId }) => {
-      const isOwn = nodeId === this.options.nodeId
-      if (this.isClosing && !isOwn) throw new Error('the node is leaving, too')
-      await this.keep(buckets)
-    }),
-  ]
-  private readonly options: UsageLedgerOptions
-  private saving: NodeJS.Timeout | undefined
+  readonly handlers: readonly CallHandler[]
+  readonly copies: UsageCopies
+  private readonly options: UsageCopiesOptions
+  private readonly timers: NodeJS.Timeout[] = []
   private isClosing = false
 
-  constructor(options: UsageLedgerOptions) {
+  constructor(options: UsageCopiesOptions) {
     this.options = options
+    this.copies = new UsageCopies(options)
+    this.handlers = [
+      this.copies.handler,
+      handler(INDEX_CALL, async (period, { nodeId }) => this.index(period, nodeId)),
+      handler(SUM_CALL, async (request) => this.sum(request)),
+      handler(KEEP_CALL, async (buckets, { nodeId }) => {
+        const isOwn = nodeId === options.nodeId
+        if (this.isClosing && !isOwn) throw new Error('the node is leaving, too')
+        await this.keep(buckets)
+      }),
+    ]
   }
 
   /** Reads what is in `state_dir`, and begins to save. */
   async load(): Promise<void> {
     await this.options.store.load()
-    this.saving = setInterval(() => void this.save(), SAVE_MS).unref()
+    this.timers.push(setInterval(() => void this.save(), SAVE_MS).unref())
+  }
+
+  /** Fetches the buckets that lack a second copy, and begins to keep them so. */
+  async restore(): Promise<void> {
+    const tick = () => void this.copies.tick(performance.now(), Date.now())
+    this.timers.push(setInterval(tick, TICK_MS).unref())
+    await Promise.all([this.save(), this.copies.restore(Date.now())])
   }
 
   /** Saves the last counts, and gives another node a copy: its disk may go with this node. */
   async close(): Promise<void> {
     this.isClosing = true
-    clearInterval(this.saving)
+    for (const timer of this.timers) clearInterval(timer)
     await this.save()
     await this.handOver()
   }
 
   /** Never rejects: the next minute saves the same counts. */
   private async save(): Promise<void> {
-    const { nodeId, calls, store, logger } = this.options
+    const { store, logger } = this.options
     try {
-      await this.keep(await calls.call(nodeId, HOUR_CALL, null))
+      await this.keep(await this.counted())
     } catch (error) {
       logger.error('usage not saved', { reason: describeError(error) })
     }
     await store.forget(Date.now())
   }
 
-  private async index({ fromMs, toMs }: Period): Promise<UsageIndex> {
-    const { nodeId, calls, store } = this.options
-    for (const [id, bucket] of await calls.call(nodeId, HOUR_CALL, null)) store.hold(id, bucket)
-    return { nodeId, sheets: store.entries(fromMs, toMs), sinceMs: store.sinceMs }
+  /** The buckets of this hour. They are the last copies when the node is closing. */
+  private async counted(): Promise<readonly SentBucket[]> {
+    const { nodeId, calls } = this.options
+    const buckets = await calls.call(nodeId, HOUR_CALL, null)
+    if (!this.isClosing) return buckets
+    return Array.from(buckets, ([id, bucket]) => [id, { ...bucket, openAtMs: undefined }])
+  }
+
+  private async index({ fromMs, toMs }: Period, callerId: string): Promise<UsageIndex> {
+    const { nodeId, store } = this.options
+    const counted = await this.counted()
+    for (const [id, bucket] of counted) store.hold(id, bucket)
+    // This node looks for all that it knows, so that it misses a bucket before the next round.
+    const names = callerId === nodeId ? [...this.copies.known.values()] : this.copies.lost
+    return {
+      nodeId,
+      sheets: store.entries(fromMs, toMs),
+      sinceMs: store.sinceMs,
+      counting: counted.map(([id]) => id),
+      lost: names.filter(({ id }) => hourMsOf(id) + HOUR_MS > fromMs && hourMsOf(id) < toMs),
+      copies: this.isClosing ? 'gives' : 'takes',
+    }
   }
 
   private async sum({ ids, ...filter }: SumRequest): Promise<UsageSumJson> {
@@ -183,14 +192,12 @@ export class UsageLedger {
     const { calls, store } = this.options
     const period: Period = { fromMs: 0, toMs: Date.now() }
     const { sheets: buckets } = await calls.call(nodeId, INDEX_CALL, period)
-    const weights = new Map(buckets.map(({ id, weight }) => [id, weight]))
+    const theirs = new Map(buckets.map((entry) => [entry.id, entry]))
     const missing = store
       .entries(period.fromMs, period.toMs)
-      .filter(({ id, weight }) => weight > (weights.get(id) ?? 0))
+      .filter((entry) => isNewer(entry, theirs.get(entry.id)))
     for (const batch of store.batches(missing, BATCH_BYTES)) {
       await calls.call(nodeId, KEEP_CALL, batch)
     }
   }
 }
-
-type SentBucket = readonly [id: string, bucket: BucketJson]

@@ -29,6 +29,11 @@ const endpointUsage = object('EndpointUsage', 'What an endpoint has used.', {
   ...counts,
 })
 
+const gap = object('UsageGap', 'Counts that no node in reach has.', {
+  node_id: text('The node that counted.'),
+  since: time('Counts are missing from this time on: a minute of them after a crash.'),
+})
+
 const usage = object('Usage', 'What was used on all nodes.', {
   from: time('The beginning of the first hour that is counted.'),
   to: time('The end of the last one, which may still go on.'),
@@ -36,7 +41,8 @@ const usage = object('Usage', 'What was used on all nodes.', {
   total: object('', 'Everything.', counts),
   tenants: list('The tenants, the one with the most requests first.', tenantUsage),
   endpoints: list('The endpoints with the most requests.', endpointUsage),
-  missing_nodes: list('Nodes that did not respond: what they counted is missing.', missingNode),
+  gaps: list('What the total lacks, the oldest first. Empty when nothing is known to lack.', gap),
+  missing_nodes: list('Nodes that did not respond: their last counts are missing.', missingNode),
 })
 
 export type UsageDocument = ValueOf<typeof usage>

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { Logger } from '../../../log/logger.ts'
 import { describeError, errorCode } from '../../../std/errors.ts'
 import { StateFile } from '../../records/state-file.ts'
-import { HOUR_MS, weightOf, type BucketJson } from './usage-bucket.ts'
+import { HOUR_MS, parseBucket, weightOf, type BucketJson } from './usage-bucket.ts'
 
 /** How long usage is kept. */
 export const KEPT_MS = 14 * 24 * HOUR_MS
@@ -16,10 +16,23 @@ const BUCKET_ID = /^\d{4}-\d\d-\d\dT\d\d\.[0-9a-f]{16}$/
 const HOUR_LENGTH = '2026-07-01T12'.length
 const FILE_END = '.json'
 
-/** A bucket that a node has: of two copies, the one with the higher weight is newer. */
-export interface BucketEntry {
+/** A bucket that a node has. */
+export interface BucketEntry extends Pick<BucketJson, 'nodeId' | 'openAtMs'> {
   readonly id: string
   readonly weight: number
+}
+
+export type SentBucket = readonly [id: string, bucket: BucketJson]
+
+/** Of two copies, the newer one has counted more, or as much for longer. */
+export function isNewer(copy: BucketEntry, than: BucketEntry | undefined): boolean {
+  if (copy.weight !== than?.weight) return copy.weight > (than?.weight ?? -1)
+  return (copy.openAtMs ?? Infinity) > (than.openAtMs ?? Infinity)
+}
+
+/** When the hour of a bucket began; NaN for an id of another form. */
+export function hourMsOf(id: string): number {
+  return Date.parse(`${id.slice(0, HOUR_LENGTH)}:00:00Z`)
 }
 
 interface HeldBucket extends BucketEntry {
@@ -41,6 +54,8 @@ export class UsageStore {
   private readonly buckets = new Map<string, HeldBucket>()
   private readonly files = new Map<string, StateFile>()
   private bytes = 0
+  /** The last bucket that was dropped. */
+  private droppedId = ''
 
   constructor(options: UsageStoreOptions) {
     this.options = options
@@ -65,7 +80,12 @@ export class UsageStore {
     const [first, end] = [hourOf(fromMs), hourOf(toMs + HOUR_MS - 1)]
     return Array.from(this.buckets.values())
       .filter(({ id }) => id >= first && id.slice(0, HOUR_LENGTH) < end)
-      .map(({ id, weight }) => ({ id, weight }))
+      .map(({ id, weight, nodeId, openAtMs }) => ({ id, weight, nodeId, openAtMs }))
+  }
+
+  /** Whether a copy would stay: it is newer than the one here, and than all that was dropped. */
+  wants(copy: BucketEntry): boolean {
+    return copy.id > this.droppedId && isNewer(copy, this.buckets.get(copy.id))
   }
 
   get(id: string): BucketJson | undefined {
@@ -74,11 +94,8 @@ export class UsageStore {
   }
 
   /** The buckets in parts of about so many bytes, at least one bucket in each. */
-  *batches(
-    entries: Iterable<BucketEntry>,
-    bytesMax: number,
-  ): Generator<(readonly [string, BucketJson])[]> {
-    let batch: (readonly [string, BucketJson])[] = []
+  *batches(entries: Iterable<Pick<BucketEntry, 'id'>>, bytesMax: number): Generator<SentBucket[]> {
+    let batch: SentBucket[] = []
     let bytes = 0
     for (const { id } of entries) {
       const bucket = this.get(id)
@@ -97,10 +114,12 @@ export class UsageStore {
   /** Keeps a bucket in memory, unless there is a newer copy. Throws for an id of another form. */
   hold(id: string, bucket: BucketJson): void {
     if (!BUCKET_ID.test(id)) throw new Error(`no bucket of usage has the id ${id}`)
-    const [weight, last] = [weightOf(bucket), this.buckets.get(id)]
-    if (last !== undefined && last.weight >= weight) return
+    const { sinceMs, nodeId, openAtMs } = bucket
+    const entry = { id, weight: weightOf(bucket), nodeId, openAtMs }
+    const last = this.buckets.get(id)
+    if (!isNewer(entry, last)) return
     const json = Buffer.from(JSON.stringify(bucket))
-    this.buckets.set(id, { id, weight, sinceMs: bucket.sinceMs, json })
+    this.buckets.set(id, { ...entry, sinceMs, json })
     this.bytes += json.length - (last?.json.length ?? 0)
   }
 
@@ -151,6 +170,7 @@ export class UsageStore {
       this.bytes -= this.buckets.get(id)?.json.length ?? 0
       this.buckets.delete(id)
       this.files.delete(id)
+      this.droppedId = id
       if (!this.isDurable) continue
       const path = join(folder, id + FILE_END)
       // A file that stays is read at the next start, and removed then.
@@ -162,8 +182,8 @@ export class UsageStore {
 }
 
 async function readBucket(file: StateFile): Promise<BucketJson> {
-  const { sinceMs, tenants } = (await file.read()) ?? {}
-  if (typeof sinceMs === 'number' && Array.isArray(tenants)) return { sinceMs, tenants }
+  const bucket = parseBucket(await file.read())
+  if (bucket !== undefined) return bucket
   throw file.damaged('it is not a bucket of usage')
 }
 

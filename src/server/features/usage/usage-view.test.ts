@@ -46,6 +46,13 @@ class FakeCluster {
         this.nodes.delete(nodeId)
         for (const other of this.nodes.values()) other.left(nodeId, 0)
       },
+      copy: async (nowMs = 0) => ledger.copies.tick(nowMs, Date.now()),
+      restore: async () => ledger.copies.restore(Date.now()),
+      /** It is killed, and the others have forgotten it. */
+      kill: () => {
+        this.nodes.delete(nodeId)
+        for (const other of this.nodes.values()) other.left(nodeId, 0)
+      },
       beginToLeave: async () => ledger.close(),
     }
   }
@@ -101,4 +108,64 @@ test('UsageLedger: a node that leaves as well takes nothing; the next one does',
   await n2.leave()
   expect(await n3.read()).toMatchObject({ total: used(1) })
   expect(n1.logger.entries).toEqual([])
+})
+
+/** Three nodes that have each counted a request, and have made their copies. */
+async function copiedCluster() {
+  const cluster = new FakeCluster()
+  const [n1, n2, n3] = [cluster.start('n1'), cluster.start('n2'), cluster.start('n3')]
+  for (const node of [n1, n2, n3]) node.request('shop')
+  for (const node of [n1, n2, n3]) await node.copy()
+  return { cluster, n1, n2, n3 }
+}
+
+test('UsageCopies: each bucket has a second copy, also after a node was killed', async () => {
+  const { n1, n2, n3 } = await copiedCluster()
+  const counts = [n1, n2, n3].map(({ store }) => store.entries(0, Date.now() + 1).length)
+  expect(counts).toEqual([2, 2, 2])
+  n1.kill()
+  await n3.copy()
+  n2.kill()
+  expect(await n3.read()).toMatchObject({ total: used(3) })
+})
+
+test('UsageCopies: a starting node restores what has one copy only', async () => {
+  const { cluster, n1, n2, n3 } = await copiedCluster()
+  n1.kill()
+  const next = cluster.start('n4')
+  await next.restore()
+  n2.kill()
+  expect(await next.read()).toMatchObject({ total: used(3) })
+  expect(await n3.read()).toMatchObject({ total: used(3) })
+})
+
+test('UsageView: a node that is killed leaves a gap, and one that leaves does not', async () => {
+  const { n1, n2, n3 } = await copiedCluster()
+  expect(await n3.read()).toMatchObject({ gaps: [] })
+  n1.request('shop')
+  n1.kill()
+  await n2.leave()
+  const gaps = [{ node_id: 'n1' }]
+  expect(await n3.read()).toMatchObject({ total: used(3), gaps, missing_nodes: [] })
+  expect(await n3.read({ toMs: Date.now() - 3_600_000 })).toMatchObject({ gaps: [] })
+})
+
+test('UsageView: a bucket that lost both copies is a gap until one is back', async () => {
+  const { cluster, n1, n2, n3 } = await copiedCluster()
+  await n1.beginToLeave()
+  n1.kill()
+  n2.kill()
+  const gaps = [{ node_id: 'n1' }, { node_id: 'n2' }]
+  const read = async (node: typeof n1) => {
+    const usage = await node.read()
+    return { ...usage, gaps: usage.gaps.toSorted((a, b) => a.node_id.localeCompare(b.node_id)) }
+  }
+  expect(await read(n3)).toMatchObject({ total: used(2), gaps })
+  await n3.copy()
+  const next = cluster.start('n4')
+  await next.restore()
+  await n3.leave()
+  expect(await read(next)).toMatchObject({ total: used(2), gaps })
+  cluster.start('n1', n1.store)
+  expect(await read(next)).toMatchObject({ total: used(3), gaps: [{ node_id: 'n2' }] })
 })

@@ -8,9 +8,11 @@ import type {
   UsageSource,
 } from './usage-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
-import { INDEX_CALL, SUM_CALL, type UsageIndex } from './usage-ledger.ts'
+import { SAVE_MS } from './usage-copies.ts'
+import { gapsOf, INDEX_CALL, newestCopies, type UsageIndex } from './usage-index.ts'
+import { SUM_CALL } from './usage-ledger.ts'
 import { HOUR_MS } from './usage-bucket.ts'
-import { KEPT_MS } from './usage-store.ts'
+import { hourMsOf, KEPT_MS } from './usage-store.ts'
 import { UsageSum } from './usage-sum.ts'
 import type { Usage } from './usage-counts.ts'
 import { gather, reachableIds, type MissingNode } from '../../calls/gather.ts'
@@ -34,9 +36,11 @@ export class UsageView implements UsageSource {
     const nowMs = Date.now()
     const fromMs = Math.floor((search.fromMs ?? nowMs - KEPT_MS) / HOUR_MS) * HOUR_MS
     const toMs = Math.ceil((search.toMs ?? nowMs) / HOUR_MS) * HOUR_MS
-    const found = await gather(this.calls, reachableIds(this.table), INDEX_CALL, { fromMs, toMs })
+    // With the hour before: a gap that begins in its last minute may reach into the period.
+    const period = { fromMs: fromMs - HOUR_MS, toMs }
+    const found = await gather(this.calls, reachableIds(this.table), INDEX_CALL, period)
     const sums = await Promise.all(
-      Array.from(assigned(found.results), async ([nodeId, ids]) =>
+      Array.from(assigned(found.results, fromMs), async ([nodeId, ids]) =>
         gather(this.calls, [nodeId], SUM_CALL, { ids, tenant, endpoint }),
       ),
     )
@@ -56,6 +60,9 @@ export class UsageView implements UsageSource {
         const { tenantId, endpointId } = splitRouteKey(routeKey)
         return { tenant_id: tenantId, endpoint_id: endpointId, ...documentOf(usage) }
       }),
+      gaps: gapsOf(found.results)
+        .filter((gap) => gap.sinceMs + SAVE_MS > fromMs)
+        .map((gap) => ({ node_id: gap.nodeId, since: timeText(gap.sinceMs) })),
       missing_nodes: [...this.outOfReach(), ...[found, ...sums].flatMap(({ missing }) => missing)],
     }
   }
@@ -69,15 +76,13 @@ export class UsageView implements UsageSource {
 }
 
 /** The buckets that each node is to add up: of several copies, the newest. */
-function assigned(indexes: readonly UsageIndex[]): Map<string, string[]> {
-  const newest = new Map<string, { readonly nodeId: string; readonly weight: number }>()
-  for (const { nodeId, sheets: buckets } of indexes) {
-    for (const { id, weight } of buckets) {
-      if (weight > (newest.get(id)?.weight ?? -1)) newest.set(id, { nodeId, weight })
-    }
-  }
+function assigned(indexes: readonly UsageIndex[], fromMs: number): Map<string, string[]> {
   const ids = new Map<string, string[]>()
-  for (const [id, { nodeId }] of newest) ids.set(nodeId, [...(ids.get(nodeId) ?? []), id])
+  for (const [id, { holders }] of newestCopies(indexes)) {
+    if (hourMsOf(id) < fromMs) continue
+    const [{ nodeId }] = holders
+    if (ids.get(nodeId)?.push(id) === undefined) ids.set(nodeId, [id])
+  }
   return ids
 }
 

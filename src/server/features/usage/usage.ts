@@ -6,10 +6,13 @@ import { USAGE_OPERATIONS } from './usage-operations.ts'
 import { UsageStore } from './usage-store.ts'
 import { UsageView } from './usage-view.ts'
 
+/** A worker makes its bucket known when it serves, so that its death leaves a named gap. */
+const FIRST_SEND_MS = 2_000
+
 /**
  * Counts what tenants and endpoints use, by the hour.
  *
- *     each process: UsageMeter ─▶ primary: UsageLedger ─▶ files, and another node when it leaves
+ *     each process: UsageMeter ─▶ primary: UsageLedger ─▶ files, and a second node
  *                                 any node: UsageView ◀── the ledgers of all
  *
  * A bucket has one writer and its counts only grow: of two copies the one with the higher sum is
@@ -25,6 +28,7 @@ export const usage = defineFeature({
     const ledger = primary && new UsageLedger({ nodeId, table, calls, store, logger })
     const meter = new UsageMeter()
     const counts = countsFor(node, meter)
+    if (primary === undefined) setTimeout(() => void counts.send(), FIRST_SEND_MS).unref()
     const view = new UsageView(table, calls)
     return {
       read: async (search) => view.read(search),
@@ -32,7 +36,8 @@ export const usage = defineFeature({
       watcher: meter,
       tunnelOpened: (tenantId, endpointId) => meter.tunnelOpened(tenantId, endpointId),
       load: async () => ledger?.load(),
-      flush: async () => (ledger === undefined ? counts.send() : ledger.close()),
+      restore: async () => ledger?.restore(),
+      flush: async () => (ledger === undefined ? counts.end() : ledger.close()),
     }
   },
 })
