@@ -195,7 +195,7 @@ export class RecordSharing {
     )
     const isFirstKind = FIRST_KINDS.includes(record.kind)
     if (!isHeld && isFirstKind) await this.untilFetched()
-    for (const node of this.others().filter((other) => !takers.includes(other))) {
+    for (const node of this.others().filter((other) => takers.every(({ id }) => id !== other.id))) {
       const error = this.whyMissing(node, isFirstKind)
       if (error !== undefined) missing.push({ id: node.id, error })
     }
@@ -223,16 +223,14 @@ export class RecordSharing {
   /** Why a node that was not given a record lacks it; undefined when it has fetched it. */
   private whyMissing(node: ClusterNode, isFirstKind: boolean): string | undefined {
     if (node.status !== 'reachable') return `node ${node.id} is not in reach`
-    if (!isFirstKind) return CANNOT_ENFORCE
-    return this.hasSameDigest(node) ? undefined : 'it has not fetched the change yet'
+    if (!isFirstKind && isOlder(node)) return CANNOT_ENFORCE
+    return isFirstKind && this.hasSameDigest(node) ? undefined : 'it has not fetched the change yet'
   }
 
   /** Nodes of 0.2.0 cannot be given records: waits until one of them has fetched what is here. */
   private async untilFetched(): Promise<void> {
     for (let waitedMs = 0; waitedMs < FETCH_WAIT_MS; waitedMs += FETCH_CHECK_MS) {
-      const older = this.peers().filter(
-        ({ features, records }) => records !== '' && !features.has('takes-records'),
-      )
+      const older = this.peers().filter(isOlder)
       if (older.length === 0 || older.some((node) => this.hasSameDigest(node))) return
       await this.options.clock.wait(FETCH_CHECK_MS)
     }
@@ -291,6 +289,11 @@ export class RecordSharing {
 }
 
 const CANNOT_ENFORCE = 'it runs an older release, which cannot enforce this'
+
+/** Whether a node shares records as 0.2.0 does. Of a node that has just joined nothing is known. */
+function isOlder({ features, records }: ClusterNode): boolean {
+  return records !== '' && !features.has('takes-records')
+}
 
 interface Fetched {
   readonly records: readonly SharedRecord[]

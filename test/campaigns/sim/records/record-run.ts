@@ -153,10 +153,15 @@ class RecordRun implements RecordResult {
       disk === undefined || this.machines.some((other) => isOnDisk(other.disk)),
       `${id} acknowledged a write that no disk has`,
     )
+    this.check(
+      new Set(missing.map((named) => named.id)).size === missing.length,
+      `${id} names a node twice`,
+    )
     for (const other of known.filter(({ process }) => !process.ended)) {
       const isHeld = covers(other.records.all(), record)
       const isNamed = missing.some((named) => named.id === other.id)
-      const hasLeft = node.process.table.node(other.id)?.status === 'left'
+      // Also a node whose next process is not known yet: that one catches up at its start.
+      const hasLeft = (node.process.table.node(other.id)?.status ?? 'left') === 'left'
       this.note(isNamed ? 'named' : 'held')
       this.check(
         isHeld || isNamed || hasLeft,
