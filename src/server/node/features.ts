@@ -24,6 +24,8 @@ import type { ServerConfig } from '../settings.ts'
 
 /** The features of a node, in the order in which they start and in which the API lists them. */
 const FEATURES: readonly Feature[] = [
+  // First: it refuses requests until it has started, and others may take long to start.
+  backup,
   cluster,
   addresses,
   nodeActions,
@@ -41,7 +43,6 @@ const FEATURES: readonly Feature[] = [
   shares,
   tenantRecords,
   revocations,
-  backup,
 ]
 
 const RESTORE_MS = 5_000

@@ -32,7 +32,7 @@ export type ExportedDocument = ValueOf<typeof exported>
 export type ImportedDocument = ValueOf<typeof imported>
 
 interface Source {
-  exportPage(after?: string): ExportedDocument
+  exportPage(after?: string): ExportedDocument | ApiError
   importBatch(sent: readonly unknown[], overwrites: boolean): Promise<ImportedDocument | ApiError>
 }
 

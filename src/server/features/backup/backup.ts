@@ -11,6 +11,7 @@ import {
   type ImportedDocument,
 } from './backup-operations.ts'
 
+const STARTING = 'the node is starting and may lack records; ask again when it is ready'
 const PAGE_BYTES = 1024 * 1024
 /** A node that takes 1,000 tenants reads the settings of each. */
 const RESTORE_TIMEOUT_MS = 10_000
@@ -33,13 +34,20 @@ class Backup {
     }),
   ]
   private readonly node: NodeServices
+  /** The admin port opens earlier, when the node may lack records. */
+  private hasJoined = false
 
   constructor(node: NodeServices) {
     this.node = node
   }
 
+  async start(): Promise<void> {
+    this.hasJoined = true
+  }
+
   /** In the order of their ids, so that writes between two pages make no other record slip. */
-  exportPage(after = ''): ExportedDocument {
+  exportPage(after = ''): ExportedDocument | ApiError {
+    if (!this.hasJoined) return new ApiError(503, STARTING)
     const nowMs = Date.now()
     const rest = this.node.records
       .all()
@@ -61,6 +69,7 @@ class Backup {
     sent: readonly unknown[],
     overwrites: boolean,
   ): Promise<ImportedDocument | ApiError> {
+    if (!this.hasJoined) return new ApiError(503, STARTING)
     const { records: store, calls, table, nodeId } = this.node
     // All later writes count on from the highest counter: a file must not use the counters up.
     const records = this.read(sent, Date.now())
