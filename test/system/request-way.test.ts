@@ -12,7 +12,10 @@ import { startAgent } from '../support/piko.ts'
 /** Without the access log. A feature that is off adds no file. */
 const ENTERED_MAX = 84
 
-/** At each SIGUSR2, prints where the functions begin that V8 has run since the last one. */
+/** So many requests make a round. A function of theirs runs as often, and no timer does. */
+const REQUESTS = 500
+
+/** At each SIGUSR2, prints where the functions begin that ran once a request since the last one. */
 const REPORTER = `{
   const session = new (require('node:inspector').Session)()
   session.connect()
@@ -20,7 +23,7 @@ const REPORTER = `{
   session.post('Profiler.startPreciseCoverage', { callCount: true })
   process.on('SIGUSR2', () => session.post('Profiler.takePreciseCoverage', (_, { result }) => {
     const { functions = [] } = result.find(({ url }) => url.endsWith('/node.cjs')) ?? {}
-    const called = functions.map(({ ranges }) => ranges[0]).filter(({ count }) => count > 0)
+    const called = functions.map(({ ranges }) => ranges[0]).filter(({ count }) => count >= ${REQUESTS})
     console.log('called', called.map(({ startOffset }) => startOffset).join())
   }))
 }`
@@ -65,17 +68,14 @@ test('a plain GET enters the files that ARCHITECTURE.md lists, and not many more
   await node.program.line(/"upstream connected"/)
   const agent = new Agent({ keepAlive: true })
   onTestFinished(() => agent.destroy())
-  // Timers and the first request of a connection enter more files: those of every round count.
-  let entered: string[] | undefined
-  for (let round = 0; round < 10; round++) {
-    await node.entered()
-    expect((await send(node.proxy, { agent })).status).toBe(200)
-    const now = await node.entered()
-    entered = now.filter((file) => entered?.includes(file) ?? true)
-  }
+  await send(node.proxy, { agent })
+  await node.entered()
+  // One more: the node may finish a request after its client has the response.
+  for (let i = 0; i <= REQUESTS; i++) expect((await send(node.proxy, { agent })).status).toBe(200)
+  const entered = await node.entered()
   const files = listedFiles()
   expect(files.length).toBeGreaterThan(10)
   expect(files.length).toBeLessThanOrEqual(20)
-  expect(entered?.length).toBeLessThanOrEqual(ENTERED_MAX)
+  expect(entered.length).toBeLessThanOrEqual(ENTERED_MAX)
   expect(entered).toEqual(expect.arrayContaining(files))
 })
