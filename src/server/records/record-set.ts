@@ -113,11 +113,6 @@ export class RecordSet {
     for (const { record } of this.entries()) yield record
   }
 
-  /** Whether there is any version of a record of the kind. */
-  has(kind: string): boolean {
-    return this.shelves.has(kind)
-  }
-
   /** How many records of a kind were in force at the last `expire`. */
   liveCount(kind: string): number {
     return this.shelves.get(kind)?.liveCount ?? 0

@@ -103,11 +103,6 @@ export class RecordStore {
     return [...this.set.list(kind.name, this.nowMs)] as LiveRecord<Value>[]
   }
 
-  /** Whether there is a record of this kind, or was one within the time that deletions are kept. */
-  knows({ name }: RecordKind<object>): boolean {
-    return this.set.has(name)
-  }
-
   /** All versions, deletions included. */
   all(): readonly SharedRecord[] {
     return [...this.set.all()]
