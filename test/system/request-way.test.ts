@@ -23,7 +23,8 @@ const REPORTER = `{
   session.post('Profiler.startPreciseCoverage', { callCount: true })
   process.on('SIGUSR2', () => session.post('Profiler.takePreciseCoverage', (_, { result }) => {
     const { functions = [] } = result.find(({ url }) => url.endsWith('/node.cjs')) ?? {}
-    const called = functions.map(({ ranges }) => ranges[0]).filter(({ count }) => count >= ${REQUESTS})
+    const all = functions.map(({ ranges }) => ranges[0])
+    const called = all.filter(({ count }) => count >= ${REQUESTS})
     console.log('called', called.map(({ startOffset }) => startOffset).join())
   }))
 }`
