@@ -15,8 +15,8 @@ export interface RebalanceConfig {
  *     average        average × (1 + threshold)      local
  *        ├───────────────────┤─ ─ ─ ─ ─ shed ─ ─ ─ ─ ─┤      at most average × shedRate at once
  *
- * A node sheds only the part above the threshold. Nodes that receive upstreams are below the
- * average, so upstreams do not move back.
+ * A node sheds only the part above the threshold. An upstream that arrives at a full node makes
+ * that node shed one. Some nodes always have room and keep what they receive, so the moves end.
  */
 export function upstreamsToShed(
   local: number,
