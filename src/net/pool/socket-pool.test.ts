@@ -270,12 +270,13 @@ test('SocketPool: closes sockets above their maximum age', async () => {
 })
 
 test('SocketPool: sockets have different maximum ages up to the setting', async () => {
+  vi.spyOn(performance, 'now').mockReturnValue(0)
   const from = pool({ ageMaxMs: 1_000 })
   const sockets = [await dialled(from), await dialled(from), await dialled(from)]
-  const ages = sockets.map(({ retireAtMs }) => retireAtMs - performance.now())
-  expect(new Set(ages.map(Math.round)).size).toBeGreaterThan(1)
+  const ages = sockets.map(({ retireAtMs }) => retireAtMs)
+  expect(new Set(ages).size).toBeGreaterThan(1)
   for (const age of ages) {
-    expect(age).toBeGreaterThan(500)
+    expect(age).toBeGreaterThan(800)
     expect(age).toBeLessThanOrEqual(1_000)
   }
 })
