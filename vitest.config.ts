@@ -1,6 +1,8 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import type { TestProjectInlineConfiguration } from 'vitest/config'
+import { ReplayHint } from './test/support/replay-hint.ts'
+import { SEED } from './test/support/seed.ts'
 import { SkippedTests } from './test/support/skipped-tests.ts'
 
 /** Only ends tests that hang: a machine that is busy is just slow. */
@@ -15,6 +17,8 @@ function project(
     test: {
       name,
       include,
+      env: { PIKO_SEED: String(SEED) },
+      setupFiles: 'test/support/seed-randomness.ts',
       // Modules have no state, so files can share them: a third of the processor time.
       isolate: false,
       testTimeout: TIMEOUT_MS,
@@ -35,7 +39,7 @@ const alone = (groupOrder: number) => ({
 
 export default defineConfig({
   test: {
-    reporters: ['default', new SkippedTests()],
+    reporters: ['default', new SkippedTests(), new ReplayHint()],
     globalSetup: 'test/support/temporary-folder.ts',
     // System tests wait for programs most of the time.
     maxWorkers: 2 * availableParallelism() + 1,

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { Server } from 'node:net'
@@ -30,7 +31,8 @@ interface Holder {
 
 async function hold(name: string): Promise<Holder> {
   for (;;) {
-    const port = LOWEST + Math.floor(Math.random() * (HIGHEST - LOWEST + 1))
+    // Not Math.random: two test runs with one seed would choose the same ports.
+    const port = randomInt(LOWEST, HIGHEST + 1)
     const server = createServer().listen(port, '127.0.0.1')
     try {
       await once(server, 'listening')

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { SEED } from '../support/seed.ts'
 import { runBatch } from './fuzz/fuzz-batch.ts'
 import { TARGETS } from './fuzz/targets.ts'
 
@@ -7,10 +8,9 @@ import { TARGETS } from './fuzz/targets.ts'
  * T` starts with the same inputs.
  */
 const INPUTS = 150
-const seed = Math.floor(Math.random() * 2 ** 31)
 
 test.each(TARGETS)('fuzz target $name: holds for random inputs', async (target) => {
-  const failure = await runBatch(target, { seed, count: INPUTS })
+  const failure = await runBatch(target, { seed: SEED, count: INPUTS })
   await target.dispose?.()
   expect(failure?.report).toBeUndefined()
 })

@@ -1,4 +1,3 @@
-import { randomBytes, randomInt } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import type { Socket } from 'node:dgram'
 import { once } from 'node:events'
@@ -6,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import type { ClusterMember } from '../support/cluster.ts'
 import { KeyRing } from '../../src/server/peers/key-ring.ts'
 import { DatagramSeal } from '../../src/server/peers/datagram-seal.ts'
+import { randomBelow } from '../../src/std/prng.ts'
 import { dialPort } from '../support/piko.ts'
 import { adminPage, metricOf, startCluster, startMember } from '../support/cluster.ts'
 
@@ -82,17 +82,19 @@ async function knowledgeOf(node: ClusterMember): Promise<unknown> {
 /** Everything is looked at: what a flood is refused is tried elsewhere. */
 const OPEN = ['--cluster.gossip.max-stranger-packets', '1000000']
 
+const below = (limit: number) => randomBelow(Math.random, limit)
+
 /** Random bytes, and true packets that were cut or damaged. */
 function* hostile(packets: readonly Buffer[], count: number): Generator<Buffer> {
   for (let i = 0; i < count; i++) {
     const packet = Buffer.from(packets[i % packets.length] as Buffer)
     const kind = i % 3
-    if (kind === 0) yield randomBytes(randomInt(1, 1_400))
-    else if (kind === 1) yield packet.subarray(0, randomInt(packet.length))
+    if (kind === 0) yield Buffer.from(Array.from({ length: 1 + below(1_399) }, () => below(256)))
+    else if (kind === 1) yield packet.subarray(0, below(packet.length))
     else {
-      for (let flips = randomInt(1, 8); flips > 0; flips--) {
-        const at = randomInt(packet.length)
-        packet[at] = (packet[at] as number) ^ randomInt(1, 256)
+      for (let flips = 1 + below(7); flips > 0; flips--) {
+        const at = below(packet.length)
+        packet[at] = (packet[at] as number) ^ (1 + below(255))
       }
       yield packet
     }

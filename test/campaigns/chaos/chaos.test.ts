@@ -1,12 +1,16 @@
 import { expect, test } from 'vitest'
+import { SEED } from '../../support/seed.ts'
 import { CLEAN_REQUESTS, runCampaign } from './campaign.ts'
 
 test('chaos: connections that fail at any byte cause no leaks and no wrong responses', async () => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
-  const report = await runCampaign({ seed, clients: 16, goesOn: (requests) => requests < 1_000 })
-  expect(report.verdicts.wrong, `seed ${seed}`).toBe(0)
-  expect(report.leftovers, `seed ${seed}`).toEqual({ requests: 0, streams: 0, exchanges: 0 })
-  expect(report.cleanAnswers, `seed ${seed}`).toBe(CLEAN_REQUESTS)
+  const report = await runCampaign({
+    seed: SEED,
+    clients: 16,
+    goesOn: (requests) => requests < 1_000,
+  })
+  expect(report.verdicts.wrong).toBe(0)
+  expect(report.leftovers).toEqual({ requests: 0, streams: 0, exchanges: 0 })
+  expect(report.cleanAnswers).toBe(CLEAN_REQUESTS)
   // A run without failures or without successes proves nothing.
   expect(report.kills).toBeGreaterThan(30)
   expect(report.verdicts.right).toBeGreaterThan(100)

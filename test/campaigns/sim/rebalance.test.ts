@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { upstreamsToShed } from '../../../src/cluster/rebalance.ts'
 import { randomBelow, seededRandom } from '../../../src/std/prng.ts'
 import type { Random } from '../../../src/std/prng.ts'
+import { SEED } from '../../support/seed.ts'
 
 const CONFIG = { threshold: 0.2, shedRate: 0.01, minConns: 50 }
 const NODES = 50
@@ -80,8 +81,7 @@ function settle(cluster: Cluster): number {
 }
 
 test('upstreamsToShed: fifty nodes become balanced after any joins and leaves, and stay so', () => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
-  const random = seededRandom(seed)
+  const random = seededRandom(SEED)
   const cluster = new Cluster(random)
   for (let change = 0; change < 40; change++) {
     for (let times = 1 + randomBelow(random, 10); times > 0; times--) {
@@ -89,7 +89,7 @@ test('upstreamsToShed: fifty nodes become balanced after any joins and leaves, a
       else cluster.leave()
     }
     const rounds = settle(cluster)
-    const about = `seed ${seed}, change ${change}, ${rounds} rounds, overshoot ${cluster.overshoot}`
+    const about = `change ${change}, ${rounds} rounds, overshoot ${cluster.overshoot}`
     let movesAtRest = 0
     for (let quiet = 0; quiet < 50; quiet++) movesAtRest += cluster.round()
     expect({
