@@ -1,7 +1,14 @@
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
+import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
-import { metricOf, startBalancer, startCluster, type ClusterMember } from '../support/cluster.ts'
+import {
+  metricOf,
+  startBalancer,
+  startCluster,
+  startNodeProcess,
+  type ClusterMember,
+} from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { startAgent } from '../support/piko.ts'
@@ -11,8 +18,12 @@ import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
 const FLAGS = ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes', '--grace-period=20s']
 
-async function clusterWithAgent(flags: readonly string[] = FLAGS) {
-  const nodes = (await startCluster(3, { flags })) as [ClusterMember, ClusterMember, ClusterMember]
+async function clusterWithAgent() {
+  const nodes = (await startCluster(3, { flags: FLAGS })) as [
+    ClusterMember,
+    ClusterMember,
+    ClusterMember,
+  ]
   const service = await HttpService.start((_request, response) => void response.end('ok'))
   onTestFinished(async () => service.close())
   const upstreams = await startBalancer(() => nodes.map(({ addresses }) => addresses.upstream))
@@ -24,10 +35,11 @@ async function clusterWithAgent(flags: readonly string[] = FLAGS) {
 function load({ addresses }: ClusterMember): { stop(): Promise<string[]> } {
   const failures: string[] = []
   const state = { isRunning: true }
+  onTestFinished(() => void (state.isRunning = false))
   const client = async (): Promise<void> => {
     while (state.isRunning) {
-      const { status } = await send(addresses.proxy)
-      if (status !== 200) failures.push(String(status))
+      const outcome = await send(addresses.proxy).then(({ status }) => status, String)
+      if (outcome !== 200) failures.push(String(outcome))
     }
   }
   const clients = Array.from({ length: 4 }, client)
@@ -71,18 +83,22 @@ test('drain and undo: tunnels move away and may come back, and no request fails'
 })
 
 test('undo: a node that was told to stop stays out of traffic', async () => {
-  const { nodes, api } = await clusterWithAgent([...FLAGS, '--shutdown.delay=1s'])
-  const [, stopping] = nodes
-  const params = { id: stopping.id }
-  await api.get('drainNode', { params })
-  const clients = load(stopping)
-  const stopped = stopping.stop()
-  await stopping.log.logged('node leaving')
+  const [n1] = (await startCluster(1, { flags: FLAGS })) as [ClusterMember]
+  // A program, which the test can end long before its delay is over.
+  const stopping = await startNodeProcess('n2', [
+    ...FLAGS,
+    `--cluster.join=${formatHostPort(n1.addresses.gossip)}`,
+    '--grace-period=1h',
+    '--shutdown.delay=10m',
+  ])
+  const api = new ApiClient(n1)
+  const params = { id: 'n2' }
+  await expect.poll(async () => (await api.call('drainNode', { params })).status).toBe(200)
+  stopping.program.child.kill('SIGTERM')
+  await stopping.program.line(/"msg":"node leaving"/)
   const error = 'the node is stopping'
   expect(await api.call('undoDrain', { params })).toMatchObject({ status: 409, body: { error } })
-  expect(await metricOf(stopping, 'piko_node_ready')).toBe(0)
-  await clients.stop()
-  await stopped
+  expect((await send(stopping.admin, { path: '/ready' })).status).toBe(503)
 })
 
 test('disconnect: an agent gives up a tunnel for another one, and no request fails', async () => {

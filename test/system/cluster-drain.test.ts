@@ -4,9 +4,8 @@ import { TcpBalancer } from '../../src/cli/test-cluster/tcp-balancer.ts'
 import { StreamKind } from '../../src/server/peers/gossip-port.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
-import type { ClusterMember } from '../support/cluster.ts'
+import type { ClusterMember, NodeProcess } from '../support/cluster.ts'
 import {
-  adminPage,
   knowsEndpoint,
   startBalancer,
   startCluster,
@@ -69,6 +68,12 @@ async function echoService(): Promise<HttpService> {
   })
   onTestFinished(async () => service.close())
   return service
+}
+
+/** A node that serves on after SIGTERM for longer than any test. */
+async function startSlowLeaver({ addresses }: ClusterMember): Promise<NodeProcess> {
+  const join = `--cluster.join=${formatHostPort(addresses.gossip)}`
+  return startNodeProcess('leaving', [join, '--grace-period=1h', '--shutdown.delay=10m'])
 }
 
 test('an agent moves to another node before its own leaves, and no request fails', async () => {
@@ -178,20 +183,27 @@ test.each([1, 2])(
 )
 
 test('a leaving node serves on until load balancers have noticed, and says so', async () => {
-  const flags = ['--grace-period', '1s', '--shutdown.delay', '1h']
-  const [n1, n2] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
+  const other = await startMember('n1')
+  const leaving = await startSlowLeaver(other)
   // It can reach no other node.
-  await startAgent(n1.addresses.upstream, await echoService())
-  await knowsEndpoint(n2, 'n1')
-  const stopped = n1.stop()
-  expect((await adminPage(n1, '/ready')).status).toBe(503)
-  const { status, headers } = await send(n1.addresses.proxy)
+  await startAgent(leaving.upstream, await echoService())
+  await knowsEndpoint(other, 'leaving')
+  leaving.program.child.kill('SIGTERM')
+  await leaving.program.line(/"msg":"serving until load balancers notice"/)
+  expect((await send(leaving.admin, { path: '/ready' })).status).toBe(503)
+  const { status, headers } = await send(leaving.proxy)
   expect([status, headers.connection]).toEqual([200, 'close'])
-  const listener = await dialPort(n1.addresses.upstream)
+  const listener = await dialPort(leaving.upstream)
   listener.send('GET /piko/v1/upstream/e HTTP/1.1\r\nHost: a\r\n')
   listener.send('Connection: upgrade\r\nUpgrade: websocket\r\n\r\n')
   expect((await listener.message()).status).toBe(503)
-  await stopped
+})
+
+test('a leaving node waits for load balancers for half of its grace period at most', async () => {
+  const flags = ['--grace-period', '1s', '--shutdown.delay', '1h']
+  const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
+  await n1.stop()
+  expect(n1.log.fieldsOf('serving until load balancers notice')).toEqual([{ 'at-most': '500ms' }])
 })
 
 test('a node that nothing was connected to for the delay leaves at once', async () => {
@@ -206,12 +218,7 @@ test('a node that nothing was connected to for the delay leaves at once', async 
 
 test('tunnels move and the others know at once, however long the node serves on', async () => {
   const [n2, n3] = (await startCluster(2)) as [ClusterMember, ClusterMember]
-  const join = `--cluster.join=${formatHostPort(n2.addresses.gossip)}`
-  const leaving = await startNodeProcess('leaving', [
-    join,
-    '--grace-period=1h',
-    '--shutdown.delay=10m',
-  ])
+  const leaving = await startSlowLeaver(n2)
   let upstream = leaving.upstream
   await startAgent(await startBalancer(() => [upstream]), await echoService())
   await knowsEndpoint(n3, 'leaving')
