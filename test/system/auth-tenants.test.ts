@@ -1,11 +1,12 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { adminPage, knowsEndpoint, metricOf, startCluster } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { knock } from '../support/knock.ts'
 import type { KnockOptions } from '../support/knock.ts'
-import { startAgent } from '../support/piko.ts'
+import { startAgent, WORKERS } from '../support/piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../support/token-keys.ts'
 import type { SigningKey } from '../support/token-keys.ts'
 
@@ -161,12 +162,18 @@ const EXCEEDED = 'piko_tenant_limits_exceeded_total'
 const USAGE = 'piko_tenant_usage'
 const LIMIT = 'piko_tenant_limit'
 
+/** One process applies a limit at once. Workers tell each other their use every 100 ms. */
+async function onceShared(check: () => Promise<void>): Promise<void> {
+  await (WORKERS === 1 ? check() : eventually(check))
+}
+
 test('a tenant keeps to its limits, and others do not feel them', async () => {
   const limits = 'endpoints: 1, connections: 2, requests_in_flight: 1'
   const [node] = (await startCluster(1, { yaml: settings({ limits }) })) as [ClusterMember]
-  let release: () => void = () => {}
-  const service = await HttpService.start((_request, response) => {
-    release = () => void response.end('late')
+  let release: (() => void) | undefined
+  const service = await HttpService.start((request, response) => {
+    if (request.url === '/late') release = () => void response.end('late')
+    else response.end('acme')
   })
   onTestFinished(async () => service.close())
   const flags = ['--connect.tenant-id', 'acme', '--connect.token', await tokenOf(acme)]
@@ -179,30 +186,34 @@ test('a tenant keeps to its limits, and others do not feel them', async () => {
     const path = `/piko/v1/upstream/${endpointId}`
     return (await knock(node.addresses.upstream, { path, upgrade: true, fields })).body
   }
-  expect(await register('bills')).toBe('{"error":"too many endpoints of the tenant"}')
+  await onceShared(async () => {
+    expect(await register('bills')).toBe('{"error":"too many endpoints of the tenant"}')
+  })
   const second = await listen(node, { tenant: 'acme', key: acme })
-  await node.log.logged('upstream connected', 3)
-  expect(await register('orders')).toBe('{"error":"too many connections of the tenant"}')
+  await second.log.logged('connected')
+  await onceShared(async () => {
+    expect(await register('orders')).toBe('{"error":"too many connections of the tenant"}')
+  })
   await second.stop()
 
-  const ask = async (tenant: string) => {
+  let refused = 0
+  const ask = async (tenant: string, path = '/') => {
     const fields = { 'x-piko-endpoint': 'orders', 'x-piko-tenant-id': tenant }
-    return knock(node.addresses.proxy, { fields })
+    const response = await knock(node.addresses.proxy, { path, fields })
+    if (response.status === 429) refused += 1
+    return response
   }
-  const late = ask('acme')
-  await expect.poll(() => service.requests.length).toBe(1)
-  expect(await ask('acme')).toMatchObject({
-    status: 429,
-    body: '{"error":"too many requests of the tenant"}',
+  const late = ask('acme', '/late')
+  await expect.poll(() => release).toBeDefined()
+  await onceShared(async () => {
+    const body = '{"error":"too many requests of the tenant"}'
+    expect(await ask('acme')).toMatchObject({ status: 429, body })
   })
   expect(await ask('globex')).toMatchObject({ status: 200, body: 'globex' })
-  release()
+  release?.()
   expect(await late).toMatchObject({ status: 200, body: 'late' })
-  const again = ask('acme')
-  await expect.poll(() => service.requests.length).toBe(2)
-  release()
-  expect(await again).toMatchObject({ status: 200 })
-  expect(await metricOf(node, `${EXCEEDED}{tenant="acme",limit="requests"}`)).toBe(1)
+  await onceShared(async () => expect(await ask('acme')).toMatchObject({ status: 200 }))
+  expect(await metricOf(node, `${EXCEEDED}{tenant="acme",limit="requests"}`)).toBe(refused)
   expect(await metricOf(node, `${USAGE}{tenant="acme",limit="connections"}`)).toBe(1)
   expect(await metricOf(node, `${USAGE}{tenant="acme",limit="requests"}`)).toBe(0)
   expect(await metricOf(node, `${LIMIT}{tenant="acme",limit="connections"}`)).toBe(2)

@@ -12,6 +12,7 @@ import {
   startNodeProcess,
   type ClusterMember,
 } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { ENDPOINT, startAgent } from '../support/piko.ts'
@@ -100,10 +101,14 @@ test('usage equals the access logs to the byte, although nodes leave and restart
   await once(socket, 'message')
   load.isRunning = false
   await Promise.all(clients)
-  const logged = loggedBy(all)
+  // A client has its response before a worker has handed over the line of the access log.
+  const { logged, open } = await eventually(async () => {
+    const counts = { open: (await usage()).total, logged: loggedBy(all) }
+    expect(counts.logged.requests).toBe(counts.open.requests)
+    return counts
+  })
   expect(logged.requests).toBeGreaterThan(140)
   // The connection is counted before its end, but for the request itself.
-  const open = (await usage()).total
   expect(open.sent_bytes - logged.sent_bytes).toBeGreaterThan(100_000)
   socket.close()
   await once(socket, 'close')
