@@ -5,7 +5,7 @@ import { ApiClient } from '../support/api-client.ts'
 import { cleanUp } from '../support/clean-up.ts'
 import { startMember } from '../support/cluster.ts'
 import { knock } from '../support/knock.ts'
-import { ENDPOINT, startServer } from '../support/piko.ts'
+import { ENDPOINT, startServer, type RunningServer } from '../support/piko.ts'
 import { ask, startNode, startServing } from '../support/sdk.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
@@ -30,6 +30,29 @@ test('a node without tenants and keys refuses all that names a tenant', async ()
   const unnamed = await ask(node, '/', { headers: { 'x-piko-tenant-id': '' } })
   expect(await unnamed.text()).toBe('of none')
   expect(await knock(admin, { path: '/metrics', fields: OF_ACME })).toMatchObject({ status: 200 })
+})
+
+test('a node refuses a host that belongs to a tenant that it does not know', async () => {
+  const key = makeSigningKey('HS256')
+  const host = 'shop.acme.example'
+  const acme = { id: 'acme', auth: { hmac_secret_key: key.verifier }, hosts: [host] }
+  const knowing = await startServer([], JSON.stringify({ upstream: { tenants: [acme] } }))
+  const stranger = await startServer([`--cluster.join=${formatHostPort(knowing.addresses.gossip)}`])
+  const urlOf = ({ addresses }: RunningServer) => `http://${formatHostPort(addresses.upstream)}`
+  const token = await signToken(key, { piko: { hosts: [host] } })
+  const options = { tenantId: 'acme', token, tunnels: 1, hosts: [host] }
+  await startServing(urlOf(knowing), () => new Response('of acme'), options)
+  // The endpoint of the same name outside of tenants must not get the request either.
+  await startServing(urlOf(stranger), () => new Response('of none'), { tunnels: 1 })
+  const visit = async ({ addresses }: RunningServer) => knock(addresses.proxy, { fields: { host } })
+
+  await expect.poll(async () => visit(knowing)).toMatchObject({ status: 200, body: 'of acme' })
+  const refused = { status: 401, body: '{"error":"unknown tenant"}' }
+  await expect.poll(async () => visit(stranger)).toMatchObject(refused)
+  expect(await knock(stranger.addresses.proxy, { fields: { host }, upgrade: true })).toMatchObject(
+    refused,
+  )
+  expect(await (await ask(stranger)).text()).toBe('of none')
 })
 
 test('a listener waits at a node that has not got the tenants of its cluster yet', async () => {
