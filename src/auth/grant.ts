@@ -1,3 +1,4 @@
+import { isObject } from '../std/shape.ts'
 import { readHosts } from './host-grant.ts'
 
 /** The use of an endpoint: registering for it, or sending requests to it. */
@@ -54,7 +55,7 @@ export function readGrant(
   { requireEndpoints, keyFingerprint }: GrantContext,
 ): Grant | undefined {
   const { piko = {}, exp, iat, sub, jti } = claims
-  if (!isRecord(piko)) return undefined
+  if (!isObject(piko)) return undefined
   const { endpoints, listen, connect, hosts, admin, tenant_id: tenantId } = piko
   const lists = [endpoints, listen, connect, hosts]
   if (!lists.every((list) => list === undefined || list === null || isTexts(list))) return undefined
@@ -91,8 +92,4 @@ function matches(pattern: string, endpointId: string): boolean {
 
 function isTexts(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string')
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -1,8 +1,8 @@
-import type { JsonWebKey } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { fileURLToPath } from 'node:url'
 import { readText, sendRequest } from '../net/outbound/http-request.ts'
+import { isObject } from '../std/shape.ts'
 import { keyOfJwk, type VerificationKey } from './verification-key.ts'
 
 /** Real key sets are a few kilobytes. */
@@ -61,10 +61,6 @@ export function parseJwks(text: string): ParsedJwks {
   return { keys, unusable }
 }
 
-function isObject(member: unknown): member is JsonWebKey {
-  return typeof member === 'object' && member !== null
-}
-
 /** The name of a member in the log: its key id, or its position. */
 function nameOf(member: unknown, index: number): string {
   const kid = isObject(member) ? member['kid'] : undefined
@@ -73,11 +69,9 @@ function nameOf(member: unknown, index: number): string {
 
 function membersOf(text: string): readonly unknown[] {
   const document = parseJson(text)
-  if (typeof document !== 'object' || document === null || !('keys' in document)) {
-    throw new Error('it is not a key set')
-  }
-  if (!Array.isArray(document.keys)) throw new Error('it is not a key set')
-  return document.keys
+  const members = isObject(document) ? document['keys'] : undefined
+  if (!Array.isArray(members)) throw new Error('it is not a key set')
+  return members
 }
 
 /** Drops the parser's message, which quotes the text. */

@@ -3,6 +3,7 @@ import { asRouteKey } from '../../../cluster/route-key.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 import { routeKeyOf } from '../../tenants/route-key.ts'
+import { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { CaptureRecorder } from './capture-recorder.ts'
 
 const NOW = 1_000_000
@@ -37,7 +38,7 @@ function outcomeOf(endpointId = 'shop', tenantId?: string): Outcome {
 }
 
 function recorderOf({ bodies = false } = {}) {
-  const recorder = new CaptureRecorder({ nodeId: 'n1', bodies, tenantNamespaces: true })
+  const recorder = new CaptureRecorder({ nodeId: 'n1', bodies, tenants: new TenantDirectory([]) })
   const recorded = (routeKey = SHOP, id = 'a') => recorder.logOf(routeKey, id)?.page(0).requests
   return { recorder, recorded }
 }

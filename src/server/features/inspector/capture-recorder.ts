@@ -3,7 +3,7 @@ import type { EdgeRequest } from '../../edge/edge-request.ts'
 import { RequestDocuments } from './request-documents.ts'
 import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { BodyObserver, Outcome } from '../../routing/client-exchange.ts'
-import { routeKeyOf } from '../../tenants/route-key.ts'
+import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { BodyExcerpt } from './body-excerpt.ts'
 import { CaptureLog } from './capture-log.ts'
 
@@ -26,8 +26,7 @@ export interface CaptureRecorderOptions {
   readonly nodeId: string
   /** Whether bodies are recorded. */
   readonly bodies: boolean
-  /** Whether tenants have endpoints of their own, or share them all. */
-  readonly tenantNamespaces: boolean
+  readonly tenants: Pick<TenantDirectory, 'routeKeyOf'>
 }
 
 /**
@@ -102,7 +101,7 @@ export class CaptureRecorder implements RequestWatcher {
   /** The endpoint that a request names. Its tenant is unknown when the token was refused. */
   private keyOf({ endpointId, tenantId = '' }: EdgeRequest): RouteKey | undefined {
     if (endpointId === undefined) return undefined
-    return routeKeyOf(this.options.tenantNamespaces ? tenantId : '', endpointId)
+    return this.options.tenants.routeKeyOf(tenantId, endpointId)
   }
 
   /** The recording for a request that began at this time. */

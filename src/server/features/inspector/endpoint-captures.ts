@@ -76,7 +76,7 @@ class EndpointCaptures implements CaptureSource {
     this.watcher = new CaptureRecorder({
       nodeId,
       bodies: config.admin.inspector.bodies,
-      tenantNamespaces: tenants.hasNamespaces,
+      tenants,
     })
   }
 
