@@ -6,8 +6,9 @@ import { ipBytes, ipText } from './ip-address.ts'
 test('ipText: what ipBytes reads, in the form that sockets report', () => {
   const group = fc.oneof(fc.constant(0), fc.nat(65_535)).map((value) => value.toString(16))
   const ipv6 = fc.array(group, { minLength: 8, maxLength: 8 }).map((groups) => groups.join(':'))
+  const mapped = fc.tuple(group, group).map((groups) => `0:0:0:0:0:ffff:${groups.join(':')}`)
   fc.assert(
-    fc.property(fc.oneof(fc.ipV4(), fc.ipV6(), ipv6), (text) => {
+    fc.property(fc.oneof(fc.ipV4(), fc.ipV6(), ipv6, mapped), (text) => {
       const { address } = new SocketAddress({
         address: text,
         family: isIP(text) === 4 ? 'ipv4' : 'ipv6',
@@ -15,7 +16,7 @@ test('ipText: what ipBytes reads, in the form that sockets report', () => {
       // Only the IPv4-mapped form is ours; the system writes other embedded ones with dots, too.
       fc.pre(!/^::[\da-f.]+$/.test(address))
       const bytes = ipBytes(text) as Uint8Array
-      expect(ipText(bytes)).toBe(address)
+      expect(ipText(bytes)).toBe(address.replace(/^::ffff:(?=\d+\.)/, ''))
       expect(ipBytes(address)).toEqual(bytes)
     }),
   )
