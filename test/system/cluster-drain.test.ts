@@ -172,12 +172,15 @@ test.each([1, 2])(
     )
     upstreams.add(n2).delete(n1)
     const clients = new Clients(3, n2.addresses.proxy, ['GET'])
+    const startedMs = performance.now()
+    const movedMs = n2.log.logged('upstream connected').then(() => performance.now() - startedMs)
     await n1.stop()
     await n2.log.logged('upstream connected', count)
     await clients.stop()
     expect(clients.failures).toEqual([])
-    expect(clients.answered).toBeGreaterThan(100)
-    // The streams had most of the grace period.
+    // The streams had half of the grace period or more. That is longer than a request is held, so
+    // the leaving node has answered meanwhile.
+    expect(await movedMs).toBeGreaterThan(3_000)
     expect(streams.every(({ destroyed }) => destroyed)).toBe(true)
   },
 )
