@@ -1,4 +1,5 @@
 import { errorCode } from '../../std/errors.ts'
+import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
 import { type Caller, type CallHandler, type Call, defineCall, handler } from './call.ts'
 import type { NodeOrder } from './node-order.ts'
 
@@ -9,6 +10,7 @@ export interface PeerFeedOptions {
   readonly order: Pick<NodeOrder, 'peers' | 'mayReturn'>
   /** Handles a message of another node, which may be malformed. */
   readonly received: (message: unknown) => void
+  readonly timers?: Timers
 }
 
 /** Messages that wait for one node; the oldest ones are dropped beyond it. */
@@ -61,7 +63,7 @@ export class PeerFeed<Message> {
 
   /** Sends what waits for a node, and what is added meanwhile. */
   private async serve(nodeId: string, waiting: Message[]): Promise<void> {
-    const { calls, order } = this.options
+    const { calls, order, timers = SYSTEM_TIMERS } = this.options
     this.queues.set(nodeId, waiting)
     while (waiting.length > 0) {
       const batch = waiting.splice(0, BATCH_MAX)
@@ -72,7 +74,7 @@ export class PeerFeed<Message> {
         if (!LOST.has(errorCode(error) ?? '')) continue
         if (!order.mayReturn(nodeId)) break
         waiting.unshift(...batch)
-        await new Promise<void>((resolve) => void setTimeout(resolve, RETRY_MS).unref())
+        await timers.wait(RETRY_MS)
       }
     }
     this.queues.delete(nodeId)

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { EventBus, eventId } from './event-bus.ts'
 import type { PikoEvent } from './event.ts'
 
@@ -20,4 +21,11 @@ test('EventBus: an event has an id of its own, unless its source gives one', () 
   expect(ids[0]).toMatch(/^evt_[\w-]{22}$/)
   expect(bus.emit({ type: 'node.left', subject: 'n2', id: 'evt_1' }).id).toBe('evt_1')
   expect(eventId('a', 'b')).not.toBe(eventId('ab'))
+})
+
+test('EventBus: serials grow within a millisecond, and when the clock is set back', () => {
+  const times = [0, 7, 7, 3, 8]
+  const bus = new EventBus('n1', { ...SYSTEM_TIMERS, dateMs: () => times.shift() as number })
+  const serials = [1, 2, 3, 4].map(() => bus.emit({ type: 'node.left', subject: 'n2' }).serial)
+  expect(serials).toEqual([7_000, 7_001, 7_002, 8_000])
 })

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
-import type { NewEvent, PikoEvent } from './event.ts'
+import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
+import { serialOf, type NewEvent, type PikoEvent } from './event.ts'
 
 export type EventHandler = (event: PikoEvent) => void
 
@@ -19,21 +20,28 @@ export class EventBus {
   readonly nodeId: string
   private readonly handlers = new Set<EventHandler>()
   /** Distinguishes the events of this process from those of earlier ones with its node id. */
-  private readonly startedMs = Date.now()
+  private readonly startedMs: number
+  private readonly timers: Timers
   private count = 0
+  private serial = 0
 
-  constructor(nodeId: string) {
+  constructor(nodeId: string, timers = SYSTEM_TIMERS) {
     this.nodeId = nodeId
+    this.timers = timers
+    this.startedMs = timers.dateMs()
   }
 
   emit({ type, subject, tenantId = '', data = {}, id }: NewEvent): PikoEvent {
+    const timeMs = this.timers.dateMs()
+    this.serial = Math.max(this.serial + 1, serialOf({ timeMs }))
     const event: PikoEvent = {
       id: id ?? this.nextId(),
       type,
-      timeMs: Date.now(),
+      timeMs,
       subject,
       tenantId,
       nodeId: this.nodeId,
+      serial: this.serial,
       data,
     }
     this.deliver(event)

@@ -43,6 +43,8 @@ export interface PikoEvent {
   readonly tenantId: string
   /** The node that reports the event. */
   readonly nodeId: string
+  /** Grows with each event of that node, about a thousand times `timeMs`. Missing in 0.2.0. */
+  readonly serial?: number | undefined
   readonly data: EventData
 }
 
@@ -69,6 +71,11 @@ export interface EventDocument {
   readonly data: EventData
 }
 
+/** Orders the events of one node, also within a millisecond and when its clock is set back. */
+export function serialOf({ serial, timeMs }: Pick<PikoEvent, 'serial' | 'timeMs'>): number {
+  return serial ?? timeMs * 1_000
+}
+
 export function documentOf(event: PikoEvent): EventDocument {
   const { id, type, timeMs, subject, tenantId, nodeId, data } = event
   return {
@@ -89,6 +96,7 @@ const parseShape = shaped({
   subject: 'text',
   tenantId: 'text',
   nodeId: 'text',
+  serial: 'integer?',
   data: 'object',
 })
 

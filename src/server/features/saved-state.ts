@@ -1,10 +1,13 @@
 import { join } from 'node:path'
 import type { Logger } from '../../log/logger.ts'
 import { describeError, errorCode } from '../../std/errors.ts'
+import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
 import { StateFile } from '../records/state-file.ts'
 
 /** A node that is killed loses the changes of so long. */
 const SAVE_MS = 1_000
+
+export type SavedFile = Pick<StateFile, 'read' | 'write'>
 
 export interface SavedStateOptions {
   /** '' for memory only. */
@@ -12,22 +15,26 @@ export interface SavedStateOptions {
   readonly name: string
   readonly content: () => object
   readonly logger: Logger
+  readonly timers?: Timers
+  /** In place of the file system. */
+  readonly fileAt?: (path: string) => SavedFile
 }
 
 /** A file in `state_dir` that follows what a feature holds. The node serves without it, too. */
 export class SavedState {
   private readonly options: SavedStateOptions
   private readonly path: string
-  private readonly file: StateFile | undefined
-  private timer: NodeJS.Timeout | undefined
+  private readonly file: SavedFile | undefined
+  private cancelTimer: (() => void) | undefined
   private writing: Promise<void> | undefined
   private hasChanged = false
   private isFailing = false
 
   constructor(options: SavedStateOptions) {
+    const { fileAt = (path: string) => new StateFile(path) } = options
     this.options = options
     this.path = join(options.stateDir, options.name)
-    this.file = options.stateDir === '' ? undefined : new StateFile(this.path)
+    this.file = options.stateDir === '' ? undefined : fileAt(this.path)
   }
 
   /** Reads the file, and begins to save. Rejects only for a file of a later release. */
@@ -37,7 +44,8 @@ export class SavedState {
       if (errorCode(error) === 'newer-format') throw error
       this.options.logger.error('state not read', { path: this.path, reason: describeError(error) })
     })
-    this.timer = setInterval(() => void this.save(), SAVE_MS).unref()
+    const { timers = SYSTEM_TIMERS } = this.options
+    this.cancelTimer = timers.every(SAVE_MS, () => void this.save())
     return content ?? {}
   }
 
@@ -47,8 +55,8 @@ export class SavedState {
 
   /** Saves the last changes. Never rejects. */
   async close(): Promise<void> {
-    if (this.timer === undefined) return
-    clearInterval(this.timer)
+    if (this.cancelTimer === undefined) return
+    this.cancelTimer()
     await this.writing
     await this.save()
   }

@@ -2,6 +2,7 @@ import { lookup } from 'node:dns/promises'
 import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
 import { formatHostPort, isIpAddress, parseHostPort } from '../../std/host-port.ts'
+import type { Timers } from '../../net/loop/timers.ts'
 import { JoinWait } from './join-wait.ts'
 import { OwnAddresses, type GossipPlace } from './own-addresses.ts'
 import { Readiness, type Finding } from './readiness.ts'
@@ -20,6 +21,7 @@ export interface ClusterJoinOptions {
   readonly visit: (address: string) => Promise<Finding>
   /** The text of an error while another living node has the id of this one. */
   readonly idTaken: () => string | undefined
+  readonly timers: Timers
   readonly logger: Logger
 }
 
@@ -44,7 +46,7 @@ export class ClusterJoin {
     this.options = options
     this.own = new OwnAddresses(place)
     const hasRecords = config.secret.isSet
-    this.readiness = new Readiness({ ...config, hasRecords }, performance.now())
+    this.readiness = new Readiness({ ...config, hasRecords }, options.timers.nowMs())
   }
 
   /** Whether the node began when the time to join was over, and still lacks the state. */
@@ -99,7 +101,7 @@ export class ClusterJoin {
       (addresses) => this.found(joinAddress, addresses),
       (error: unknown) => {
         logger.debug('join address not resolved', { joinAddress, reason: describeError(error) })
-        this.readiness.failed(joinAddress, toError(error), performance.now())
+        this.readiness.failed(joinAddress, toError(error), this.options.timers.nowMs())
         this.review()
       },
     )
@@ -107,7 +109,7 @@ export class ClusterJoin {
 
   private found(joinAddress: string, addresses: readonly string[]): void {
     const { own, readiness } = this
-    const nowMs = performance.now()
+    const nowMs = this.options.timers.nowMs()
     const found = addresses
       .filter((address) => own.canSendTo(address))
       .map((address) => ({ address, isOwn: own.includes(address) }))
@@ -120,7 +122,10 @@ export class ClusterJoin {
   /** Acts on new facts. */
   private review(): void {
     this.joinWait?.check()
-    if (this.isUninformed && this.readiness.decide(performance.now()).kind !== 'uninformed') {
+    if (
+      this.isUninformed &&
+      this.readiness.decide(this.options.timers.nowMs()).kind !== 'uninformed'
+    ) {
       this.state = 'done'
       this.options.logger.info('caught up with the cluster')
     }
@@ -139,7 +144,7 @@ export class ClusterJoin {
       this.visiting.delete(address)
       this.review()
     }
-    setTimeout(again, finding === 'silent' ? SILENT_PAUSE_MS : PENDING_PAUSE_MS).unref()
+    this.options.timers.after(finding === 'silent' ? SILENT_PAUSE_MS : PENDING_PAUSE_MS, again)
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Logger } from '../../log/logger.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { CodedError } from '../../std/errors.ts'
+import type { Timers } from '../../net/loop/timers.ts'
 import type { Readiness, StartVerdict } from './readiness.ts'
 import type { ClusterConfig } from './settings.ts'
 
@@ -20,6 +21,7 @@ export interface JoinWaitOptions {
   readonly config: Pick<ClusterConfig, 'joinTimeoutMs' | 'abortIfJoinFails'>
   /** The text of an error while another living node has the id of this one. */
   readonly idTaken: () => string | undefined
+  readonly timers: Timers
   readonly logger: Logger
 }
 
@@ -31,14 +33,15 @@ export class JoinWait {
   /** Rejects with a JoinError. */
   readonly over: Promise<Beginning>
   private readonly options: JoinWaitOptions
-  private nextNoteMs = performance.now() + FIRST_NOTE_MS
-  private timer: NodeJS.Timeout | undefined
+  private nextNoteMs: number
+  private cancelTimer: (() => void) | undefined
   private isOver = false
   private resolve = (_beginning: Beginning): void => {}
   private reject = (_error: JoinError): void => {}
 
   constructor(options: JoinWaitOptions) {
     this.options = options
+    this.nextNoteMs = options.timers.nowMs() + FIRST_NOTE_MS
     this.over = new Promise((resolve, reject) => {
       this.resolve = resolve
       this.reject = reject
@@ -49,9 +52,9 @@ export class JoinWait {
   /** Decides by the facts of now. */
   check(): void {
     if (this.isOver) return
-    clearTimeout(this.timer)
-    const { readiness, idTaken } = this.options
-    const nowMs = performance.now()
+    this.cancelTimer?.()
+    const { readiness, idTaken, timers } = this.options
+    const nowMs = timers.nowMs()
     const taken = idTaken()
     if (taken !== undefined) return this.waitForId(taken, nowMs)
     const verdict = readiness.decide(nowMs)
@@ -65,7 +68,7 @@ export class JoinWait {
   /** The node is stopped while it waits: `over` stays pending. */
   cancel(): void {
     this.isOver = true
-    clearTimeout(this.timer)
+    this.cancelTimer?.()
   }
 
   private waitUntil(untilMs: number, nowMs: number): void {
@@ -78,7 +81,11 @@ export class JoinWait {
       this.nextNoteMs = nowMs + NOTE_INTERVAL_MS
     }
     // Timers fire up to a millisecond early.
-    this.timer = setTimeout(() => this.check(), Math.min(untilMs, this.nextNoteMs) - nowMs + 1)
+    this.checkAfter(Math.min(untilMs, this.nextNoteMs) - nowMs + 1)
+  }
+
+  private checkAfter(delayMs: number): void {
+    this.cancelTimer = this.options.timers.after(delayMs, () => this.check())
   }
 
   /** Logs nothing: the gossip core reports the other node as often as it hears from it. */
@@ -87,7 +94,7 @@ export class JoinWait {
     if (nowMs >= readiness.deadlineMs && config.abortIfJoinFails) {
       this.cancel()
       this.reject(new JoinError('join', taken))
-    } else this.timer = setTimeout(() => this.check(), ID_CHECK_MS)
+    } else this.checkAfter(ID_CHECK_MS)
   }
 
   private logBeginning(beginning: Beginning, nowMs: number): void {

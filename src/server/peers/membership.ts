@@ -17,6 +17,7 @@ import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
 import { errorCode } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
+import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { RELAY_VERSION } from '../relay/preamble.ts'
 import { ClusterJoin } from './cluster-join.ts'
 import { SEAL_BYTES } from './datagram-seal.ts'
@@ -121,6 +122,7 @@ export class Membership implements GossipHost {
         const holder = gossiper.idHolder
         return holder === undefined ? undefined : this.rivals.taken(holder)
       },
+      timers: SYSTEM_TIMERS,
       logger,
     })
     this.started = { gossiper, join }
@@ -291,7 +293,7 @@ export class Membership implements GossipHost {
         (async (nodeId) => {
           if (this.running.join.isVisiting) await catchUp(nodeId)
         }),
-      sleep: async (delayMs) => new Promise((resolve) => void setTimeout(resolve, delayMs).unref()),
+      sleep: async (delayMs) => SYSTEM_TIMERS.wait(delayMs),
     })
   }
 

@@ -47,7 +47,10 @@ export const eventFeed = definePrimaryFeature({
       handlers: [...sharing.handlers, cluster.handler],
       load: async () => saved.load(),
       start: async () => {
-        timer = setInterval(() => void meetings.tick(performance.now()), TICK_MS).unref()
+        timer = setInterval(() => {
+          void meetings.tick(performance.now())
+          void sharing.comparison.tick(performance.now())
+        }, TICK_MS).unref()
         await cluster.begin(saved.loaded)
         saved.state.changed()
         sharing.start()

@@ -2,12 +2,13 @@ import type { CallHandler } from '../../calls/call.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { EventLog } from './event-log.ts'
+import { PeerComparison } from '../../calls/peer-comparison.ts'
 import { PeerFeed, type PeerFeedOptions } from '../../calls/peer-feed.ts'
 import { defineListCall, listHandler, readList } from '../../calls/peer-pages.ts'
 
 const LOG_CALL = defineListCall('event-log')
 
-export interface EventSharingOptions extends Pick<PeerFeedOptions, 'calls' | 'order'> {
+export interface EventSharingOptions extends Pick<PeerFeedOptions, 'calls' | 'order' | 'timers'> {
   readonly bus: EventBus
   readonly log: EventLog
 }
@@ -15,6 +16,7 @@ export interface EventSharingOptions extends Pick<PeerFeedOptions, 'calls' | 'or
 /** Shares the events of this node with all others, so that each node shows those of the cluster. */
 export class EventSharing {
   readonly handlers: readonly CallHandler[]
+  readonly comparison: PeerComparison
   private readonly options: EventSharingOptions
   private readonly feed: PeerFeed<PikoEvent>
   /** Ids that only the log has, from catching up. The bus gets them if their node still sends. */
@@ -35,7 +37,14 @@ export class EventSharing {
         if (this.unheard.delete(event.id) || !log.has(event.id)) bus.deliver(event)
       },
     })
-    this.handlers = [this.feed.handler, listHandler(LOG_CALL, () => log.all())]
+    this.comparison = new PeerComparison({
+      ...options,
+      name: 'event-log-digest',
+      ids: () => log.all().map(({ id }) => id),
+      catchUp: async (nodeId) => this.catchUp(nodeId),
+    })
+    const list = listHandler(LOG_CALL, () => log.all())
+    this.handlers = [this.feed.handler, list, this.comparison.handler]
     bus.subscribe((event) => {
       log.add(event)
       if (event.nodeId !== bus.nodeId) return

@@ -256,6 +256,21 @@ test('WebhookQueue: missed events go before later ones, and none that was sent r
   expect(world.accepted).toEqual(['e1', 'e2', 'e3', 'e4', 'e5'])
 })
 
+test('WebhookQueue: the events of a node keep their order, whichever way they come', () => {
+  const world = new World()
+  const of = (nodeId: string, serial: number, timeMs: number) => {
+    return { ...event(`${nodeId}.${serial}`), nodeId, serial, timeMs }
+  }
+  world.nodes[0]?.lead(false, world.nowMs)
+  // The clock of n2 is ahead, and n1 reports all in one millisecond.
+  world.add(of('n2', 1, 900), of('n1', 2, 5))
+  world.nodes[0]?.addMissed([of('n1', 3, 5), of('n1', 4, 5)], world.nowMs, 5)
+  world.add(of('n1', 1, 5))
+  world.nodes[0]?.lead(true, world.nowMs)
+  world.pass(3_000)
+  expect(world.accepted).toEqual(['n1.1', 'n1.2', 'n2.1', 'n1.3', 'n1.4'])
+})
+
 test('WebhookQueue: an event gets no new hour at another node', () => {
   const world = new World()
   world.isReceiverUp = false

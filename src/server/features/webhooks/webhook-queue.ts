@@ -1,8 +1,8 @@
 import { assert } from '../../../std/assert.ts'
 import { Backoff } from '../../../std/backoff.ts'
 import type { Random } from '../../../std/prng.ts'
-import type { PikoEvent } from '../../events/event.ts'
-import { interleave } from '../../events/interleave.ts'
+import { serialOf, type PikoEvent } from '../../events/event.ts'
+import { inOrderOfNodes, interleave } from '../../events/interleave.ts'
 
 /** Events that wait for one receiver; the oldest ones are dropped beyond it. */
 const WAITING_MAX = 10_000
@@ -57,6 +57,10 @@ interface Waiting {
 interface Lane {
   readonly key: string
   readonly events: Map<string, Waiting>
+  /** The highest serial of each node. */
+  readonly serials: Map<string, number>
+  /** An event came after a later one of its node. */
+  isMixed: boolean
   readonly backoff: Backoff
   retryAtMs: number
   isSending: boolean
@@ -198,6 +202,7 @@ export class WebhookQueue {
     if (nowMs < this.pausedUntilMs) return
     for (const lane of this.lanes.values()) {
       if (this.requests.size >= this.requestsMax) return
+      if (lane.isMixed) sortLane(lane)
       const [first] = lane.events.values()
       if (first === undefined || lane.isSending || nowMs < lane.retryAtMs) continue
       if (lane.isRefused && this.repeatsLeft-- <= 0) continue
@@ -212,8 +217,11 @@ export class WebhookQueue {
   }
 
   private append(waiting: Waiting): void {
-    waiting.lane.events.set(waiting.event.id, waiting)
-    this.waiting.set(waiting.event.id, waiting)
+    const { event, lane } = waiting
+    if (serialOf(event) < (lane.serials.get(event.nodeId) ?? 0)) lane.isMixed = true
+    else lane.serials.set(event.nodeId, serialOf(event))
+    lane.events.set(event.id, waiting)
+    this.waiting.set(event.id, waiting)
     this.host.changed?.()
   }
 
@@ -244,6 +252,8 @@ export class WebhookQueue {
     const lane = {
       key,
       events: new Map(),
+      serials: new Map(),
+      isMixed: false,
       backoff,
       retryAtMs: 0,
       isSending: false,
@@ -268,4 +278,11 @@ export class WebhookQueue {
     // A lane with a request stays: the next event of the subject has to wait for it.
     if (lane.events.size === 0 && !lane.isSending) this.lanes.delete(lane.key)
   }
+}
+
+function sortLane(lane: Lane): void {
+  const sorted = inOrderOfNodes([...lane.events.values()], ({ event }) => event)
+  lane.events.clear()
+  for (const waiting of sorted) lane.events.set(waiting.event.id, waiting)
+  lane.isMixed = false
 }

@@ -2,6 +2,8 @@ import { createHash } from 'node:crypto'
 import type { Logger } from '../../../log/logger.ts'
 import type { Counter } from '../../../metrics/counter.ts'
 import { describeError } from '../../../std/errors.ts'
+import type { Random } from '../../../std/prng.ts'
+import type { Timers } from '../../../net/loop/timers.ts'
 import { documentOf, type PikoEvent } from '../../events/event.ts'
 import type { WebhookConfig } from './settings.ts'
 import {
@@ -10,10 +12,19 @@ import {
   type Outcome,
   type WebhookQueueHost,
 } from './webhook-queue.ts'
-import { outcomeOf, WebhookReceiver, type WebhookResponse } from './webhook-receiver.ts'
+import { outcomeOf, type WebhookReceiver, type WebhookResponse } from './webhook-receiver.ts'
 import { signatureFields } from './webhook-signature.ts'
 
-export interface WebhookOptions {
+/** All that a webhook takes from the system. */
+export interface WebhookSystem {
+  readonly timers: Timers
+  readonly random: Random
+  readonly receiverAt: (url: URL) => Receiver
+}
+
+type Receiver = Pick<WebhookReceiver, 'post' | 'close'>
+
+export interface WebhookOptions extends WebhookSystem {
   readonly config: WebhookConfig
   readonly logger: Logger
   /** Tells the other nodes that the receiver has the event. */
@@ -29,7 +40,7 @@ export class Webhook implements WebhookQueueHost {
   readonly host: string
   config: WebhookConfig
   private readonly options: WebhookOptions
-  private readonly receiver: WebhookReceiver
+  private readonly receiver: Receiver
   private isFailing = false
 
   constructor(options: WebhookOptions) {
@@ -37,8 +48,8 @@ export class Webhook implements WebhookQueueHost {
     this.options = options
     this.config = options.config
     this.host = url.host
-    this.receiver = new WebhookReceiver(url)
-    this.queue = new WebhookQueue(this, Math.random)
+    this.receiver = options.receiverAt(url)
+    this.queue = new WebhookQueue(this, options.random)
   }
 
   reload(config: WebhookConfig): void {
@@ -48,7 +59,7 @@ export class Webhook implements WebhookQueueHost {
 
   send(event: PikoEvent): void {
     const body = JSON.stringify(documentOf(event))
-    const timestampSeconds = Math.floor(Date.now() / 1_000)
+    const timestampSeconds = Math.floor(this.options.timers.dateMs() / 1_000)
     const message = { id: event.id, timestampSeconds, body }
     this.receiver.post(body, signatureFields(message, this.config.secret.reveal())).then(
       (response) => this.responded(event, response),
@@ -78,7 +89,7 @@ export class Webhook implements WebhookQueueHost {
 
   private responded(event: PikoEvent, response: WebhookResponse): void {
     const reason = `the response has status ${response.status}`
-    this.completed(event, outcomeOf(response, Date.now()), reason)
+    this.completed(event, outcomeOf(response, this.options.timers.dateMs()), reason)
   }
 
   private completed(event: PikoEvent, outcome: Outcome, reason: string): void {
@@ -96,7 +107,7 @@ export class Webhook implements WebhookQueueHost {
       logger[this.isFailing ? 'debug' : 'warn']('webhook did not accept an event; retrying', about)
     }
     this.isFailing = outcome.kind !== 'accepted'
-    this.queue.completed(event, outcome, performance.now())
+    this.queue.completed(event, outcome, this.options.timers.nowMs())
   }
 }
 

@@ -1,20 +1,23 @@
 import type { Logger } from '../../../log/logger.ts'
 import type { GaugeReading, Metrics } from '../../../metrics/metrics.ts'
 import { errorCode } from '../../../std/errors.ts'
+import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import type { Caller, CallHandler } from '../../calls/call.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { isWanted } from '../../events/event-filter.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { NodeOrder } from '../../calls/node-order.ts'
+import { PeerComparison } from '../../calls/peer-comparison.ts'
 import { PeerFeed } from '../../calls/peer-feed.ts'
 import { PeerMeetings } from '../../calls/peer-meetings.ts'
 import { defineListCall, listHandler, readList } from '../../calls/peer-pages.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { definePrimaryFeature } from '../feature.ts'
-import { SavedState } from '../saved-state.ts'
+import { SavedState, type SavedStateOptions } from '../saved-state.ts'
 import type { WebhookConfig } from './settings.ts'
-import { Webhook, webhookKey } from './webhook.ts'
+import { WebhookReceiver } from './webhook-receiver.ts'
+import { Webhook, webhookKey, type WebhookSystem } from './webhook.ts'
 
 const TICK_MS = 500
 
@@ -30,13 +33,12 @@ interface Settled {
   readonly id: string
 }
 
-interface WebhooksOptions {
+interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateDir' | 'fileAt'> {
   readonly calls: Caller
   readonly bus: EventBus
   readonly order: NodeOrder
   readonly metrics: Metrics
   readonly logger: Logger
-  readonly stateDir: string
 }
 
 /**
@@ -47,17 +49,18 @@ interface WebhooksOptions {
  *                                    ▲                           │ 2xx
  *                                    └── "webhook-settled" ◀─────┘
  *
- * A node also reads the queues of each node that it meets, and its own in `state_dir`.
+ * A node also reads the queues of nodes that it meets or that differ, and its own in `state_dir`.
  */
-class Webhooks {
+export class Webhooks {
   readonly handlers: readonly CallHandler[]
   private readonly options: WebhooksOptions
   private readonly feed: PeerFeed<Settled>
   private readonly webhooks = new Map<string, Webhook>()
   private readonly meetings: PeerMeetings
+  private readonly comparison: PeerComparison
   private readonly saved: SavedState
   private readonly counters
-  private readonly timer: NodeJS.Timeout
+  private readonly cancelTimer: () => void
 
   constructor(options: WebhooksOptions) {
     this.options = options
@@ -69,7 +72,13 @@ class Webhooks {
     })
     const pending = listHandler(PENDING_CALL, (key) => this.webhooks.get(key)?.queue.events())
     const settled = listHandler(SETTLED_CALL, (key) => this.webhooks.get(key)?.queue.settledIds())
-    this.handlers = [this.feed.handler, pending, settled]
+    this.comparison = new PeerComparison({
+      ...options,
+      name: 'webhook-digest',
+      ids: () => this.waitingIds(),
+      catchUp: async (nodeId) => this.catchUp(nodeId),
+    })
+    this.handlers = [this.feed.handler, pending, settled, this.comparison.handler]
     this.meetings = new PeerMeetings(options.order, async (nodeId) => this.catchUp(nodeId))
     this.saved = new SavedState({
       ...options,
@@ -83,18 +92,19 @@ class Webhooks {
       'Events that a webhook has not accepted yet; `webhook` is the host of its URL.',
       () => this.waitingByHost(),
     )
-    this.timer = setInterval(() => this.tick(), TICK_MS).unref()
+    this.cancelTimer = options.timers.every(TICK_MS, () => this.tick())
   }
 
   /** The last node sends what waits; any other leaves that to those that stay. */
   async flush(): Promise<void> {
     const isDone = () => [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
-    if (this.options.order.peers().length === 0) await lastEventsSent(isDone)
+    const { order, timers } = this.options
+    if (order.peers().length === 0) await lastEventsSent(isDone, timers)
     await this.saved.close()
   }
 
   /** Takes over the configured webhooks; those that stay keep their events. */
-  reload({ webhooks: configs }: ServerConfig): void {
+  reload({ webhooks: configs }: Pick<ServerConfig, 'webhooks'>): void {
     const wanted = new Map(configs.map((config) => [webhookKey(config), config]))
     for (const [key, webhook] of this.webhooks) {
       if (wanted.has(key)) continue
@@ -114,24 +124,24 @@ class Webhooks {
     const { waiting } = await this.saved.load()
     for (const [key, webhook] of this.webhooks) {
       const events = (waiting as Readonly<Record<string, unknown>> | null | undefined)?.[key]
-      if (Array.isArray(events)) addMissed(webhook, events)
+      if (Array.isArray(events)) this.addMissed(webhook, events)
     }
   }
 
   async restore(): Promise<void> {
-    if (this.webhooks.size > 0) await this.meetings.tick(performance.now())
+    if (this.webhooks.size > 0) await this.meetings.tick(this.options.timers.nowMs())
   }
 
   close(): void {
-    clearInterval(this.timer)
+    this.cancelTimer()
     for (const webhook of this.webhooks.values()) webhook.close()
   }
 
   private create(key: string, config: WebhookConfig): Webhook {
     const { host } = new URL(config.url)
     return new Webhook({
+      ...this.options,
       config,
-      logger: this.options.logger,
       settled: ({ id }) => this.feed.send({ webhook: key, id }),
       changed: () => this.saved.changed(),
       counters: {
@@ -149,7 +159,7 @@ class Webhooks {
         if (errorCode(error) !== 'failed') throw error
       })
       for (const id of ids ?? []) if (typeof id === 'string') webhook.queue.settled(id)
-      addMissed(webhook, (await readList(calls, nodeId, PENDING_CALL, key)) ?? [])
+      this.addMissed(webhook, (await readList(calls, nodeId, PENDING_CALL, key)) ?? [])
     }
   }
 
@@ -160,6 +170,13 @@ class Webhooks {
       ([key, { queue }]) => [key, [...queue.events()]] as const,
     )
     return { waiting: Object.fromEntries(lists) }
+  }
+
+  private waitingIds(): string[] {
+    // The beginning of a key is enough to tell the webhooks of a node apart.
+    return [...this.webhooks].flatMap(([key, { queue }]) =>
+      Array.from(queue.events(), ({ id }) => key.slice(0, 8) + id),
+    )
   }
 
   /** Several webhooks may have one host. */
@@ -173,8 +190,14 @@ class Webhooks {
 
   private add(event: PikoEvent): void {
     for (const { config, queue } of this.webhooks.values()) {
-      if (isWanted(event, config)) queue.add(event, performance.now())
+      if (isWanted(event, config)) queue.add(event, this.options.timers.nowMs())
     }
+  }
+
+  private addMissed({ queue }: Webhook, sent: readonly unknown[]): void {
+    const { timers } = this.options
+    const events = sent.map(parseEvent).filter((event) => event !== undefined)
+    queue.addMissed(events, timers.nowMs(), timers.dateMs())
   }
 
   private settledElsewhere(message: Partial<Settled> | null): void {
@@ -186,19 +209,15 @@ class Webhooks {
 
   private tick(): void {
     if (this.webhooks.size === 0) return
-    const nowMs = performance.now()
+    const nowMs = this.options.timers.nowMs()
     void this.meetings.tick(nowMs)
+    void this.comparison.tick(nowMs)
     const isOldest = this.options.order.rank === 0
     for (const { queue } of this.webhooks.values()) {
       queue.lead(isOldest, nowMs)
       queue.tick(nowMs)
     }
   }
-}
-
-function addMissed({ queue }: Webhook, sent: readonly unknown[]): void {
-  const events = sent.map(parseEvent).filter((event) => event !== undefined)
-  queue.addMissed(events, performance.now(), Date.now())
 }
 
 export const webhooks = definePrimaryFeature({
@@ -210,6 +229,9 @@ export const webhooks = definePrimaryFeature({
       metrics,
       logger: logger.child('events'),
       stateDir: config.stateDir,
+      timers: SYSTEM_TIMERS,
+      random: Math.random,
+      receiverAt: (url) => new WebhookReceiver(url),
     })
     built.reload(config)
     return built
