@@ -3,7 +3,7 @@ import { runRecordSeed } from './sim/records/record-run.ts'
 
 const SEEDS = 36
 
-test(`records: ${SEEDS} simulated runs keep all invariants`, async () => {
+test(`${SEEDS} runs of records, readiness, events and webhooks keep all invariants`, async () => {
   const violations: string[] = []
   const reached = new Set<string>()
   for (let seed = 1; seed <= SEEDS; seed++) {
@@ -13,5 +13,19 @@ test(`records: ${SEEDS} simulated runs keep all invariants`, async () => {
     violations.push(`npm run campaign -- sim:records --runs 1 --seed ${seed}: ${result.violation}`)
   }
   expect(violations).toEqual([])
-  expect([...reached].sort()).toEqual(['handed over', 'held', 'named', 'refused'])
+  const situations = [
+    'all holders down',
+    'event left on a disk',
+    'event sent twice',
+    'handed over',
+    'held',
+    'informant lacked a write',
+    'missed event sent',
+    'named',
+    'refused',
+    'uninformed',
+    'write fetched at start',
+    'write read at start',
+  ]
+  expect(situations.filter((situation) => !reached.has(situation))).toEqual([])
 })

@@ -1,7 +1,9 @@
 import type { Fault } from './fault.ts'
+import { EVENT_FAULTS } from './event-faults.ts'
 import { FEATURE_FAULTS } from './feature-faults.ts'
 import { GOSSIP_FAULTS } from './gossip-faults.ts'
 import { PROTOCOL_FAULTS } from './protocol-faults.ts'
+import { READINESS_FAULTS } from './readiness-faults.ts'
 import { RECORD_FAULTS } from './record-faults.ts'
 import { ROUTING_FAULTS } from './routing-faults.ts'
 
@@ -11,5 +13,7 @@ export const FAULTS: readonly Fault[] = [
   ...FEATURE_FAULTS,
   ...ROUTING_FAULTS,
   ...RECORD_FAULTS,
+  ...READINESS_FAULTS,
+  ...EVENT_FAULTS,
   ...PROTOCOL_FAULTS,
 ]

@@ -24,6 +24,13 @@ export interface ProcessWatch {
   after(step: Step): void
 }
 
+/** The code of a server that joins the cluster, where a simulation runs that too. */
+export interface Joiner {
+  lookUp(joinAddress: string): void
+  /** Hears of an event after the routing table. */
+  event(event: MembershipEvent): void
+}
+
 export interface ProcessOptions {
   /** Its name in the simulation: its id, except for a second process with that id. */
   readonly name: string
@@ -37,6 +44,8 @@ export interface ProcessOptions {
   readonly resolve: (joinAddress: string) => readonly string[]
   /** Called when it left because an older process has its id. */
   readonly yielded: () => void
+  /** It contacts the join addresses, and decides when the process begins alone. */
+  readonly joiner?: Joiner | undefined
 }
 
 /** The number of packets that the kernel buffers for a suspended process. */
@@ -72,7 +81,7 @@ export class SimProcess implements Receiver {
   private events: MembershipEvent[] = []
 
   constructor(options: ProcessOptions) {
-    const { name, id, config, random, queue, network } = options
+    const { name, id, config, random, queue, network, joiner } = options
     this.options = options
     this.name = name
     this.id = id
@@ -88,14 +97,18 @@ export class SimProcess implements Receiver {
         host: {
           send: (address, packet) => network.send(this.address, address, packet),
           requestSync: (address, message) => network.stream(this.address, address, message),
-          resolve: (joinAddress) => this.resolveSoon(joinAddress),
-          event: (event) => this.take(event),
+          resolve: (joinAddress) =>
+            joiner === undefined ? this.resolveSoon(joinAddress) : joiner.lookUp(joinAddress),
+          event: (event) => {
+            this.take(event)
+            joiner?.event(event)
+          },
         },
       },
       this.nowMs,
     )
     network.attach(this.address, this)
-    queue.schedule(BEGIN_ALONE_MS, () => this.gossiper.beginAlone())
+    if (joiner === undefined) queue.schedule(BEGIN_ALONE_MS, () => this.gossiper.beginAlone())
     this.schedule()
   }
 

@@ -4,7 +4,7 @@ import { seededRandom, type Random } from '../../../src/std/prng.ts'
 import { Violation, type Checker, type CheckerFactory } from './checker.ts'
 import { EventQueue } from './event-queue.ts'
 import { Network } from './network.ts'
-import { SimProcess, type Step } from './sim-process.ts'
+import { SimProcess, type Joiner, type Step } from './sim-process.ts'
 import { TraceHash } from './trace-hash.ts'
 
 export interface WorldOptions {
@@ -83,7 +83,12 @@ export class World {
   }
 
   /** Starts a process. Join addresses are names of processes, or `all`. */
-  start(name: string, join: readonly string[] = ['all'], clockSkewMs = 0): SimProcess {
+  start(
+    name: string,
+    join: readonly string[] = ['all'],
+    clockSkewMs = 0,
+    joiner?: Joiner,
+  ): SimProcess {
     assert(!this.processes.has(name), `${name} runs already`)
     this.starts += 1
     const config: GossipConfig = {
@@ -107,6 +112,7 @@ export class World {
       network,
       watch,
       resolve,
+      joiner,
       // A server then shuts down and announces its leave.
       yielded: () => {
         queue.schedule(YIELDED_MS, () => process.ended || this.end(name))

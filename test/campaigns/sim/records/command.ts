@@ -3,7 +3,7 @@ import { runRecordSeed } from './record-run.ts'
 
 export const SIM_RECORDS: CampaignCommand = {
   name: 'sim:records',
-  summary: 'Shared records in virtual time under crashes, partitions, full disks and clock skew.',
+  summary: 'Records, readiness, events and webhooks in virtual time, under faults of all kinds.',
   flags: {
     seed: { value: 'n', help: 'the first seed', default: '1' },
     runs: { value: 'n', help: 'how many seeds', default: '2000' },

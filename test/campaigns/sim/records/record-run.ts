@@ -1,222 +1,210 @@
-import type { RecordKind } from '../../../../src/server/records/record-kind.ts'
-import { recordText, type SharedRecord, replaces } from '../../../../src/server/records/record.ts'
-import { type Random, randomBelow } from '../../../../src/std/prng.ts'
-import { RecordWorld, type RecordNode, KINDS } from './record-world.ts'
+import { randomBelow } from '../../../../src/std/prng.ts'
+import { EventChecks } from './event-checks.ts'
+import { RecordChecks } from './record-checks.ts'
+import { RecordWorld, type Machine } from './record-world.ts'
 import { SimDisk } from './sim-disk.ts'
+import { SimNode, type NodeWatch } from './sim-node.ts'
+import { StartChecks } from './start-checks.ts'
 
-const STEPS = 60
-const KEYS = 12
+const STEPS = 80
 const SKEW_MS_MAX = 600_000
-/** Gossip finds nodes again that were cut off, and digests are compared. */
-const HEALING_MS = 60_000
+/** Gossip finds nodes again that were cut off, digests are compared, and back-offs end. */
+const HEALING_MS = 120_000
+/** How long a cluster that has healed is watched. */
+const CALM_MS = 2_500
 
-/** A machine: its disk and its wrong clock outlive its processes. */
-interface Machine {
-  readonly id: string
-  readonly disk: SimDisk | undefined
-  readonly skewMs: number
-}
-
-export interface RecordResult {
-  readonly violation: string | undefined
-  /** How often the run got to each situation that its checks are about. */
-  readonly reached: ReadonlyMap<string, number>
-}
+export type RecordResult = Pick<RecordWorld, 'violation' | 'reached'>
 
 /**
- * One run: writes under crashes, stops, joint restarts, one-way partitions, full disks and clock
- * skew, and then healing. It checks that a response tells the truth about who holds a write, that a
- * stopping node hands over, that nothing is lost which a node or a disk holds, and that all agree.
+ * One run: writes and events under crashes, stops, joint restarts, one-way partitions, full disks,
+ * clock skew and a failing webhook, and then healing. The three `*-checks.ts` say what has to hold.
  */
 export async function runRecordSeed(seed: number): Promise<RecordResult> {
   const run = new RecordRun(seed)
   await run.disturb()
   await run.heal()
-  return run
+  if (run.sim.random() < 0.3) await run.loseOne()
+  return run.sim
 }
 
-class RecordRun implements RecordResult {
-  violation: string | undefined
-  readonly reached = new Map<string, number>()
-  private readonly sim: RecordWorld
-  private readonly random: Random
+class RecordRun implements NodeWatch {
+  readonly sim: RecordWorld
   private readonly machines: readonly Machine[]
-  /** Grows with each change of the network. */
-  private networkVersion = 0
+  private readonly records: RecordChecks
+  private readonly starts: StartChecks
+  private readonly events: EventChecks
+  private isHealing = false
 
   constructor(seed: number) {
-    this.sim = new RecordWorld(seed)
-    const random = this.sim.world.random()
-    this.random = random
-    const [diskShare, skewMs] = [this.pick([0, 0.5, 1]), this.pick([0, SKEW_MS_MAX])]
+    const sim = new RecordWorld(seed)
+    const { random } = sim
+    const [diskShare, skewMs] = [sim.pick([0, 0.5, 1]), sim.pick([0, SKEW_MS_MAX])]
+    this.sim = sim
     this.machines = Array.from({ length: 2 + randomBelow(random, 4) }, (_, i) => ({
       id: `n${i}`,
       disk: random() < diskShare ? new SimDisk() : undefined,
       skewMs: Math.round((2 * random() - 1) * skewMs),
     }))
+    this.starts = new StartChecks(sim)
+    this.records = new RecordChecks(sim, this.machines, (write) => this.starts.acknowledged(write))
+    this.events = new EventChecks(sim)
   }
 
   async disturb(): Promise<void> {
+    const { sim } = this
     this.startAll()
-    await this.sim.run(3_000)
+    await sim.run(3_000)
     for (let step = 0; step < STEPS; step++) {
       this.act()
-      await this.sim.run(this.pick([5, 30, 300, 3_000]) * this.random())
+      await sim.run(sim.pick([5, 30, 300, 3_000]) * sim.random())
     }
   }
 
   async heal(): Promise<void> {
-    const { sim, machines } = this
-    this.networkVersion += 1
-    sim.world.network.heal()
-    for (const { disk } of machines) if (disk !== undefined) disk.isFull = false
-    // Writes and stops come to their end.
-    await sim.run(10_000)
-    const held = [
-      ...[...sim.nodes.values()].flatMap(({ records }) => records.all()),
-      ...machines.flatMap(({ disk }) => disk?.records ?? []),
-    ]
+    const { sim } = this
+    const disks = this.machines.flatMap(({ disk }) => disk ?? [])
+    this.isHealing = true
+    sim.healNetwork()
+    for (const disk of disks) disk.setFull(false, sim.world.nowMs)
+    await this.settle(async () => this.unready())
+    this.records.heal()
+    await this.events.heal(disks)
+    // First without the nodes that are down: a start would make all nodes read each other.
+    await this.settle(async () => this.records.differing() ?? this.events.differing())
     this.startAll()
-    await sim.run(HEALING_MS)
-    const { pullCount } = sim
-    await sim.run(5_000)
-    this.check(sim.pullCount === pullCount, 'nodes pull without end')
-    const [first, ...others] = sim.nodes.values()
-    const texts = ({ records }: RecordNode) => records.all().map(recordText).sort().join()
-    this.check(
-      others.every((node) => texts(node) === texts(first as RecordNode)),
-      'nodes differ',
-    )
-    for (const { id, records, disk, enforced } of sim.nodes.values()) {
-      const all = records.all()
-      this.check(
-        held.every((record) => covers(all, record)),
-        `${id} has lost a record`,
-      )
-      this.check(
-        disk === undefined || all.every((record) => covers(disk.records, record)),
-        `the disk of ${id} lacks a record`,
-      )
-      const live = KINDS.flatMap((kind) => records.list(kind)).map(({ key }) => key)
-      this.check(
-        live.sort().join() === [...enforced].sort().join(),
-        `${id} enforces other records than it has`,
-      )
+    await this.settle(async () => this.unsettled())
+    // Gossip brings the last digests.
+    await sim.run(CALM_MS)
+    const pullCount = sim.callCounts.get('records.pull')
+    await sim.run(CALM_MS)
+    const unsettled = await this.unsettled()
+    sim.check(unsettled === undefined, `after healing, ${unsettled}`)
+    sim.check(sim.callCounts.get('records.pull') === pullCount, 'nodes pull without end')
+  }
+
+  /** In a calm cluster a node dies whose last events one peer has missed. No start follows. */
+  async loseOne(): Promise<void> {
+    const { sim, events } = this
+    const [node, missing] = [sim.pick(sim.members), sim.pick(sim.members)]
+    sim.silence([node.id], [missing.id])
+    events.emit(node)
+    await sim.run(200 * sim.random())
+    this.kill(node)
+    sim.healNetwork()
+    await events.heal([])
+    await this.settle(async () => events.differing())
+  }
+
+  joins(node: SimNode): void {
+    this.starts.joins(node)
+  }
+
+  givesUp(node: SimNode): void {
+    this.starts.givesUp(node)
+  }
+
+  serves(node: SimNode): void {
+    this.starts.serves(node)
+  }
+
+  async posts(node: SimNode, body: string): Promise<number> {
+    return this.events.posts(node, body)
+  }
+
+  /** Lets time pass until `amiss` finds nothing. */
+  private async settle(amiss: () => Promise<string | undefined>): Promise<void> {
+    const { sim } = this
+    const endMs = sim.world.nowMs + HEALING_MS
+    while (sim.world.nowMs < endMs && (await amiss()) !== undefined) await sim.run(500)
+    const found = await amiss()
+    sim.check(found === undefined, `after healing, ${found}`)
+  }
+
+  private async unsettled(): Promise<string | undefined> {
+    const { sim, records, events } = this
+    if (sim.nodes.size < this.machines.length) return 'a node has not started'
+    const amiss = this.unready() ?? records.differing() ?? records.lost()
+    return amiss ?? (await events.differing()) ?? events.lost()
+  }
+
+  private unready(): string | undefined {
+    const { nodes } = this.sim
+    for (const [id, node] of nodes) {
+      if (node.state !== 'serving') return `${id} is not ready`
+      if (node.isUninformed) return `${id} is uninformed`
+      const isKnown = (other: string) => node.process.table.node(other)?.status === 'reachable'
+      if (![...nodes.keys()].every(isKnown)) return `${id} misses a node`
     }
+    return undefined
   }
 
   private act(): void {
     const { sim } = this
-    const { id, disk } = this.pick(this.machines)
+    const { id, disk } = sim.pick(this.machines)
     const node = sim.nodes.get(id)
-    const chance = this.random()
+    const chance = sim.random()
     if (node === undefined) return this.startAll()
-    if (chance < 0.55) return void this.write(node)
-    if (chance < 0.63) return sim.crash(id)
-    if (chance < 0.71) return void this.stop(node)
-    if (chance < 0.74) {
-      for (const other of sim.nodes.keys()) if (this.random() < 0.7) sim.crash(other)
+    if (chance < 0.02) return void (node.state === 'serving' && this.writeAndStop(node))
+    if (chance < 0.38) return void (takesWrites(node) && this.records.write(node))
+    if (chance < 0.58) return void (node.state === 'serving' && this.events.emit(node))
+    if (chance < 0.61) return void (node.state === 'serving' && this.lastWords(node))
+    if (chance < 0.65) return this.events.changeReceiver()
+    if (chance < 0.71) return this.kill(node)
+    if (chance < 0.77) return void (node.state === 'serving' && this.stop(node))
+    if (chance < 0.8) {
+      for (const other of sim.nodes.values()) if (sim.random() < 0.7) this.kill(other)
       return this.startAll()
     }
-    if (chance < 0.82) return void (disk && (disk.isFull = !disk.isFull))
-    this.networkVersion += 1
-    if (chance < 0.9) return sim.world.network.heal()
-    const others = this.machines.map((other) => other.id).filter(() => this.random() < 0.7)
-    if (this.random() < 0.5) sim.world.silence(others, [id])
-    else sim.world.silence([id], others)
+    if (chance < 0.86) return disk?.setFull(!disk.isFull, sim.world.nowMs)
+    if (chance < 0.93) return sim.healNetwork()
+    const others = this.machines.map((other) => other.id).filter(() => sim.random() < 0.7)
+    if (sim.random() < 0.5) sim.silence(others, [id])
+    else sim.silence([id], others)
   }
 
   private startAll(): void {
-    for (const { id, disk, skewMs } of this.machines) {
-      if (!this.sim.nodes.has(id)) void this.sim.start(id, disk, skewMs)
+    const { sim, machines } = this
+    const join = machines.map(({ id }) => sim.world.addressOf(id))
+    for (const machine of machines.filter(({ id }) => !sim.nodes.has(id))) {
+      const node = new SimNode(sim, machine, this)
+      this.events.watch(node)
+      void node.start(join)
     }
   }
 
-  private async write(node: RecordNode): Promise<void> {
-    if (node.state !== 'running') return
-    const { id, records, disk } = node
-    const number = randomBelow(this.random, KEYS)
-    const [kind, key] = [KINDS[number % KINDS.length] as RecordKind<object>, `key ${number}`]
-    const before = records.all()
-    const inReach = this.peersOf(node, true)
-    const known = this.peersOf(node, false)
-    const { networkVersion } = this
-    const outcome = this.random() < 0.3 ? records.delete(kind, key) : records.put(kind, key, {})
-    const record = records.all().find((held) => held.key === key) as SharedRecord
-    this.check(!covers(before, record), `a write on ${id} is older than what it replaces`)
-    const written = await outcome.catch(() => undefined)
-    if (written === undefined) return this.note('refused')
-    const { durable, missing_nodes: missing = [] } = written
-    const isOnDisk = (on: SimDisk | undefined) => covers(on?.records ?? [], record)
-    this.check(!durable || isOnDisk(disk), `${id} calls a write durable that its disk lacks`)
-    this.check(
-      disk === undefined || this.machines.some((other) => isOnDisk(other.disk)),
-      `${id} acknowledged a write that no disk has`,
-    )
-    this.check(
-      new Set(missing.map((named) => named.id)).size === missing.length,
-      `${id} names a node twice`,
-    )
-    for (const other of known.filter(({ process }) => !process.ended)) {
-      const isHeld = covers(other.records.all(), record)
-      const isNamed = missing.some((named) => named.id === other.id)
-      // Also a node whose next process is not known yet: that one catches up at its start.
-      const hasLeft = (node.process.table.node(other.id)?.status ?? 'left') === 'left'
-      this.note(isNamed ? 'named' : 'held')
-      this.check(
-        isHeld || isNamed || hasLeft,
-        `${id} does not name ${other.id}, which lacks a write`,
-      )
-      const wasInReach = inReach.includes(other) && networkVersion === this.networkVersion
-      this.check(isHeld || !wasInReach, `${other.id} is in reach of ${id}, and lacks its write`)
-    }
+  /** The node is killed when only some of the others have its last event. */
+  private async lastWords(node: SimNode): Promise<void> {
+    this.events.emit(node)
+    await node.timers.wait(10 * this.sim.random())
+    if (!this.isHealing) this.kill(node)
   }
 
-  private async stop(node: RecordNode): Promise<void> {
-    if (node.state !== 'running') return
-    const { sim, networkVersion } = this
-    const held = node.records.all()
-    const heirs = this.peersOf(node, true).filter((heir) => this.peersOf(heir, true).includes(node))
-    const isNeeded = heirs.some(
-      (heir) => !held.every((record) => covers(heir.records.all(), record)),
-    )
-    node.state = 'stopping'
-    await node.records.close()
-    if (node.process.ended) return
-    for (const { id, records, process } of networkVersion === this.networkVersion ? heirs : []) {
-      if (isNeeded) this.note('handed over')
-      const hasAll = process.ended || held.every((record) => covers(records.all(), record))
-      this.check(hasAll, `${node.id} has stopped without handing over to ${id}`)
-    }
-    node.process.leave()
-    await sim.wait(node.process, 500)
-    sim.crash(node.id)
+  /** The node is stopped right after a write that reached nobody. */
+  private async writeAndStop(node: SimNode): Promise<void> {
+    const { sim } = this
+    sim.silence([node.id], [...sim.nodes.keys()])
+    void this.records.write(node)
+    await node.timers.wait(20)
+    if (this.isHealing) return
+    sim.healNetwork()
+    if (node.state === 'serving') await this.stop(node)
   }
 
-  /** The processes that a node knows; `inReach`: only those that it can give records. */
-  private peersOf(node: RecordNode, inReach: boolean): RecordNode[] {
-    return [...this.sim.nodes.values()].filter((other) => {
-      const known = node.process.table.node(other.id)
-      if (other === node || known === undefined || known.status === 'left') return false
-      const takes = known.status === 'reachable' && known.features.has('takes-records')
-      return !inReach || (takes && other.state === 'running' && this.sim.areConnected(node, other))
-    })
+  private kill(node: SimNode): void {
+    this.events.killed(node)
+    node.end()
   }
 
-  private pick<Item>(items: readonly Item[]): Item {
-    return items[randomBelow(this.random, items.length)] as Item
-  }
-
-  private note(situation: string): void {
-    this.reached.set(situation, (this.reached.get(situation) ?? 0) + 1)
-  }
-
-  private check(holds: boolean, otherwise: string): void {
-    if (!holds) this.violation ??= `at ${this.sim.world.nowMs.toFixed(0)} ms: ${otherwise}`
+  private async stop(node: SimNode): Promise<void> {
+    const { nowMs } = this.sim.world
+    await node.flush()
+    this.events.saved(node, nowMs)
+    await this.records.close(node)
+    await node.leave()
   }
 }
 
-/** Whether the records have this version of a record, or a newer one. */
-function covers(records: readonly SharedRecord[], record: SharedRecord): boolean {
-  return records.some((held) => held.key === record.key && !replaces(record, held))
+/** The admin port is open before the node is ready. */
+function takesWrites({ state }: SimNode): boolean {
+  return state === 'joining' || state === 'serving'
 }

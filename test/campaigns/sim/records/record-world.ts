@@ -1,45 +1,49 @@
-import { GOSSIPED_FEATURES } from '../../../../src/announcement/node-announcement.ts'
-import { FEATURES_KEY } from '../../../../src/cluster/node.ts'
-import { RecordingLogger } from '../../../../src/log/recording-logger.ts'
-import type { CallHandler } from '../../../../src/server/calls/call.ts'
-import { defineRecordKind, recordHandler } from '../../../../src/server/records/record-kind.ts'
-import { RecordStore } from '../../../../src/server/records/record-store.ts'
-import type { Random } from '../../../../src/std/prng.ts'
-import { shaped } from '../../../../src/std/shape.ts'
-import type { SimProcess } from '../sim-process.ts'
+import { readSurvey, surveyAsk, type Survey } from '../../../../src/gossip/survey.ts'
+import { NodeCallError } from '../../../../src/server/calls/node-calls.ts'
+import { describeError } from '../../../../src/std/errors.ts'
+import { type Random, randomBelow } from '../../../../src/std/prng.ts'
+import type { Timers } from '../../../../src/net/loop/timers.ts'
 import { World } from '../world.ts'
 import type { SimDisk } from './sim-disk.ts'
-
-export const KINDS = ['revocation', 'later'].map((name) =>
-  defineRecordKind({ name, parse: shaped({}), budget: 1_000 }),
-)
+import type { SimNode } from './sim-node.ts'
 
 const EPOCH_MS = 1_700_000_000_000
 const CALL_TIMEOUT_MS = 2_000
+const SURVEY_TIMEOUT_MS = 5_000
 
-/** One process of a node, with the production RecordStore on the gossip of the simulator. */
-export interface RecordNode {
+/** A machine: its disk and its wrong clock outlive its processes. */
+export interface Machine {
   readonly id: string
-  readonly process: SimProcess
-  readonly records: RecordStore
   readonly disk: SimDisk | undefined
-  /** The keys that its handlers were told to be in force: those that it would enforce. */
-  readonly enforced: Set<string>
-  state: 'loading' | 'running' | 'stopping'
+  readonly skewMs: number
 }
 
-/** A World whose processes hold records: adds calls, disks and promises in virtual time. */
+/** A World whose processes are nodes: adds timers, calls and promises in virtual time. */
 export class RecordWorld {
   readonly world: World
-  readonly nodes = new Map<string, RecordNode>()
-  pullCount = 0
-  private readonly random: Random
-  /** Whether a promise was resolved whose code has not run yet. */
+  readonly random: Random
+  /** The running processes, also those that still read their disks. */
+  readonly nodes = new Map<string, SimNode>()
+  /** How many calls of each name were made. */
+  readonly callCounts = new Map<string, number>()
+  /** How often the run got to each situation that its checks are about. */
+  readonly reached = new Map<string, number>()
+  /** The first one. */
+  violation: string | undefined
+  /** Grows with each change of the network. */
+  networkVersion = 0
+  isPartitioned = false
+  /** Whether a promise may have been resolved whose code has not run yet. */
   private isDue = false
 
   constructor(seed: number) {
     this.world = new World({ seed })
     this.random = this.world.random()
+  }
+
+  /** The processes whose gossip ports are open. */
+  get members(): SimNode[] {
+    return [...this.nodes.values()].filter(({ state }) => state !== 'loading')
   }
 
   /** Lets virtual time pass. Code that waits for a promise runs before the next event. */
@@ -53,88 +57,123 @@ export class RecordWorld {
     } while (this.isDue)
   }
 
-  /** Starts a process. One whose disk is full ends, as a node does. */
-  async start(id: string, disk: SimDisk | undefined, skewMs: number): Promise<void> {
-    const { world } = this
-    const process = world.start(id)
-    const advertise = (key: string, value: string): void => {
-      process.gossiper.upsertLocal(key, value)
-      process.table.upserted(id, key, value, process.nowMs)
-    }
-    const records = new RecordStore({
-      nodeId: id,
-      calls: { call: async (to, { name }, body, ms) => this.call(node, { to, name, body }, ms) },
-      nodes: () => process.table.nodes(),
-      advertise,
-      isShared: true,
-      joins: true,
-      storage: disk?.storage(async () => this.wait(process, 20 * this.random())),
-      clock: {
-        nowMs: () => EPOCH_MS + Math.floor(world.nowMs) + skewMs,
-        wait: async (delayMs) => this.wait(process, delayMs),
-      },
-      logger: new RecordingLogger(),
-    })
-    const enforced = new Set<string>()
-    const node: RecordNode = { id, process, records, disk, enforced, state: 'loading' }
-    for (const kind of KINDS) {
-      const changed = (key: string, live: unknown) =>
-        void (live ? enforced.add(key) : enforced.delete(key))
-      records.handle(recordHandler(kind, changed))
-    }
-    this.nodes.set(id, node)
-    try {
-      await records.load()
-    } catch {
-      return this.crash(id)
-    }
-    advertise(FEATURES_KEY, GOSSIPED_FEATURES)
-    records.start()
-    node.state = 'running'
+  /** Code was called that goes on in a promise. */
+  wake(): void {
+    this.isDue = true
   }
 
-  crash(id: string): void {
-    this.world.end(id)
-    this.nodes.delete(id)
+  /** The timers of a process. None fires once it has ended. */
+  timersOf(skewMs: number, isOver: () => boolean): Timers {
+    const { world } = this
+    const after: Timers['after'] = (delayMs, run) => {
+      let isCancelled = false
+      world.queue.schedule(delayMs, () => {
+        if (isCancelled || isOver()) return
+        this.wake()
+        run()
+      })
+      return () => void (isCancelled = true)
+    }
+    const every: Timers['every'] = (intervalMs, run) => {
+      const fire = (): void => {
+        cancel = after(intervalMs, fire)
+        run()
+      }
+      let cancel = after(intervalMs, fire)
+      return () => cancel()
+    }
+    const dateMs = () => EPOCH_MS + Math.floor(world.nowMs) + skewMs
+    const wait = async (delayMs: number) => new Promise<void>((done) => void after(delayMs, done))
+    return { nowMs: () => world.nowMs, dateMs, after, every, wait }
+  }
+
+  silence(from: readonly string[], to: readonly string[]): void {
+    this.networkVersion += 1
+    this.isPartitioned = true
+    this.world.silence(from, to)
+  }
+
+  healNetwork(): void {
+    this.networkVersion += 1
+    this.isPartitioned = false
+    this.world.network.heal()
   }
 
   /** Whether calls between two processes arrive. */
-  areConnected(one: RecordNode, other: RecordNode): boolean {
-    const { network } = this.world
-    const [a, b] = [one.process, other.process]
-    const isCut = network.isBlocked(a.address, b.address) || network.isBlocked(b.address, a.address)
-    return !a.ended && !b.ended && !isCut
+  areConnected(one: SimNode, other: SimNode): boolean {
+    return !one.isOver && !other.isOver && !this.isCut(one.address, other.address)
   }
 
-  /** Never resolves once the process has ended. */
-  async wait(process: SimProcess, delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.world.queue.schedule(delayMs, () => {
-        if (process.ended) return
-        this.isDue = true
-        resolve()
-      })
-    })
-  }
-
-  private async call(
-    from: RecordNode,
+  /** Rejects like NodeCalls. */
+  async call(
+    from: SimNode,
     { to, name, body }: { to: string; name: string; body: unknown },
     timeoutMs = CALL_TIMEOUT_MS,
   ): Promise<never> {
-    if (from.process.table.node(to)?.status !== 'reachable') throw new Error('not in reach')
-    if (name === 'records.pull') this.pullCount += 1
-    const late = this.wait(from.process, timeoutMs).then(() => Promise.reject(new Error('timeout')))
-    const respond = async (): Promise<never> => {
-      await this.wait(from.process, 10 * this.random())
-      const callee = this.nodes.get(to)
-      if (callee === undefined || callee.state === 'loading') throw new Error('refused')
-      if (!this.areConnected(from, callee)) return late
-      const { run } = callee.records.handlers.find((known) => known.name === name) as CallHandler
-      const result = structuredClone(await run(structuredClone(body), { nodeId: from.id }))
-      await this.wait(from.process, 10 * this.random())
-      return this.areConnected(from, callee) ? (result as never) : late
-    }
-    return Promise.race([respond(), late])
+    const known = from.process.table.node(to)
+    if (known?.status !== 'reachable') throw new NodeCallError('unknown-node', 'not in reach')
+    if (!known.features.has('node-calls')) throw new NodeCallError('unsupported', 'takes no calls')
+    this.callCounts.set(name, (this.callCounts.get(name) ?? 0) + 1)
+    const sent = JSON.stringify(body)
+    const response = await this.exchange(from, known.gossipAddress, timeoutMs, async (callee) => {
+      try {
+        return JSON.stringify({ result: await callee.respond(name, JSON.parse(sent), from.id) })
+      } catch (error) {
+        return JSON.stringify({ error: describeError(error) })
+      }
+    })
+    if (response === 'refused') throw new NodeCallError('lost', 'connection refused')
+    if (response === 'silent') throw new NodeCallError('timeout', 'no response in time')
+    const { result, error } = JSON.parse(response) as { result: never; error?: string }
+    if (error !== undefined) throw new NodeCallError('failed', error)
+    return result
+  }
+
+  async survey(from: SimNode, address: string): Promise<Survey | 'refused' | 'silent'> {
+    return this.exchange(from, address, SURVEY_TIMEOUT_MS, async ({ process }) => {
+      const answer = await new Promise<Uint8Array>((done) => process.stream(surveyAsk(), done))
+      return readSurvey(answer) ?? 'silent'
+    })
+  }
+
+  pick<Item>(items: readonly Item[]): Item {
+    return items[randomBelow(this.random, items.length)] as Item
+  }
+
+  note(situation: string): void {
+    this.reached.set(situation, (this.reached.get(situation) ?? 0) + 1)
+  }
+
+  check(holds: boolean, otherwise: string): void {
+    if (!holds) this.violation ??= `at ${this.world.nowMs.toFixed(0)} ms: ${otherwise}`
+  }
+
+  private isCut(one: string, other: string): boolean {
+    const { network } = this.world
+    return network.isBlocked(one, other) || network.isBlocked(other, one)
+  }
+
+  /** A question and its response on a stream. Either may be lost. */
+  private async exchange<Response>(
+    from: SimNode,
+    address: string,
+    timeoutMs: number,
+    respond: (callee: SimNode) => Promise<Response>,
+  ): Promise<Response | 'refused' | 'silent'> {
+    return new Promise((resolve) => {
+      const cancel = from.timers.after(timeoutMs, () => resolve('silent'))
+      const ask = async (): Promise<void> => {
+        if (this.isCut(from.address, address)) return
+        const callee = this.members.find((node) => node.address === address)
+        if (callee === undefined) return resolve('refused')
+        // The system closes the connections of a process that ends.
+        const response = await Promise.race([respond(callee), callee.ended])
+        await from.timers.wait(10 * this.random())
+        if (this.isCut(from.address, address)) return
+        cancel()
+        resolve(response === undefined || callee.isOver ? 'silent' : response)
+      }
+      from.timers.after(10 * this.random(), () => void ask())
+    })
   }
 }

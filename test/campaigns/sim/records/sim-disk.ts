@@ -1,3 +1,5 @@
+import type { PikoEvent } from '../../../../src/server/events/event.ts'
+import type { SavedFile } from '../../../../src/server/features/saved-state.ts'
 import type { SavedRecords, RecordStorage } from '../../../../src/server/records/record-saver.ts'
 import type { SharedRecord } from '../../../../src/server/records/record.ts'
 
@@ -6,6 +8,9 @@ import type { SharedRecord } from '../../../../src/server/records/record.ts'
  */
 export class SimDisk {
   isFull = false
+  /** When it was last full. */
+  freedMs = 0
+  private webhooks: { waiting: Record<string, PikoEvent[]> } | undefined
   private snapshot: SavedRecords | undefined
   private log: SharedRecord[] = []
 
@@ -13,14 +18,19 @@ export class SimDisk {
     return [...(this.snapshot?.records ?? []), ...this.log]
   }
 
+  /** The events that wait for webhooks. */
+  get events(): readonly PikoEvent[] {
+    return Object.values(this.webhooks?.waiting ?? {}).flat()
+  }
+
+  setFull(isFull: boolean, nowMs: number): void {
+    if (this.isFull) this.freedMs = nowMs
+    this.isFull = isFull
+  }
+
   /** The storage of one process. `pause` takes a moment, and never ends once the process has. */
   storage(pause: () => Promise<void>): RecordStorage {
-    const write = async (apply: () => void): Promise<void> => {
-      await pause()
-      if (this.isFull) throw new Error('no space left on device')
-      apply()
-      await pause()
-    }
+    const write = async (apply: () => void) => this.write(pause, apply)
     const isLong = () => this.log.length > 8
     return {
       path: 'disk',
@@ -35,5 +45,22 @@ export class SimDisk {
           this.log = []
         }),
     }
+  }
+
+  webhookFile(pause: () => Promise<void>): SavedFile {
+    return {
+      read: async () => this.webhooks,
+      write: async (content) => {
+        const text = JSON.stringify(content())
+        await this.write(pause, () => (this.webhooks = JSON.parse(text) as SimDisk['webhooks']))
+      },
+    }
+  }
+
+  private async write(pause: () => Promise<void>, apply: () => void): Promise<void> {
+    await pause()
+    if (this.isFull) throw new Error('no space left on device')
+    apply()
+    await pause()
   }
 }
