@@ -63,7 +63,7 @@ export class RecordChecks {
     const number = randomBelow(sim.random, KEYS)
     const [kind, key] = [KINDS[number % KINDS.length] as RecordKind<object>, `key ${number}`]
     const before = records.all()
-    const inReach = this.peersOf(node, true).filter(stays)
+    const inReach = new Set(this.peersOf(node, true).filter(stays))
     const known = this.peersOf(node, false)
     const { networkVersion } = sim
     const outcome = sim.random() < 0.3 ? records.delete(kind, key) : records.put(kind, key, {})
@@ -93,7 +93,7 @@ export class RecordChecks {
         isHeld || isNamed || hasLeft,
         `${id} does not name ${other.id}, which lacks a write`,
       )
-      const wasInReach = inReach.includes(other) && networkVersion === sim.networkVersion
+      const wasInReach = inReach.has(other) && networkVersion === sim.networkVersion
       sim.check(isHeld || !wasInReach, `${other.id} is in reach of ${id}, and lacks its write`)
     }
   }
