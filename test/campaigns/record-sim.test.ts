@@ -1,5 +1,6 @@
 import { test, expect } from 'vitest'
-import { runRecordSeed } from './sim/records/record-run.ts'
+import { RecordRun, runRecordSeed } from './sim/records/record-run.ts'
+import { SimDisk } from './sim/records/sim-disk.ts'
 
 const SEEDS = 36
 
@@ -28,4 +29,65 @@ test(`${SEEDS} runs of records, readiness, events and webhooks keep all invarian
     'write read at start',
   ]
   expect(situations.filter((situation) => !reached.has(situation))).toEqual([])
+})
+
+/** Runs what chance makes too seldom on three calm nodes, and heals. Returns the violations. */
+async function violationsOf(
+  { seeds, hasDisks }: { seeds: number; hasDisks: boolean },
+  scenario: (run: RecordRun) => Promise<void>,
+): Promise<string[]> {
+  const violations: string[] = []
+  for (let seed = 1; seed <= seeds; seed++) {
+    const machines = ['n0', 'n1', 'n2'].map((id) => {
+      return { id, disk: hasDisks ? new SimDisk() : undefined, skewMs: 0 }
+    })
+    const run = new RecordRun(seed, machines)
+    run.startAll()
+    await run.sim.run(7_000 + 1_000 * run.sim.random())
+    await scenario(run)
+    await run.heal()
+    if (run.sim.violation !== undefined) violations.push(`seed ${seed} ${run.sim.violation}`)
+  }
+  return violations
+}
+
+test('a node that hears of the others, and cannot fetch their records, is not ready', async () => {
+  const violations = await violationsOf({ seeds: 2, hasDisks: false }, async (run) => {
+    const { sim } = run
+    void run.records.write(sim.pick(sim.members))
+    await sim.run(100)
+    sim.failingCalls.add('records.pull')
+    run.kill(sim.pick(sim.members))
+    run.startAll()
+    await sim.run(5_000)
+    sim.failingCalls.clear()
+  })
+  expect(violations).toEqual([])
+})
+
+test('the events of the last moment outlive a stop of all nodes', async () => {
+  const violations = await violationsOf({ seeds: 8, hasDisks: true }, async (run) => {
+    const { sim, events } = run
+    events.failReceiver()
+    events.emit(sim.pick(sim.members))
+    for (const node of sim.members) void run.stop(node)
+    await sim.run(3_000)
+  })
+  expect(violations).toEqual([])
+})
+
+test('events of one millisecond stay in order when a node gets them in two ways', async () => {
+  const violations = await violationsOf({ seeds: 8, hasDisks: false }, async (run) => {
+    const { sim, events } = run
+    const source = sim.pick(sim.members)
+    events.failReceiver()
+    events.emit(source, 3)
+    // The first event has arrived, and the call with the other two may not have.
+    await sim.run(10)
+    sim.silence([source.id], [sim.pick(sim.members).id, 'n0'])
+    await sim.run(50)
+    run.kill(source)
+    await sim.run(25_000)
+  })
+  expect(violations).toEqual([])
 })

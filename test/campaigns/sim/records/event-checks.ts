@@ -46,15 +46,19 @@ export class EventChecks {
   }
 
   /** One event, or several in the same millisecond. */
-  emit({ bus }: SimNode): void {
+  emit({ bus }: SimNode, count?: number): void {
     const subject = this.sim.pick(SUBJECTS)
-    for (let i = this.sim.pick([1, 1, 3]); i > 0; i--) {
+    for (let i = count ?? this.sim.pick([1, 1, 3]); i > 0; i--) {
       bus.emit({ type: 'tunnel.connected', subject })
     }
   }
 
   changeReceiver(): void {
     this.statuses = this.sim.pick(MOODS)
+  }
+
+  failReceiver(): void {
+    this.statuses = MOODS[2]
   }
 
   async posts(node: SimNode, body: string): Promise<number> {

@@ -27,24 +27,27 @@ export async function runRecordSeed(seed: number): Promise<RecordResult> {
   return run.sim
 }
 
-class RecordRun implements NodeWatch {
+export class RecordRun implements NodeWatch {
   readonly sim: RecordWorld
   private readonly machines: readonly Machine[]
-  private readonly records: RecordChecks
+  readonly records: RecordChecks
   private readonly starts: StartChecks
-  private readonly events: EventChecks
+  readonly events: EventChecks
   private isHealing = false
 
-  constructor(seed: number) {
+  /** Without `machines`, the seed chooses them. */
+  constructor(seed: number, machines?: readonly Machine[]) {
     const sim = new RecordWorld(seed)
     const { random } = sim
     const [diskShare, skewMs] = [sim.pick([0, 0.5, 1]), sim.pick([0, SKEW_MS_MAX])]
     this.sim = sim
-    this.machines = Array.from({ length: 2 + randomBelow(random, 4) }, (_, i) => ({
-      id: `n${i}`,
-      disk: random() < diskShare ? new SimDisk() : undefined,
-      skewMs: Math.round((2 * random() - 1) * skewMs),
-    }))
+    this.machines =
+      machines ??
+      Array.from({ length: 2 + randomBelow(random, 4) }, (_, i) => ({
+        id: `n${i}`,
+        disk: random() < diskShare ? new SimDisk() : undefined,
+        skewMs: Math.round((2 * random() - 1) * skewMs),
+      }))
     this.starts = new StartChecks(sim)
     this.records = new RecordChecks(sim, this.machines, (write) => this.starts.acknowledged(write))
     this.events = new EventChecks(sim)
@@ -162,7 +165,7 @@ class RecordRun implements NodeWatch {
     else sim.silence([id], others)
   }
 
-  private startAll(): void {
+  startAll(): void {
     const { sim, machines } = this
     const join = machines.map(({ id }) => sim.world.addressOf(id))
     for (const machine of machines.filter(({ id }) => !sim.nodes.has(id))) {
@@ -190,12 +193,12 @@ class RecordRun implements NodeWatch {
     if (node.state === 'serving') await this.stop(node)
   }
 
-  private kill(node: SimNode): void {
+  kill(node: SimNode): void {
     this.events.killed(node)
     node.end()
   }
 
-  private async stop(node: SimNode): Promise<void> {
+  async stop(node: SimNode): Promise<void> {
     const { nowMs } = this.sim.world
     await node.flush()
     this.events.saved(node, nowMs)

@@ -26,6 +26,8 @@ export class RecordWorld {
   readonly nodes = new Map<string, SimNode>()
   /** How many calls of each name were made. */
   readonly callCounts = new Map<string, number>()
+  /** Names of calls that fail, while gossip goes on. */
+  readonly failingCalls = new Set<string>()
   /** How often the run got to each situation that its checks are about. */
   readonly reached = new Map<string, number>()
   /** The first one. */
@@ -113,6 +115,7 @@ export class RecordWorld {
     const known = from.process.table.node(to)
     if (known?.status !== 'reachable') throw new NodeCallError('unknown-node', 'not in reach')
     if (!known.features.has('node-calls')) throw new NodeCallError('unsupported', 'takes no calls')
+    if (this.failingCalls.has(name)) throw new NodeCallError('lost', 'connection reset')
     this.callCounts.set(name, (this.callCounts.get(name) ?? 0) + 1)
     const sent = JSON.stringify(body)
     const response = await this.exchange(from, known.gossipAddress, timeoutMs, async (callee) => {
