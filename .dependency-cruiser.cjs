@@ -25,6 +25,7 @@ const STACKS = [
     'server/events',
     'server/calls',
     'server/relay',
+    'server/database',
     'server/records',
     'server/certificates',
     'server/peers',
@@ -181,7 +182,7 @@ module.exports = {
       { path: '^src/', pathNot: TESTS },
       {
         path: 'node_modules/',
-        pathNot: 'node_modules/(@opentelemetry|jose|prom-client|yaml)/',
+        pathNot: 'node_modules/(@opentelemetry|jose|pg|prom-client|yaml)/',
         dependencyTypesNot: ['type-only'],
       },
     ),

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals'
-import type { Written } from '../../src/server/records/record-store.ts'
+import type { Written } from '../../src/server/records/record-keeper.ts'
 
 const TOKEN_KEY = 'piko-token'
 

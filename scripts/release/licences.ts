@@ -12,13 +12,23 @@ const RULE = `\n${'='.repeat(80)}\n`
 export function bundleLicences(inputs: readonly string[]): string {
   const folders = packageFolders(inputs)
   const parts = bundledPackages(inputs).map(({ name, version, license }, index) => {
-    const folder = folders[index] as string
-    const files = readdirSync(folder).filter((file) => /^(licen[cs]e|copying|notice)/i.test(file))
-    if (files.length === 0) throw new Error(`${folder} has no file with its licence`)
-    const texts = files.map((file) => readFileSync(join(folder, file), 'utf8').trim())
+    const texts = licenceTexts(folders[index] as string)
     return `${RULE}${name}@${version} (${license})\n\n${texts.join('\n\n')}\n`
   })
   return `Piko contains these packages. Their licences:\n${parts.join('')}`
+}
+
+/** From files of their own, or else from the section of the README. */
+function licenceTexts(folder: string): string[] {
+  const textsOf = (name: RegExp) =>
+    readdirSync(folder)
+      .filter((file) => name.test(file))
+      .map((file) => readFileSync(join(folder, file), 'utf8').trim())
+  const files = textsOf(/^(licen[cs]e|copying|notice)/i)
+  if (files.length > 0) return files
+  const section = /^#+ licen[cs]e\s+([^]*copyright[^]*)/im.exec(textsOf(/^readme/i).join('\n'))?.[1]
+  if (section === undefined) throw new Error(`${folder} has no file with its licence`)
+  return [section]
 }
 
 /** Adds the licence of the build of Node that an artefact contains. */

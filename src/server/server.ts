@@ -88,6 +88,7 @@ export class Server implements Reloadable<ServerConfig> {
     parts.records.start()
     // Endpoints, tenants, blocks and revocations of the others, before anything depends on them.
     await parts.membership.join()
+    await parts.records.settle()
     await parts.features.restore()
     void parts.features.start()
     if (parts.membership.isUninformed) {
@@ -170,6 +171,7 @@ export class Server implements Reloadable<ServerConfig> {
     progress.stop()
     await features.flush()
     await parts.records.close()
+    parts.database?.close()
     await membership.leave()
     await traffic.end()
     await gossipPort.close()

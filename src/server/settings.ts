@@ -2,11 +2,11 @@ import { eventsSection } from './features/event-feed/settings.ts'
 import { clusterSection } from './peers/settings.ts'
 import { bytes, duration } from '../config/schema/number-fields.ts'
 import { section, type ConfigOf } from '../config/schema/section.ts'
-import { text } from '../config/schema/text-fields.ts'
 import { logSection } from '../log/settings.ts'
 import { streamSection } from '../mux/settings.ts'
 import { serverTracingSection } from '../tracing/settings.ts'
 import { adminSection } from './admin/settings.ts'
+import { stateFields } from './database/settings.ts'
 import { clusterMistakes } from './node/port-exposure.ts'
 import { foreignTenants } from './policy/host-settings.ts'
 import { proxySection } from './proxy/settings.ts'
@@ -62,12 +62,7 @@ export const serverConfig = section(
         'Processes that serve clients and agents. One uses one core, which the node itself does ' +
         'with 1. auto: as many as the machine, or the limit of the container, gives cores.',
     }),
-    stateDir: text({
-      help:
-        'Directory of this node for what must outlive it: tenants made at run time, blocked ' +
-        'endpoints, revoked tokens and the counts of usage. Made if missing. Without it they ' +
-        'last as long as one node of the cluster runs.',
-    }),
+    ...stateFields,
     shutdown: shutdownSection,
     gracePeriodMs: duration({
       basic: true,

@@ -47,6 +47,14 @@ test.each([
   expect(() => template(name, '--set', value)).toThrow(reason)
 })
 
+test('the URL of the database comes from a Secret, and needs no volume claim', () => {
+  const rendered = template('piko', '--set', 'state.urlSecret=my-database')
+  expect(rendered).toContain('state_url_file: /etc/piko/database/url')
+  expect(rendered).toContain('mountPath: /etc/piko/database')
+  expect(rendered).toContain('secretName: my-database')
+  expect(rendered).not.toContain('volumeClaimTemplates')
+})
+
 test('the manifests are what the charts render', () => {
   const folder = 'deploy/kubernetes'
   const manifests = () =>

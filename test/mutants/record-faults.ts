@@ -1,14 +1,15 @@
 import type { Fault } from './fault.ts'
 
 const SIM = 'test/campaigns/record-sim.test.ts'
+const KEEPER = 'test/infrastructure/record-keeper.test.ts'
 const STORE = 'src/server/records/record-store.test.ts'
 
 /** Faults in the shared records. */
 export const RECORD_FAULTS: readonly Fault[] = [
   {
     name: 'write-not-awaited',
-    file: 'src/server/records/record-store.ts',
-    search: 'this.sharing.push(record),',
+    file: 'src/server/records/embedded-keeper.ts',
+    search: 'sharing.push(records),',
     replace: '{ isSaved: false, missing: [] },',
     why: 'A revocation is acknowledged, and ends with its node.',
     tests: [SIM],
@@ -31,7 +32,7 @@ export const RECORD_FAULTS: readonly Fault[] = [
   },
   {
     name: 'unsaved-write-acknowledged',
-    file: 'src/server/records/record-store.ts',
+    file: 'src/server/records/embedded-keeper.ts',
     search: '!durable && !isSaved',
     replace: 'false',
     why: 'A full disk goes unnoticed until all nodes have stopped.',
@@ -92,5 +93,29 @@ export const RECORD_FAULTS: readonly Fault[] = [
     replace: 'json === undefined',
     why: 'A node begins without a revocation from the middle of its log.',
     tests: [STORE],
+  },
+  {
+    name: 'row-written-blindly',
+    file: 'src/server/records/record-table.ts',
+    search: 'WHERE held.revision <= $2',
+    replace: '',
+    why: 'Two nodes get the same lease from PostgreSQL.',
+    tests: [KEEPER],
+  },
+  {
+    name: 'coordinator-does-not-compare',
+    file: 'src/server/records/embedded-keeper.ts',
+    search: 'host.parse(sent.seen))',
+    replace: 'host.set.latest(record.kind, record.key))',
+    why: 'Two nodes get the same lease from the coordinating node.',
+    tests: [KEEPER],
+  },
+  {
+    name: 'restored-database-not-noticed',
+    file: 'src/server/records/database-keeper.ts',
+    search: 'if (isAnew) this.changed([...host.set.all()])',
+    replace: '',
+    why: 'A revocation that a failover has lost lapses with the next stop of all nodes.',
+    tests: [KEEPER],
   },
 ]

@@ -1,13 +1,19 @@
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test, onTestFinished } from 'vitest'
+import { describe, expect, test, onTestFinished, vi } from 'vitest'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { Build } from '../releases/build.ts'
 import { type NodeProcess, startNodeProcess } from '../support/cluster.ts'
+import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
+import { PATIENCE_MS } from '../support/eventually.ts'
+import { HttpService } from '../support/http-service.ts'
 import { knock } from '../support/knock.ts'
+import { ENDPOINT, startAgent } from '../support/piko.ts'
 import { whyNoPreviousRelease } from '../support/previous-release.ts'
 import { BUNDLE } from '../support/running-program.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { stateFolder } from '../support/state-folder.ts'
+import { ask } from '../support/steady-load.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
 /** Revocations outlive nodes that are killed, and a roll to the release before and back. */
@@ -37,32 +43,83 @@ async function admits(node: NodeProcess, jti: string): Promise<boolean> {
   return (await knock(node.upstream, listener)).status === 101
 }
 
-test('25 nodes are killed right behind a write: the next admits none of the tokens', async () => {
-  const stays = await startNodeProcess('stays', FLAGS)
-  expect(await admits(stays, 'valid')).toBe(true)
-  const admitted: string[] = []
-  for (let round = 0; round <= 25; round++) {
-    const node = await startNodeProcess(`n${round}`, [...FLAGS, ...joining([stays])])
-    for (let before = 0; before < round; before++) {
-      if (await admits(node, `t${before}`)) admitted.push(`t${before} on n${round}`)
-    }
-    await revoke(node, `t${round}`)
-    await node.program.stop('SIGKILL')
-    if (await admits(stays, `t${round}`)) admitted.push(`t${round} on the node that stays`)
-  }
-  expect(admitted).toEqual([])
-}, 300_000)
+describe.each([
+  ['embedded', false],
+  ['PostgreSQL', true],
+])('%s', (_, hasDatabase) => {
+  skipTestsIf(hasDatabase ? whyNoPostgres() : undefined)
+  const storage = async () =>
+    hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${stateFolder()}`
 
-test('the only node is killed right behind each of 20 writes: its disk has them all', async () => {
-  const flags = [...FLAGS, `--state-dir=${mkdtempSync(join(tmpdir(), 'piko-state-'))}`]
-  for (let round = 0; round <= 20; round++) {
-    const node = await startNodeProcess('n1', flags)
-    expect(await api(node, '/api/v1/tokens/revocations')).toMatchObject({
-      revocations: { length: round },
+  test('25 nodes are killed right behind a write: the next admits none of the tokens', async () => {
+    const flags = [...FLAGS, ...(hasDatabase ? [await storage()] : [])]
+    const stays = await startNodeProcess('stays', flags)
+    expect(await admits(stays, 'valid')).toBe(true)
+    const admitted: string[] = []
+    for (let round = 0; round <= 25; round++) {
+      const node = await startNodeProcess(`n${round}`, [...flags, ...joining([stays])])
+      for (let before = 0; before < round; before++) {
+        if (await admits(node, `t${before}`)) admitted.push(`t${before} on n${round}`)
+      }
+      await revoke(node, `t${round}`)
+      await node.program.stop('SIGKILL')
+      if (await admits(stays, `t${round}`)) admitted.push(`t${round} on the node that stays`)
+    }
+    expect(admitted).toEqual([])
+  }, 300_000)
+
+  test('the only node is killed right behind each of 20 writes: none is lost', async () => {
+    const flags = [...FLAGS, await storage()]
+    for (let round = 0; round <= 20; round++) {
+      const node = await startNodeProcess('n1', flags)
+      expect(await api(node, '/api/v1/tokens/revocations')).toMatchObject({
+        revocations: { length: round },
+      })
+      await revoke(node, `t${round}`)
+      await node.program.stop('SIGKILL')
+    }
+  })
+})
+
+describe('PostgreSQL', () => {
+  skipTestsIf(whyNoPostgres())
+
+  test('no request fails while it is stopped for 30 s, and a node starts meanwhile', async () => {
+    const postgres = await startPostgres()
+    const flags = [...FLAGS, `--state-url=${postgres.url}`]
+    const owner = await startNodeProcess('owner', flags)
+    const entry = await startNodeProcess('entry', [...flags, '--workers=2', ...joining([owner])])
+    const service = await HttpService.start((_, response) => void response.end('ok'))
+    onTestFinished(async () => service.close())
+    await startAgent(owner.upstream, service, {
+      flags: ['--connect.token', await signToken(key, {})],
     })
-    await revoke(node, `t${round}`)
-    await node.program.stop('SIGKILL')
-  }
+    await revoke(entry, 'before')
+    await api(entry, `/api/v1/endpoints/${ENDPOINT}?wait=online`)
+    const failed: string[] = []
+    const traffic = async (durationMs: number) => {
+      const endMs = performance.now() + durationMs
+      const askBoth = async () => {
+        const answers = await Promise.all(
+          [owner, entry].map(async ({ proxy }) => ask(proxy.port, ENDPOINT)),
+        )
+        failed.push(...answers.filter((answer) => answer !== '200 ok'))
+        return performance.now() >= endMs
+      }
+      await vi.waitUntil(askBoth, { interval: 10, timeout: durationMs + PATIENCE_MS })
+    }
+    await expect.poll(async () => ask(entry.proxy.port, ENDPOINT)).toBe('200 ok')
+    const outage = async () => {
+      await postgres.stop()
+      const late = await startNodeProcess('late', [...flags, ...joining([owner])])
+      expect([await admits(late, 'before'), await admits(late, 'valid')]).toEqual([false, true])
+    }
+    await Promise.all([traffic(32_000), outage()])
+    const back = entry.program.nextLine(/"database in use"/)
+    await Promise.all([traffic(3_000), postgres.start(), back])
+    await revoke(entry, 'after')
+    expect([failed, await admits(owner, 'after')]).toEqual([[], false])
+  })
 })
 
 test.skipIf(whyNoPreviousRelease() !== undefined)(
@@ -70,7 +127,7 @@ test.skipIf(whyNoPreviousRelease() !== undefined)(
   async () => {
     const previous = await Build.of('0fc9a1b')
     onTestFinished(() => previous.remove())
-    const folders = [0, 1, 2].map(() => mkdtempSync(join(tmpdir(), 'piko-state-')))
+    const folders = [0, 1, 2].map(() => stateFolder())
     const nodes = new Map<number, NodeProcess>()
     const revoked: string[] = []
     for (const program of [previous.program, BUNDLE, previous.program]) {

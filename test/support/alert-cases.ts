@@ -86,6 +86,11 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     silent: { [`piko_node_uninformed{${OF_NODE}}`]: '1x60 0x60' },
     labels: NODE,
   },
+  PikoDatabaseDown: {
+    fires: { [`piko_database_up{${OF_NODE}}`]: constant(0) },
+    silent: { [`piko_database_up{${OF_NODE}}`]: '0x3 1x120' },
+    labels: NODE,
+  },
   PikoClusterSplit: {
     fires: {
       [`piko_cluster_nodes{${OF_NODE}, status="active"}`]: constant(3),

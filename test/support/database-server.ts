@@ -1,11 +1,25 @@
 import { spawn, spawnSync } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import {
+  existsSync,
+  chmodSync,
+  chownSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import pg from 'pg'
 import { onTestFinished } from 'vitest'
 import { freePorts } from '../../lab/free-ports.ts'
+import type { CertificateFiles } from './certificates.ts'
+
+const POOLER = '/usr/sbin/pgbouncer'
 
 /** The reason why this machine cannot run Redis; undefined when it can. */
 export function whyNoRedis(): string | undefined {
@@ -32,25 +46,93 @@ export async function startRedis(): Promise<{ port: number }> {
   return { port }
 }
 
+/** The reason why this machine cannot run PgBouncer; undefined when it can. */
+export function whyNoPooler(): string | undefined {
+  return existsSync(POOLER) ? undefined : 'PgBouncer is not installed (apt-get install pgbouncer)'
+}
+
+export interface Postgres {
+  readonly port: number
+  /** Of the database `postgres`. */
+  readonly url: string
+  query(text: string): Promise<Record<string, unknown>[]>
+  /** As a crash. */
+  stop(): Promise<void>
+  /** Again, at the same port. */
+  start(): Promise<void>
+}
+
 /**
  * Starts a PostgreSQL with an empty database `postgres`, whose user `postgres` needs no password.
- * Killed after the test.
+ * With `tls` it takes no plain connections over TCP. Stopped after the test.
  */
-export async function startPostgres(): Promise<{ port: number }> {
-  const folder = temporaryFolder()
-  // PostgreSQL refuses to run as root: the unprivileged user needs write access to the folder.
-  chmodSync(folder, 0o777)
+export async function startPostgres(tls?: CertificateFiles): Promise<Postgres> {
+  const folder = openFolder()
   const data = join(folder, 'data')
   const bin = postgresFolder() as string
-  const wanted = `-D ${data} -U postgres -A trust -N`
+  const wanted = `-D ${data} -U postgres -A trust -E UTF8 -N`
   const maker = unprivileged(join(bin, 'initdb'), wanted.split(' '))
-  const initdb = spawnSync(...maker, { encoding: 'utf8', cwd: folder })
-  if (initdb.status !== 0) throw new Error(`initdb failed: ${initdb.stderr}`)
+  const initdb = spawn(...maker, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] })
+  const [code] = (await once(initdb, 'exit')) as [number]
+  if (code !== 0) throw new Error(`initdb ended with ${code}`)
   const { port } = await freePorts('port')
   const flags = ['-D', data, '-p', `${port}`, '-h', '127.0.0.1', '-k', folder, '-F']
-  const server = unprivileged(join(bin, 'postgres'), flags)
-  await running(spawn(...server, { cwd: folder }))
-  return { port }
+  if (tls !== undefined) {
+    writeFileSync(join(data, 'pg_hba.conf'), 'hostssl all all 127.0.0.1/32 trust\n')
+    for (const [name, from] of [
+      ['server.crt', tls.cert],
+      ['server.key', tls.key],
+    ] as const) {
+      writeFileSync(join(data, name), readFileSync(from), { mode: 0o600 })
+      chownSync(join(data, name), statSync(data).uid, statSync(data).gid)
+    }
+    flags.push('-l')
+  }
+  const url = `postgres://postgres@127.0.0.1:${port}/postgres`
+  const run = async () =>
+    running(spawn(...unprivileged(join(bin, 'postgres'), flags), { cwd: folder }), 'SIGQUIT')
+  let stop = await run()
+  return {
+    port,
+    url,
+    async query(text) {
+      const client = new pg.Client(url)
+      await client.connect()
+      try {
+        return (await client.query<Record<string, unknown>>(text)).rows
+      } finally {
+        await client.end()
+      }
+    },
+    stop: async () => stop(),
+    start: async () => void (stop = await run()),
+  }
+}
+
+/** Starts a PgBouncer that gives each transaction to any of its sessions. Resolves with its URL. */
+export async function startPooler(postgres: Postgres): Promise<string> {
+  const folder = openFolder()
+  const { port } = await freePorts('port')
+  const settings = `[databases]
+postgres = host=127.0.0.1 port=${postgres.port} user=postgres
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = ${port}
+unix_socket_dir =
+auth_type = any
+pool_mode = transaction
+server_round_robin = 1
+`
+  writeFileSync(join(folder, 'pgbouncer.ini'), settings)
+  await running(spawn(...unprivileged(POOLER, ['pgbouncer.ini']), { cwd: folder }))
+  return `postgres://postgres@127.0.0.1:${port}/postgres`
+}
+
+/** PostgreSQL refuses to run as root: the unprivileged user needs write access to the folder. */
+function openFolder(): string {
+  const folder = temporaryFolder()
+  chmodSync(folder, 0o777)
+  return folder
 }
 
 function unprivileged(program: string, args: readonly string[]): [string, string[]] {
@@ -79,21 +161,26 @@ function temporaryFolder(): string {
   return folder
 }
 
-/** Resolves when the database logs that it is ready. The process is killed after the test. */
-async function running(child: ChildProcess): Promise<void> {
+/** Resolves with the way to end a server when it logs that it is ready. It ends with the test. */
+async function running(
+  child: ChildProcess,
+  signal: NodeJS.Signals = 'SIGKILL',
+): Promise<() => Promise<void>> {
   const ended = once(child, 'exit')
-  onTestFinished(async () => {
-    child.kill('SIGKILL')
+  const end = async () => {
+    child.kill(signal)
     await ended
-  })
+  }
+  onTestFinished(end)
   await new Promise<void>((resolve, reject) => {
     let said = ''
     const hear = (text: Buffer) => {
       said += text.toString()
-      if (/ready to accept connections/i.test(said)) resolve()
+      if (/ready to accept connections|process up/i.test(said)) resolve()
     }
     child.stdout?.on('data', hear)
     child.stderr?.on('data', hear)
     void ended.then(() => reject(new Error(`ended before it was ready: ${said}`)))
   })
+  return end
 }

@@ -53,6 +53,8 @@ state:
   size: 100Mi
   # -- Its storage class; the default one when empty.
   storageClass: ''
+  # -- A Secret whose key `url` is the URL of a PostgreSQL database. It keeps the same, without volumes.
+  urlSecret: ''
 
 # -- Seconds until a pod that is told to stop is killed; `grace_period` and ten more when empty.
 terminationGracePeriodSeconds: null

@@ -75,6 +75,15 @@ groups:
           description: It reached no serving node at its start. It may admit revoked tokens and blocked endpoints.
           runbook_url: docs/manage/runbooks/node-uninformed.md
 
+      - alert: PikoDatabaseDown
+        expr: piko_database_up == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} cannot use its database
+          description: Traffic goes on, but revocations, blocks and changes of tenants get a 503.
+          runbook_url: docs/manage/runbooks/database-down.md
+
       - alert: PikoClusterSplit
         expr: |
           max by (job) (piko_cluster_nodes{status="active"})

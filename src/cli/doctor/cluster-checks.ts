@@ -37,7 +37,7 @@ const CHECKS: readonly {
     ok: `none expires within ${formatDuration(EXPIRES_SOON_MS)}`,
     find: (reports) => expiringCertificates(reports, Date.now()),
   },
-  { check: 'storage', ok: 'every node has a state_dir', find: missingStorage },
+  { check: 'storage', ok: 'every node has a state_dir or state_url', find: missingStorage },
 ]
 
 /** Compares what the nodes of a cluster say. Without an answer every check is skipped. */
@@ -154,7 +154,7 @@ function missingStorage(reports: readonly Report[]): readonly Finding[] {
       {
         status: 'warning',
         detail: 'no state_dir: a stop of all nodes can lose revocations, blocks and tenants',
-        advice: 'set state_dir on every node; with the Helm chart, set state.enabled',
+        advice: 'set state_dir or state_url on every node; with the Helm chart, set state.enabled',
       },
     ]
   })

@@ -1,3 +1,4 @@
+import type { NodeFeature } from '../../announcement/features.ts'
 import type { ClusterNode } from '../../cluster/node.ts'
 
 export interface NodeOrderSources {
@@ -32,6 +33,15 @@ export class NodeOrder {
   peers(): readonly string[] {
     const others = this.others([...this.sources.nodes()])
     return others.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
+  }
+
+  /** The id of the first node, of this one and those with a feature. */
+  firstWith(feature: NodeFeature): string {
+    const { nodeId, nodes } = this.sources
+    const all = [...nodes()]
+    const others = this.others(all).filter(({ features }) => features.has(feature))
+    const able = [...all.filter(({ id }) => id === nodeId), ...others]
+    return able.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1))[0]?.id ?? nodeId
   }
 
   /** Tells the processes of one node id apart. */

@@ -24,6 +24,7 @@ import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { UpstreamPort } from '../tunnels/upstream-port.ts'
+import type { Database } from '../database/database.ts'
 
 /** The parts of a process that features use. Each worker of a node has its own. */
 export interface NodeServices {
@@ -56,6 +57,8 @@ export interface NodeServices {
 /** The parts that a node has once, in its primary process. */
 export interface PrimaryServices {
   readonly order: NodeOrder
+  /** Undefined without `state_url`. */
+  readonly database: Database | undefined
   /** Whether the node hears no other node although they live: its routing table is wrong. */
   readonly isDeaf: () => boolean
   /** The tunnels of all workers. */

@@ -3,6 +3,7 @@ import { VERSION } from '../../std/version.ts'
 import type { NodeReport, UpstreamDetail } from '../admin/status-source.ts'
 import { type UpstreamSharesOptions, upstreamShares } from '../balancing/upstream-shares.ts'
 import { defineCall, noBody, type CallHandler, handler, type Caller } from '../calls/call.ts'
+import type { ServerConfig } from '../settings.ts'
 import { shownName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Foundation } from './foundation.ts'
@@ -12,7 +13,7 @@ import { type PortSettings, openPortWarnings } from './port-exposure.ts'
 
 /** The version, clock and protection of this node. */
 export function nodeReport(
-  settings: PortSettings & { readonly stateDir: string },
+  settings: PortSettings & Pick<ServerConfig, 'stateDir' | 'stateUrl'>,
   { authentication, tls }: Pick<Foundation, 'authentication' | 'tls'>,
 ): NodeReport {
   return {
@@ -25,7 +26,7 @@ export function nodeReport(
       file,
       expires: new Date(expiresMs).toISOString(),
     })),
-    durable: settings.stateDir !== '',
+    durable: settings.stateDir !== '' || settings.stateUrl.isSet,
   }
 }
 

@@ -55,6 +55,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       port: gossipPort,
       logger: logger.child('gossip'),
       catchUp: config.cluster.secret.isSet ? async (id) => this.records.catchUp(id) : undefined,
+      needsRecords: () => this.records.needsPeers,
       changed: pool && ((event) => pool.peerChanged(event)),
     })
     gossipPort.attach({
@@ -104,6 +105,10 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       traffic.stay()
       admin.ready()
     }
+  }
+
+  protected override coordinator(): string {
+    return this.order.firstWith('takes-records')
   }
 
   private buildAdminPort(): AdminServer {

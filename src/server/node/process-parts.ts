@@ -1,4 +1,3 @@
-import { setTimeout as wait } from 'node:timers/promises'
 import { AccessLog } from '../../log/access-log.ts'
 import type { Logger } from '../../log/logger.ts'
 import { ConnectionMetrics } from '../../metrics/connection-metrics.ts'
@@ -6,6 +5,7 @@ import { oncePerTurn } from '../../net/loop/once-per-turn.ts'
 import { ListenerChoices } from '../balancing/listener-choices.ts'
 import { ListenerNotices } from '../balancing/listener-notices.ts'
 import { SessionTags } from '../balancing/session-tags.ts'
+import { Database } from '../database/database.ts'
 import type { NodeServices } from '../features/feature.ts'
 import { clusterSecrets } from '../peers/key-ring.ts'
 import type { MembershipEventsOptions } from '../peers/membership-events.ts'
@@ -13,6 +13,7 @@ import type { Announcer } from '../peers/membership.ts'
 import { AccessControl } from '../proxy/access-control.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
 import { RequestTelemetry } from '../proxy/request-telemetry.ts'
+import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { RecordStore } from '../records/record-store.ts'
 import { RecordFiles } from '../records/record-files.ts'
 import { RetryAllowance } from '../routing/retry-budget.ts'
@@ -56,6 +57,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   })
   readonly placement = new Placement(this.nodeId, () => this.table.stayingCount)
   readonly upstream = this.buildUpstreamPort()
+  readonly database = this.config.stateUrl.isSet ? new Database(this.config.stateUrl) : undefined
   readonly records = this.buildRecords()
   readonly retryAllowance = new RetryAllowance(this.metrics)
   readonly telemetry = new RequestTelemetry({
@@ -109,6 +111,11 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     })
     table.tlsEndpoints.watch((routeKey) => policies.changed(routeKey))
     this.relays.calls.handle(upstreamsHandler({ registry, table, rules }))
+  }
+
+  /** The node that decides conditional writes. Only a primary process writes records. */
+  protected coordinator(): string {
+    return this.nodeId
   }
 
   private buildUpstreamPort(): UpstreamPort {
@@ -186,10 +193,9 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       isShared: cluster.secret.isSet,
       joins: cluster.join.length > 0,
       storage: stateDir === '' ? undefined : new RecordFiles(stateDir, logger),
-      clock: {
-        nowMs: () => Date.now(),
-        wait: async (delayMs) => wait(delayMs, undefined, { ref: false }),
-      },
+      database: this.database,
+      coordinator: () => this.coordinator(),
+      timers: SYSTEM_TIMERS,
       logger,
     })
   }

@@ -1,3 +1,4 @@
+import { SecretText } from '../../config/schema/secret-text.ts'
 import type { ServerConfig } from '../settings.ts'
 
 /**
@@ -26,5 +27,6 @@ export function workerSettings(config: ServerConfig, count: number, isText: bool
     log: { ...log, format: isText ? 'text' : 'json' },
     // The primary process has the state of the node.
     stateDir: '',
+    stateUrl: new SecretText(''),
   }
 }

@@ -13,7 +13,8 @@ const PENDING_PAUSE_MS = 50
 const SILENT_PAUSE_MS = 1_000
 
 export interface ClusterJoinOptions {
-  readonly config: Pick<ClusterConfig, 'join' | 'joinTimeoutMs' | 'abortIfJoinFails' | 'secret'>
+  readonly config: Pick<ClusterConfig, 'join' | 'joinTimeoutMs' | 'abortIfJoinFails'>
+  readonly needsRecords: boolean
   readonly place: GossipPlace
   /** Asks the nodes at these addresses, which are not this node's own. */
   readonly contact: (addresses: readonly string[], nowMs: number) => void
@@ -42,10 +43,9 @@ export class ClusterJoin {
   private joinWait: JoinWait | undefined
 
   constructor(options: ClusterJoinOptions) {
-    const { config, place } = options
+    const { config, place, needsRecords: hasRecords } = options
     this.options = options
     this.own = new OwnAddresses(place)
-    const hasRecords = config.secret.isSet
     this.readiness = new Readiness({ ...config, hasRecords }, options.timers.nowMs())
   }
 

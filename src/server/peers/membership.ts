@@ -41,6 +41,8 @@ export interface MembershipOptions extends MembershipEventsOptions {
   readonly logger: Logger
   /** Merges the records of another node; undefined where the nodes share none. */
   readonly catchUp?: ((nodeId: string) => Promise<void>) | undefined
+  /** Whether the node has to wait for the records of a serving node. Asked at the start. */
+  readonly needsRecords?: () => boolean
   /** Hears what changed at other nodes, after the routing table. */
   readonly changed?: ((event: PeerEvent) => void) | undefined
 }
@@ -115,6 +117,7 @@ export class Membership implements GossipHost {
     const visits = this.createVisits(gossiper)
     const join = new ClusterJoin({
       config,
+      needsRecords: this.options.needsRecords?.() ?? config.secret.isSet,
       place,
       visit: async (visited) => visits.visit(visited),
       contact: (addresses, nowMs) => gossiper.contact(addresses, nowMs),

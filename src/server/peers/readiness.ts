@@ -40,7 +40,7 @@ export interface ReadinessConfig {
   readonly join: readonly string[]
   readonly joinTimeoutMs: number
   readonly abortIfJoinFails: boolean
-  /** Whether the nodes share records: they have a secret. */
+  /** Whether other nodes may have records that this one needs: no database has given them. */
   readonly hasRecords: boolean
 }
 

@@ -1,5 +1,6 @@
 import { shaped } from '../../std/shape.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
+import type { SharedRecord } from './record.ts'
 
 /** A time in which no holder of a set ran, longer than deletions are kept. */
 export interface Absence {
@@ -39,6 +40,11 @@ export function isWitness(witness: History, { absence: missed }: History): boole
   const { absence: own } = witness
   if (own === undefined || own.toMs <= missed.fromMs) return true
   return own.fromMs > missed.fromMs + TOGETHER_MS && own.fromMs < missed.toMs
+}
+
+/** Whether a record was written before the absence of a set. */
+export function isFromBefore({ counter }: SharedRecord, { absence }: History): boolean {
+  return absence !== undefined && counter < absence.toMs
 }
 
 /** The history of a set that has taken the records of another one. */

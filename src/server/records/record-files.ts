@@ -6,7 +6,7 @@ import { shaped } from '../../std/shape.ts'
 import { parseHistory } from './history.ts'
 import type { RecordStorage, SavedRecords } from './record-saver.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
-import type { RecordParser, SharedRecord } from './record.ts'
+import { type RecordParser, type SharedRecord, jsonOf } from './record.ts'
 import { StateFile, OWNER_ONLY, syncFolderOf } from './state-file.ts'
 
 /** A shorter log is never worth a new snapshot. */
@@ -129,12 +129,4 @@ export class RecordFiles implements RecordStorage {
 interface LogEntry {
   readonly atMs: number
   readonly records: readonly SharedRecord[]
-}
-
-function jsonOf(line: string): unknown {
-  try {
-    return JSON.parse(line)
-  } catch {
-    return undefined
-  }
 }

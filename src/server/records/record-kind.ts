@@ -20,6 +20,12 @@ export interface LiveRecord<Value> {
   readonly expiresAtMs?: number | undefined
 }
 
+/** What a conditional write puts in the place of a record; without a value, a deletion. */
+export interface Replacement<Value> {
+  readonly value?: Value
+  readonly expiresAtMs?: number | undefined
+}
+
 /** The part of a process that enforces a kind of record. */
 export interface RecordHandler {
   readonly kind: RecordKind<object>

@@ -17,4 +17,8 @@ export function measureRecords(metrics: Metrics, records: RecordStore): void {
     'Writes of records to state_dir that failed. They are repeated every 2 s.',
     () => records.readings().failures,
   )
+  metrics.gauge('piko_database_up', 'Whether the database of state_url is available.', () => {
+    const { isDatabaseUp } = records.readings()
+    return isDatabaseUp === undefined ? [] : [{ labels: {}, value: Number(isDatabaseUp) }]
+  })
 }

@@ -11,8 +11,14 @@ import { parseRecord, type SharedRecord, FIRST_KINDS } from './record.ts'
 
 const NOW = 1_000_000
 
+function commit(set: RecordSet, ...draft: Parameters<RecordSet['draft']>): SharedRecord {
+  const record = set.draft(...draft)
+  set.merge([record], draft[1], false)
+  return record
+}
+
 const put = (set: RecordSet, key: string, value: object | undefined, nowMs = NOW) =>
-  set.put({ kind: 'tenant', key, nodeId: 'n', value: value as SharedRecord['value'] }, nowMs)
+  commit(set, { kind: 'tenant', key, nodeId: 'n', value: value as SharedRecord['value'] }, nowMs)
 
 /** Records as nodes write them: few keys and versions, so that many collide. */
 const records: fc.Arbitrary<SharedRecord> = fc.record({
@@ -93,7 +99,7 @@ test('RecordSet: a value of 64 KiB is taken, and one more byte is refused', () =
 test('RecordSet: the budget of a kind counts its live records, and no others', () => {
   const set = new RecordSet()
   const write = (kind: string, key: string, more: object = { value: {} }, nowMs = NOW) =>
-    set.put({ kind, key, nodeId: 'n', ...more }, nowMs, 2)
+    commit(set, { kind, key, nodeId: 'n', ...more }, nowMs, 2)
   write('tenant', 'a')
   write('tenant', 'b', { value: {}, expiresAtMs: NOW + 10 })
   expect(() => write('tenant', 'c')).toThrow('no room for another tenant')
@@ -114,7 +120,7 @@ test('RecordSet: a kind that has used up its bytes leaves room for the others', 
     for (let i = 0; i <= KIND_BYTES_MAX / 65_000; i++) put(set, `key ${i}`, value)
   }
   expect(fill).toThrow('no room for another tenant')
-  set.put({ kind: 'revocation', key: 'a', nodeId: 'n', value }, NOW)
+  commit(set, { kind: 'revocation', key: 'a', nodeId: 'n', value }, NOW)
   put(set, 'key 1', undefined)
   expect(put(set, 'other', value).key).toBe('other')
 })
@@ -142,15 +148,15 @@ test('RecordSet: a deleted record does not return for 30 days, and is forgotten 
 test('RecordSet: an expired record has no effect, and keeps an older one from returning', () => {
   const set = new RecordSet()
   const block = { kind: 'block', key: 'a', nodeId: 'n', value: {} } as const
-  const endless = set.put(block, NOW)
-  set.put({ ...block, expiresAtMs: NOW + 10 }, NOW)
+  const endless = commit(set, block, NOW)
+  commit(set, { ...block, expiresAtMs: NOW + 10 }, NOW)
   expect(set.get('block', 'a', NOW + 9)).toBeDefined()
   expect(set.get('block', 'a', NOW + 10)).toBeUndefined()
   expect([...set.list('block', NOW + 10)]).toEqual([])
   set.expire(NOW + 10)
   expect(set.merge([endless], NOW + 10)).toEqual([])
   const alone = new RecordSet()
-  alone.put({ ...block, expiresAtMs: NOW + 10 }, NOW)
+  commit(alone, { ...block, expiresAtMs: NOW + 10 }, NOW)
   alone.expire(NOW + 10)
   expect([...alone.all()].length).toBe(0)
 })

@@ -37,8 +37,9 @@ export type RecordErrorCode =
   | 'too-many'
   | 'needs-secret'
   | 'not-saved'
+  | 'not-confirmed'
 
-/** A write that is refused, or that no disk has taken. */
+/** A write that is refused, or that no disk, database or coordinator has taken. */
 export class RecordError extends CodedError<RecordErrorCode> {
   override readonly name = 'RecordError'
 }
@@ -118,8 +119,15 @@ export class RecordSet {
     return this.shelves.get(kind)?.liveCount ?? 0
   }
 
-  /** Writes a record as the newest version. Throws a RecordError beyond a limit. */
-  put(record: NewRecord, nowMs: number, budget = Number.POSITIVE_INFINITY): SharedRecord {
+  /** Whether a record from elsewhere fits, when so many other kinds may come with it. */
+  hasRoomFor(kind: string, otherKinds = 0): boolean {
+    const shelf = this.shelves.get(kind)
+    if (shelf !== undefined) return shelf.byteLength < MERGED_BYTES_MAX
+    return this.shelves.size + otherKinds < KINDS_MAX || FIRST_KINDS.includes(kind)
+  }
+
+  /** Makes the next version of a record, for `merge`. Throws a RecordError beyond a limit. */
+  draft(record: NewRecord, nowMs: number, budget = Number.POSITIVE_INFINITY): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
     const previous = this.shelves.get(kind)?.entries.get(key)
     // An older version that lives longer must not come back from a node that missed this one.
@@ -132,9 +140,7 @@ export class RecordSet {
       counter: Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1),
       keptUntilMs: endMs && Math.max(endMs, outlivedMs),
     }
-    const entry = entryOf(written, nowMs)
-    this.checkLimits(entry, previous, budget)
-    this.set(entry)
+    this.checkLimits(written, previous, budget)
     return written
   }
 
@@ -225,17 +231,7 @@ export class RecordSet {
     for (const { entries } of this.shelves.values()) yield* entries.values()
   }
 
-  private hasRoomFor(kind: string): boolean {
-    const shelf = this.shelves.get(kind)
-    if (shelf !== undefined) return shelf.byteLength < MERGED_BYTES_MAX
-    return this.shelves.size < KINDS_MAX || FIRST_KINDS.includes(kind)
-  }
-
-  private checkLimits(
-    { record, byteLength }: Entry,
-    previous: Entry | undefined,
-    budget: number,
-  ): void {
+  private checkLimits(record: SharedRecord, previous: Entry | undefined, budget: number): void {
     const { kind, key, value } = record
     if (!isRecordKey(key)) throw new RecordError('invalid-key', `the id of a ${kind} is too long`)
     const valueBytes = value === undefined ? 0 : Buffer.byteLength(JSON.stringify(value))
@@ -245,7 +241,7 @@ export class RecordSet {
     }
     // Deletions always pass: they make room.
     if (value === undefined) return
-    const grownBytes = byteLength - (previous?.byteLength ?? 0)
+    const grownBytes = byteLengthOf(recordText(record)) - (previous?.byteLength ?? 0)
     const isFull = previous?.isLive !== true && this.liveCount(kind) >= budget
     const heldBytes = this.shelves.get(kind)?.byteLength ?? 0
     if (isFull || (grownBytes > 0 && heldBytes + grownBytes > KIND_BYTES_MAX)) {
@@ -306,11 +302,15 @@ function entryOf(record: SharedRecord, nowMs: number): Entry {
   return {
     id,
     record,
-    byteLength: Buffer.byteLength(text) + OVERHEAD_BYTES,
+    byteLength: byteLengthOf(text),
     bucket: firstBucket + (hashOf(id).readUInt8() % KNOWN_BUCKETS),
     hash: hashOf(text).readBigUInt64BE(),
     isLive: isInForce(record, nowMs),
   }
+}
+
+function byteLengthOf(text: string): number {
+  return Buffer.byteLength(text) + OVERHEAD_BYTES
 }
 
 function byId(a: Entry, b: Entry): number {

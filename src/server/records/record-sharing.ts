@@ -5,13 +5,15 @@ import { shaped } from '../../std/shape.ts'
 import { defineCall, noBody, type Caller, handler } from '../calls/call.ts'
 import { type MissingNode, gather } from '../calls/gather.ts'
 import { readPages } from '../calls/peer-pages.ts'
-import { type History, isWitness, mergedHistory, parseHistory } from './history.ts'
+import type { Timers } from '../../net/loop/timers.ts'
+import { type History, isFromBefore, isWitness, mergedHistory, parseHistory } from './history.ts'
 import { type RecordPage, type RecordSet, EMPTY_DIGEST, DELETIONS_KEPT_MS } from './record-set.ts'
-import { type RecordParser, type SharedRecord, replaces, idOf, FIRST_KINDS } from './record.ts'
+import { type RecordParser, type SharedRecord, idOf, isNewerThan, FIRST_KINDS } from './record.ts'
 
 /** A node whose records differ for so many ticks, but are not newer, is asked as well. */
 const PATIENCE = 8
-const PULL_TIMEOUT_MS = 10_000
+/** For many records at once: a node that takes 1,000 tenants reads the settings of each. */
+const BATCH_TIMEOUT_MS = 10_000
 /** How long a node of 0.2.0 is given to fetch records, when no other node has taken them. */
 const FETCH_WAIT_MS = 3_000
 const FETCH_CHECK_MS = 50
@@ -26,6 +28,8 @@ interface PulledPage extends RecordPage {
   /** Missing in 0.2.0, which only says whether it has an absence. */
   readonly history?: History
   readonly isStale: boolean
+  /** Whether the node has what it needs to serve. Missing in 0.2.0. */
+  readonly isInformed?: boolean
 }
 
 /** Asks for the records of the buckets whose digests differ from `buckets`. */
@@ -36,10 +40,13 @@ const PULL = defineCall<PullRequest, PulledPage>({
   merge: 'primary',
 })
 
-/** Gives a node a record that was just written. */
-const PUSH = defineCall<object, { readonly isSaved: boolean; readonly isEnforced: boolean }>({
+/** Gives a node records that were just written. */
+const PUSH = defineCall<
+  { readonly records: readonly unknown[] },
+  { readonly isSaved: boolean; readonly isEnforced: boolean }
+>({
   name: 'records.push',
-  parse: shaped({}),
+  parse: shaped({ records: 'list' }),
   needsSecret: true,
   merge: 'primary',
 })
@@ -52,12 +59,6 @@ const HAND_OVER = defineCall<null, void>({
   merge: 'primary',
 })
 
-/** The time in milliseconds since 1970, and a way to let it pass. */
-export interface Clock {
-  nowMs(): number
-  wait(delayMs: number): Promise<void>
-}
-
 /** The other nodes, and the ways to them. */
 export interface SharingOptions {
   readonly nodeId: string
@@ -65,7 +66,7 @@ export interface SharingOptions {
   readonly nodes: () => Iterable<ClusterNode>
   /** Gossips a digest. */
   readonly advertise: (key: string, digest: string) => void
-  readonly clock: Clock
+  readonly timers: Pick<Timers, 'dateMs' | 'wait'>
   readonly logger: Logger
 }
 
@@ -75,8 +76,9 @@ export interface SharingHost {
   readonly parse: RecordParser
   history(): History
   enforces(kind: string): boolean
-  /** Merges records of another node. Resolves with whether they are on a disk. */
-  take(records: readonly SharedRecord[]): Promise<boolean>
+  isInformed(): boolean
+  /** Merges records at once. Resolves with whether they are on the disk; never rejects. */
+  take(records: readonly SharedRecord[], isBounded?: boolean): Promise<boolean>
   /** Drops records whose deletions this node has missed, and goes on with another history. */
   revise(history: History, dropped: readonly SharedRecord[]): void
 }
@@ -100,18 +102,20 @@ export class RecordSharing {
     handler(PULL, ({ buckets, firstBucket, after }) => {
       const history = this.host.history()
       const page = this.host.set.pageFor(buckets, firstBucket, after)
-      return { ...page, history, isStale: history.absence !== undefined }
+      const isInformed = this.host.isInformed()
+      return { ...page, history, isStale: history.absence !== undefined, isInformed }
     }),
-    handler(PUSH, async (sent) => {
-      const { set, parse } = this.host
-      const record = parse(sent)
-      if (record === undefined) throw new Error('the record is malformed')
-      const isSaved = await this.host.take([record])
-      const held = set.latest(record.kind, record.key)
-      if (held === undefined || replaces(record, held)) throw new Error('the node has not taken it')
-      return { isSaved, isEnforced: this.host.enforces(record.kind) }
+    handler(PUSH, async ({ records: sent }) => {
+      const { host } = this
+      const records = sent.flatMap((record) => host.parse(record) ?? [])
+      if (records.length < sent.length) throw new Error('the record is malformed')
+      const isSaved = await host.take(records)
+      const isLacking = (record: SharedRecord) =>
+        isNewerThan(record, host.set.latest(record.kind, record.key))
+      if (records.some(isLacking)) throw new Error('the node has not taken it')
+      return { isSaved, isEnforced: records.every(({ kind }) => host.enforces(kind)) }
     }),
-    handler(HAND_OVER, async (_, { nodeId }) => this.pull(nodeId)),
+    handler(HAND_OVER, async (_, { nodeId }) => void (await this.pull(nodeId))),
   ]
   private readonly options: SharingOptions
   private readonly host: SharingHost
@@ -152,8 +156,11 @@ export class RecordSharing {
     }
   }
 
-  /** Merges all that another node holds now. Rejects like a call. */
-  async pull(nodeId: string): Promise<void> {
+  /**
+   * Merges all that another node holds now. Resolves with whether that is enough to serve; rejects
+   * like a call.
+   */
+  async pull(nodeId: string): Promise<boolean> {
     const { host } = this
     let theirs = await this.fetch(nodeId, host.set.bucketDigests())
     // Only the whole set of a witness shows which records it lacks.
@@ -173,10 +180,13 @@ export class RecordSharing {
     }
     host.revise(mergedHistory(own, history), dropped)
     await host.take(records)
+    return theirs.isInformed
   }
 
-  /** Gives a record to all other nodes. Never rejects. */
-  async push(record: SharedRecord): Promise<Spread> {
+  /** Gives records to all other nodes. Never rejects. */
+  async push(records: readonly SharedRecord[]): Promise<Spread> {
+    if (records.length === 0) return { isSaved: false, missing: [] }
+    const timeoutMs = records.length > 1 ? BATCH_TIMEOUT_MS : undefined
     const takers = this.takers()
     const missing: MissingNode[] = []
     let isSaved = false
@@ -184,7 +194,7 @@ export class RecordSharing {
     await Promise.all(
       takers.map(async ({ id }) => {
         try {
-          const taken = await this.options.calls.call(id, PUSH, record)
+          const taken = await this.options.calls.call(id, PUSH, { records }, timeoutMs)
           isHeld = true
           isSaved ||= taken.isSaved
           if (!taken.isEnforced) missing.push({ id, error: CANNOT_ENFORCE })
@@ -193,7 +203,7 @@ export class RecordSharing {
         }
       }),
     )
-    const isFirstKind = FIRST_KINDS.includes(record.kind)
+    const isFirstKind = records.every(({ kind }) => FIRST_KINDS.includes(kind))
     if (!isHeld && isFirstKind) await this.untilFetched()
     for (const node of this.others().filter((other) => takers.every(({ id }) => id !== other.id))) {
       const error = this.whyMissing(node, isFirstKind)
@@ -232,7 +242,7 @@ export class RecordSharing {
     for (let waitedMs = 0; waitedMs < FETCH_WAIT_MS; waitedMs += FETCH_CHECK_MS) {
       const older = this.peers().filter(isOlder)
       if (older.length === 0 || older.some((node) => this.hasSameDigest(node))) return
-      await this.options.clock.wait(FETCH_CHECK_MS)
+      await this.options.timers.wait(FETCH_CHECK_MS)
     }
   }
 
@@ -269,19 +279,20 @@ export class RecordSharing {
       first: { buckets, firstBucket: 0, after: '' },
       next: ({ nextBucket, after = '' }) =>
         nextBucket === undefined ? undefined : { buckets, firstBucket: nextBucket, after },
-      timeoutMs: PULL_TIMEOUT_MS,
+      timeoutMs: BATCH_TIMEOUT_MS,
     })
     const records = pages.flatMap((page) =>
       page.records.flatMap((sent) => this.host.parse(sent) ?? []),
     )
     // The first page: a node that met its witness meanwhile has sent records that it has dropped.
-    const { history, isStale } = pages[0] as PulledPage
-    return { records, history: parseHistory(history) ?? this.olderHistory(nodeId, isStale) }
+    const { history: told, isStale, isInformed = false } = pages[0] as PulledPage
+    const history = parseHistory(told) ?? this.olderHistory(nodeId, isStale)
+    return { records, history, isInformed }
   }
 
   /** A node of 0.2.0 is taken to be as old as the cluster, if it has any record. */
   private olderHistory(nodeId: string, isStale: boolean): History {
-    const nowMs = this.options.clock.nowMs()
+    const nowMs = this.options.timers.dateMs()
     if (isStale) return { sinceMs: 0, absence: { fromMs: nowMs - DELETIONS_KEPT_MS, toMs: nowMs } }
     const { records = '' } = this.peers().find(({ id }) => id === nodeId) ?? {}
     return { sinceMs: records === '' || records.startsWith(EMPTY_DIGEST) ? nowMs : 0 }
@@ -298,9 +309,5 @@ function isOlder({ features, records }: ClusterNode): boolean {
 interface Fetched {
   readonly records: readonly SharedRecord[]
   readonly history: History
-}
-
-/** Whether a record was written before the absence of a set. */
-function isFromBefore({ counter }: SharedRecord, { absence }: History): boolean {
-  return absence !== undefined && counter < absence.toMs
+  readonly isInformed: boolean
 }

@@ -1,138 +1,20 @@
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
-import { FakeCalls } from '../../../test/support/fake-calls.ts'
-import { GOSSIPED_FEATURES } from '../../announcement/node-announcement.ts'
-import { ClusterTable } from '../../cluster/cluster-table.ts'
-import { RECORDS_KEY, FEATURES_KEY } from '../../cluster/node.ts'
-import { RecordingLogger } from '../../log/recording-logger.ts'
-import { shaped } from '../../std/shape.ts'
-import { RecordFiles } from './record-files.ts'
-import { defineRecordKind, recordHandler } from './record-kind.ts'
-import { DELETIONS_KEPT_MS } from './record-set.ts'
-import { RecordStore, type RecordStoreOptions } from './record-store.ts'
+import { expect, onTestFinished, test } from 'vitest'
 import { eventually } from '../../../test/support/eventually.ts'
-
-const kindOf = (name: string, parse: (value: unknown) => object | undefined = shaped({})) =>
-  defineRecordKind({ name, parse, budget: 10_000 })
-const [TENANT, BLOCK] = [kindOf('tenant'), kindOf('block')]
-const KINDS = [TENANT, BLOCK, kindOf('revocation', shaped({ sinceMs: 'integer' }))]
-
-const LONG_MS = DELETIONS_KEPT_MS + 60_000
-
-interface NodeOptions extends Partial<RecordStoreOptions> {
-  readonly folder?: string
-  /** Gets a line for each change. */
-  readonly changes?: string[]
-  /** As 0.2.0: it takes no pushed records, and tells nothing of later kinds. */
-  readonly isOlder?: boolean
-  readonly kinds?: typeof KINDS
-}
-
-/** Nodes whose gossip and calls arrive at once, unless they are cut off. */
-class FakeCluster {
-  readonly calls = new FakeCalls()
-  private readonly members = new Map<string, { table: ClusterTable; keys: Map<string, string> }>()
-
-  add(nodeId: string, options: NodeOptions = {}): RecordStore {
-    const {
-      folder,
-      changes,
-      isOlder = false,
-      kinds = KINDS,
-      logger = new RecordingLogger(),
-    } = options
-    const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
-    const keys = new Map([[FEATURES_KEY, isOlder ? 'node-calls' : GOSSIPED_FEATURES]])
-    const records = new RecordStore({
-      nodeId,
-      calls: this.calls.from(nodeId),
-      nodes: () => table.nodes(),
-      advertise: (key, digest) => {
-        if (!isOlder || key === RECORDS_KEY) keys.set(key, digest)
-        this.gossip()
-      },
-      isShared: true,
-      joins: true,
-      storage: folder === undefined ? undefined : new RecordFiles(folder, logger),
-      clock: { nowMs: () => Date.now(), wait: nextTick },
-      logger,
-      ...options,
-    })
-    for (const kind of kinds) {
-      records.handle(
-        recordHandler(kind, (key, live) =>
-          changes?.push(`${kind.name} ${key} ${live !== undefined}`),
-        ),
-      )
-    }
-    this.calls.handle(nodeId, ...records.handlers)
-    this.members.set(nodeId, { table, keys })
-    this.gossip()
-    onTestFinished(async () => {
-      this.cut(nodeId)
-      for (const id of this.members.keys()) table.unreachable(id, 0)
-      await records.close()
-    })
-    return records
-  }
-
-  /** A node that has read its folder, and shares. */
-  async start(nodeId: string, options?: NodeOptions): Promise<RecordStore> {
-    const records = this.add(nodeId, options)
-    await records.load()
-    records.start()
-    return records
-  }
-
-  cut(nodeId: string): void {
-    this.calls.cutOff.add(nodeId)
-  }
-
-  heal(): void {
-    this.calls.cutOff.clear()
-    this.gossip()
-  }
-
-  private gossip(): void {
-    const { cutOff } = this.calls
-    for (const [id, { table }] of this.members) {
-      for (const [other, { keys }] of this.members) {
-        if (other === id || cutOff.has(id) || cutOff.has(other)) continue
-        if (table.node(other) === undefined) table.joined(other, '', 0)
-        for (const [key, value] of keys) table.upserted(other, key, value, 0)
-      }
-    }
-  }
-}
-
-/** Stores wait for the test, not for time. */
-const waiting = new Set<() => void>()
-
-async function nextTick(): Promise<void> {
-  return new Promise((resolve) => void waiting.add(resolve))
-}
-
-async function ticks(count: number): Promise<void> {
-  for (let i = 0; i < count; i++) {
-    const due = [...waiting]
-    waiting.clear()
-    for (const resolve of due) resolve()
-    await new Promise(setImmediate)
-  }
-}
-
-function passTime(delayMs: number): void {
-  vi.setSystemTime(Date.now() + delayMs)
-  onTestFinished(() => void vi.useRealTimers())
-}
-
-const keysOf = (records: RecordStore, kind = TENANT) =>
-  records
-    .list(kind)
-    .map(({ key }) => key)
-    .sort()
+import {
+  BLOCK,
+  FakeCluster,
+  KINDS,
+  LONG_MS,
+  TENANT,
+  keysOf,
+  kindOf,
+  passTime,
+  ticks,
+} from '../../../test/support/record-cluster.ts'
+import { RecordingLogger } from '../../log/recording-logger.ts'
 
 async function temporaryFolder(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'piko-records-'))

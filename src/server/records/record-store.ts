@@ -1,18 +1,24 @@
 import { assert } from '../../std/assert.ts'
 import type { CallHandler } from '../calls/call.ts'
-import type { MissingNode } from '../calls/gather.ts'
+import type { Database } from '../database/database.ts'
+import { DatabaseKeeper } from './database-keeper.ts'
+import { EmbeddedKeeper } from './embedded-keeper.ts'
 import { type History, resumed } from './history.ts'
-import type { RecordHandler, RecordKind, LiveRecord } from './record-kind.ts'
-import { type RecordStorage, RecordSaver } from './record-saver.ts'
-import { RecordSet, type NewRecord, RecordError } from './record-set.ts'
-import { type SharingOptions, RecordSharing } from './record-sharing.ts'
+import { LEASE, leaseFor } from './lease.ts'
+import type { Kept, RecordKeeper, Written } from './record-keeper.ts'
 import {
-  type SharedRecord,
-  type RecordValue,
-  type RecordParser,
-  parseRecord,
-  replaces,
-} from './record.ts'
+  type LiveRecord,
+  type RecordHandler,
+  type RecordKind,
+  type Replacement,
+  recordHandler,
+} from './record-kind.ts'
+import { type RecordStorage, RecordSaver } from './record-saver.ts'
+import { RecordSet, RecordError } from './record-set.ts'
+import { type SharingHost, type SharingOptions, RecordSharing } from './record-sharing.ts'
+import { RecordTable } from './record-table.ts'
+import { type SharedRecord, type RecordValue, type RecordParser, parseRecord } from './record.ts'
+import { type RestorePlan, planRestore } from './restore-plan.ts'
 
 /** How often digests are compared, ended records dropped, and failed saves looked at. */
 const TICK_MS = 250
@@ -21,27 +27,6 @@ const TICK_MS = 250
 const DROP_KEPT_MS = 60_000
 
 const UNSHARED = 'nodes share this only if all of them have the same cluster.secret'
-const NOT_SAVED =
-  'the change is in force, but no disk has taken it: see the log of the node, which keeps trying'
-
-/** The outcome of a write, as the API shows it. */
-export interface Written {
-  /** Whether it is on the disk of this node. */
-  readonly durable: boolean
-  /** Undefined when all nodes enforce it. */
-  readonly missing_nodes?: readonly MissingNode[]
-}
-
-/** What became of the records of a backup. */
-export interface Restored {
-  /** The versions that were written. */
-  readonly taken: readonly SharedRecord[]
-  readonly skipped: Readonly<Record<Skip, number>>
-  readonly durable: boolean
-}
-
-/** Why a record of a backup is left out: its time is over, or what this node has is as new. */
-type Skip = 'expired' | 'unchanged' | 'changed' | 'deleted'
 
 export interface RecordStoreOptions extends SharingOptions {
   /** Whether the nodes have a `cluster.secret`; without it they share nothing. */
@@ -49,42 +34,64 @@ export interface RecordStoreOptions extends SharingOptions {
   /** Whether the node is to join others. */
   readonly joins: boolean
   readonly storage: RecordStorage | undefined
+  /** With it, the database keeps the records, and `storage` is only a copy. */
+  readonly database?: Database | undefined
+  /** The node that decides conditional writes where there is no database. */
+  readonly coordinator: () => string
 }
 
 /**
  * The records that all nodes hold, and any node may write. Reads come from memory.
  *
- *     put ──▶ RecordSet ─┬─▶ the handler of the kind, and the workers
- *                 ▲      ├─▶ RecordSaver ──▶ storage
- *                 └──────┴─ RecordSharing ◀─▶ other nodes
+ *     put ──▶ RecordKeeper ──▶ RecordSet ─┬─▶ the handler of the kind, and the workers
+ *                  ▲               ▲      ├─▶ RecordSaver ──▶ storage
+ *       database ◀─┘               └──────┴─ RecordSharing ◀─▶ other nodes
  */
 export class RecordStore {
   private readonly options: RecordStoreOptions
   private readonly set = new RecordSet()
   private readonly sharing: RecordSharing
+  private readonly keeper: RecordKeeper
+  private readonly database: DatabaseKeeper | undefined
   private readonly kinds = new Map<string, RecordHandler>()
   private readonly followers: ((records: readonly SharedRecord[]) => void)[] = []
   /** Set by `load`: a storage that could not be read is never written. */
   private saver: RecordSaver | undefined
   private history: History
   private state: 'new' | 'running' | 'closed' = 'new'
+  private isInformed = false
 
   constructor(options: RecordStoreOptions) {
     this.options = options
     this.history = { sinceMs: this.nowMs }
-    this.sharing = new RecordSharing(options, {
+    const host: SharingHost = {
       set: this.set,
       parse: this.parse,
       history: () => this.history,
       enforces: (kind) => this.kinds.has(kind),
-      take: async (records) => this.changed(this.set.merge(records, this.nowMs)),
+      isInformed: () => this.isInformed,
+      take: async (records, isBounded) =>
+        this.changed(this.set.merge(records, this.nowMs, isBounded)),
       revise: (history, dropped) => this.revise(history, dropped),
-    })
+    }
+    this.sharing = new RecordSharing(options, host)
+    const parts = { ...options, host, sharing: this.sharing }
+    const table = options.database && new RecordTable(options.database)
+    this.database = table && new DatabaseKeeper({ ...parts, table })
+    const hasDisk = options.storage !== undefined
+    this.keeper =
+      this.database ?? new EmbeddedKeeper({ ...parts, hasDisk, nowMs: () => this.nowMs })
+    this.handle(recordHandler(LEASE, () => {}))
   }
 
   /** Respond to the other nodes. */
   get handlers(): readonly CallHandler[] {
-    return this.sharing.handlers
+    return [...this.sharing.handlers, ...this.keeper.handlers]
+  }
+
+  /** Whether a starting node depends on the other nodes for its records. */
+  get needsPeers(): boolean {
+    return this.options.isShared && this.database?.isFilled !== true
   }
 
   /** Makes kinds known, before `load`. */
@@ -120,8 +127,8 @@ export class RecordStore {
   }
 
   /**
-   * Resolves when the record is on the disk and on the nodes in reach. Rejects with a RecordError
-   * beyond a limit, in a cluster without a secret, and when no disk takes it.
+   * Resolves when the record is kept, and on the nodes in reach. Rejects with a RecordError beyond
+   * a limit, in a cluster without a secret, and when no disk or database takes it.
    */
   async put<Value extends object>(
     kind: RecordKind<Value>,
@@ -129,40 +136,129 @@ export class RecordStore {
     value: Value,
     expiresAtMs?: number,
   ): Promise<Written> {
-    return this.write(kind, { key, value: value as RecordValue, expiresAtMs })
+    return this.write(kind, key, { value, expiresAtMs })
   }
 
   async delete(kind: RecordKind<object>, key: string): Promise<Written> {
-    return this.write(kind, { key })
+    return this.write(kind, key, {})
   }
 
   /**
-   * Takes records of a backup with their versions, so that later changes and deletions stay, also
-   * those on nodes out of reach. `overwrites` writes new versions over those that this node has.
-   * Resolves when they are on the disk; other nodes fetch them. Rejects like `put`, and keeps what
-   * it has taken until then.
+   * Writes what `replace` makes of the newest value, unless another write comes between. `replace`
+   * gets the time of the keeper, and returns undefined to leave the record. Resolves with undefined
+   * when nothing was written; rejects like `put`. `put` and `delete` do not heed the comparison.
    */
-  async restore(records: readonly SharedRecord[], overwrites: boolean): Promise<Restored> {
+  async compareAndSet<Value extends object>(
+    kind: RecordKind<Value>,
+    key: string,
+    replace: (value: Value | undefined, nowMs: number) => Replacement<Value> | undefined,
+  ): Promise<Written | undefined> {
     this.checkSharing()
-    this.tell(this.set.expire(this.nowMs))
-    const taken: SharedRecord[] = []
-    const skipped = { expired: 0, unchanged: 0, changed: 0, deleted: 0 }
-    let durable: boolean
-    try {
-      for (const record of records) {
-        const outcome = this.restoreOne(record, overwrites)
-        if (typeof outcome === 'string') skipped[outcome] += 1
-        else taken.push(outcome)
-      }
-    } finally {
-      durable = await this.changed(taken)
+    const nowMs = await this.keeper.refresh({ kind: kind.name, key })
+    const seen = this.set.latest(kind.name, key)
+    const change = replace(this.set.get(kind.name, key, nowMs)?.value as Value | undefined, nowMs)
+    return change && this.keeper.swap(this.draft(kind, key, change), seen)
+  }
+
+  /**
+   * Takes or renews a lease, and resolves with whether `holder` has it: for `durationMs` from the
+   * moment of this call, also if it crashes. A duration of 0 gives it back. Rejects like `put`.
+   */
+  async lease(name: string, holder: string, durationMs: number): Promise<boolean> {
+    return (await this.compareAndSet(LEASE, name, leaseFor(holder, durationMs))) !== undefined
+  }
+
+  /** Takes records of a backup (restore-plan.ts). Resolves and rejects like `put`. */
+  async restore(
+    backup: readonly SharedRecord[],
+    overwrites: boolean,
+  ): Promise<Kept & Pick<RestorePlan, 'skipped'>> {
+    this.checkSharing()
+    const { set, options, kinds } = this
+    const budgetOf = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
+    // A second plan would count what the first one has written as unchanged.
+    let first: RestorePlan | undefined
+    const kept = await this.keeper.write(() => {
+      const target = { set, nodeId: options.nodeId, nowMs: this.nowMs, budgetOf }
+      this.tell(set.expire(target.nowMs))
+      const plan = planRestore(backup, overwrites, target)
+      first ??= plan
+      return plan.records
+    })
+    return { ...kept, skipped: (first as RestorePlan).skipped }
+  }
+
+  /** Rejects when the storage cannot be used; a database that is away is tried again. */
+  async load(): Promise<void> {
+    await this.loadStorage()
+    await this.database?.start()
+  }
+
+  /** Begins to share, once this node gossips. */
+  start(): void {
+    this.state = 'running'
+    this.advertise()
+    void this.run()
+  }
+
+  /** Resolves when this node has all records that the other one holds now. Rejects like a call. */
+  async catchUp(nodeId: string): Promise<void> {
+    await this.sharing.pull(nodeId)
+  }
+
+  /**
+   * The node has joined the cluster. With a database, resolves when the node has the records of
+   * that, or of a node that serves, however long it takes.
+   */
+  async settle(): Promise<void> {
+    const { options } = this
+    for (let tries = 0; this.database?.hasRead === false && this.state === 'running'; tries++) {
+      if (await this.pullFromInformed()) break
+      if (tries === 0) options.logger.warn('waiting for the database, or for a node that serves')
+      await options.timers.wait(TICK_MS)
     }
-    if (this.saver !== undefined && !durable) throw new RecordError('not-saved', NOT_SAVED)
-    return { taken, skipped, durable }
+    this.isInformed = true
+    await this.database?.beginAdding()
+  }
+
+  /** Hands the records to another node, and leaves a snapshot. */
+  async close(): Promise<void> {
+    if (this.isSharing) await this.sharing.handOver()
+    this.state = 'closed'
+    await this.database?.close()
+    await this.saver?.saveAll()
+  }
+
+  /** For the metrics: the use of each budget, and the health of the storage. */
+  readings(): RecordReadings {
+    const kinds = Array.from(this.kinds.values(), ({ kind: { name, budget } }) => {
+      return { kind: name, budget, count: this.set.liveCount(name) }
+    })
+    return {
+      kinds,
+      unsaved: this.saver?.unsavedCount ?? 0,
+      failures: this.saver?.failureCount ?? 0,
+      isDatabaseUp: this.database?.isUp,
+    }
+  }
+
+  private get nowMs(): number {
+    return this.options.timers.dateMs()
+  }
+
+  private get isSharing(): boolean {
+    return this.options.isShared && this.state === 'running'
+  }
+
+  /** Checks a record from outside, and its value if its kind is known. */
+  readonly parse: RecordParser = (parsed) => {
+    const record = parseRecord(parsed)
+    const kind = record?.value && this.kinds.get(record.kind)?.kind
+    return kind === undefined || kind.parse(record?.value) !== undefined ? record : undefined
   }
 
   /** Reads the storage, and writes it, so that a full or read-only disk shows at the start. */
-  async load(): Promise<void> {
+  private async loadStorage(): Promise<void> {
     const { storage, logger } = this.options
     if (storage === undefined) return
     const saved = await storage.read(this.parse)
@@ -183,55 +279,9 @@ export class RecordStore {
     this.saver = new RecordSaver({ storage, content, nowMs: () => this.nowMs, logger })
   }
 
-  /** Begins to share, once this node gossips. */
-  start(): void {
-    this.state = 'running'
-    this.advertise()
-    void this.run()
-  }
-
-  /** Resolves when this node has all records that the other one holds now. Rejects like a call. */
-  async catchUp(nodeId: string): Promise<void> {
-    await this.sharing.pull(nodeId)
-  }
-
-  /** Hands the records to another node, and leaves a snapshot. */
-  async close(): Promise<void> {
-    if (this.isSharing) await this.sharing.handOver()
-    this.state = 'closed'
-    await this.saver?.saveAll()
-  }
-
-  /** For the metrics: the use of each budget, and the health of the storage. */
-  readings(): RecordReadings {
-    const kinds = Array.from(this.kinds.values(), ({ kind: { name, budget } }) => {
-      return { kind: name, budget, count: this.set.liveCount(name) }
-    })
-    return {
-      kinds,
-      unsaved: this.saver?.unsavedCount ?? 0,
-      failures: this.saver?.failureCount ?? 0,
-    }
-  }
-
-  private get nowMs(): number {
-    return this.options.clock.nowMs()
-  }
-
-  private get isSharing(): boolean {
-    return this.options.isShared && this.state === 'running'
-  }
-
-  /** Checks a record from outside, and its value if its kind is known. */
-  readonly parse: RecordParser = (parsed) => {
-    const record = parseRecord(parsed)
-    const kind = record?.value && this.kinds.get(record.kind)?.kind
-    return kind === undefined || kind.parse(record?.value) !== undefined ? record : undefined
-  }
-
   private async run(): Promise<void> {
     for (;;) {
-      await this.options.clock.wait(TICK_MS)
+      await this.options.timers.wait(TICK_MS)
       if (this.state !== 'running') return
       this.tell(this.set.expire(this.nowMs))
       this.saver?.tick()
@@ -240,38 +290,35 @@ export class RecordStore {
     }
   }
 
-  private async write(
-    { name: kind, budget }: RecordKind<object>,
-    change: Omit<NewRecord, 'kind' | 'nodeId'>,
-  ): Promise<Written> {
-    const { nodeId } = this.options
-    this.checkSharing()
-    if (this.set.liveCount(kind) >= budget) this.tell(this.set.expire(this.nowMs))
-    const record = this.set.put({ kind, ...change, nodeId }, this.nowMs, budget)
-    const [durable, { isSaved, missing }] = await Promise.all([
-      this.changed([record]),
-      this.sharing.push(record),
-    ])
-    if (this.saver !== undefined && !durable && !isSaved)
-      throw new RecordError('not-saved', NOT_SAVED)
-    return { durable, ...(missing.length > 0 && { missing_nodes: missing }) }
+  private async pullFromInformed(): Promise<boolean> {
+    const { sharing } = this
+    for (const { id, proxyAddress } of this.isSharing ? sharing.peers() : []) {
+      if (proxyAddress !== '' && (await sharing.pull(id).catch(() => false))) return true
+    }
+    return false
   }
 
-  private restoreOne(record: SharedRecord, overwrites: boolean): SharedRecord | Skip {
-    const { kind, key, value, expiresAtMs } = record
-    const { set, nowMs } = this
-    if (expiresAtMs !== undefined && expiresAtMs <= nowMs) return 'expired'
-    const budget = this.kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
-    const held = set.latest(kind, key)
-    if (held === undefined || replaces(record, held)) {
-      const hasRoom = set.get(kind, key, nowMs) !== undefined || set.liveCount(kind) < budget
-      if (hasRoom && set.merge([record], nowMs).length > 0) return record
-      throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
-    }
-    const isSame = JSON.stringify(held.value) === JSON.stringify(value)
-    if (isSame && held.expiresAtMs === expiresAtMs) return 'unchanged'
-    if (!overwrites) return held.value === undefined ? 'deleted' : 'changed'
-    return set.put({ kind, key, value, expiresAtMs, nodeId: this.options.nodeId }, nowMs, budget)
+  private async write(
+    kind: RecordKind<object>,
+    key: string,
+    change: Replacement<object>,
+  ): Promise<Written> {
+    this.checkSharing()
+    const { records: _, ...written } = await this.keeper.write(() => [
+      this.draft(kind, key, change),
+    ])
+    return written
+  }
+
+  private draft(
+    { name: kind, budget }: RecordKind<object>,
+    key: string,
+    { value, expiresAtMs }: Replacement<object>,
+  ): SharedRecord {
+    const { set, nowMs, options } = this
+    if (set.liveCount(kind) >= budget) this.tell(set.expire(nowMs))
+    const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
+    return set.draft(record, nowMs, budget)
   }
 
   /** Throws where a write would stay on this node of a cluster. */
@@ -288,6 +335,7 @@ export class RecordStore {
     if (records.length > 0) {
       this.advertise()
       this.tell(records)
+      this.database?.changed(records)
       for (const follower of this.followers) follower(records)
     } else if (saver?.unsavedCount === 0) return true
     return saver?.save(records) ?? false
@@ -326,4 +374,6 @@ export interface RecordReadings {
   }[]
   readonly unsaved: number
   readonly failures: number
+  /** Undefined without a database. */
+  readonly isDatabaseUp: boolean | undefined
 }

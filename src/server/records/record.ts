@@ -31,8 +31,10 @@ export interface SharedRecord {
 const KEY_CHARACTERS_MAX = 512
 const KIND = /^[!-~]{1,64}$/
 
+export type RecordId = Pick<SharedRecord, 'kind' | 'key'>
+
 /** Equal for all versions of a record. */
-export function idOf({ kind, key }: Pick<SharedRecord, 'kind' | 'key'>): string {
+export function idOf({ kind, key }: RecordId): string {
   return `${kind}\n${key}`
 }
 
@@ -51,6 +53,14 @@ export function replaces(one: SharedRecord, other: SharedRecord): boolean {
   if (one.counter !== other.counter) return one.counter > other.counter
   if (one.nodeId !== other.nodeId) return one.nodeId > other.nodeId
   return recordText(one) > recordText(other)
+}
+
+/** `replaces` for versions that may be missing. */
+export function isNewerThan(
+  one: SharedRecord | undefined,
+  other: SharedRecord | undefined,
+): boolean {
+  return one !== undefined && (other === undefined || replaces(one, other))
 }
 
 const parseShape = shaped({
@@ -80,4 +90,13 @@ export function isRecordKey(key: unknown): key is string {
 
 export function hashOf(text: string): Buffer {
   return createHash('sha256').update(text).digest()
+}
+
+/** Undefined for text that is not JSON. The parser's error would quote it, and it may hold keys. */
+export function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
 }

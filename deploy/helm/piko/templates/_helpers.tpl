@@ -71,6 +71,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if .Values.clusterSecret.enabled -}}
 {{- $_ := set $own.cluster "secret_file" "/etc/piko/cluster/cluster-secret" -}}
 {{- end -}}
+{{- if .Values.state.urlSecret -}}
+{{- $_ := set $own "state_url_file" "/etc/piko/database/url" -}}
+{{- end -}}
 {{- range $port := list "proxy" "upstream" "admin" -}}
 {{- if index $.Values.tls (printf "%sSecret" $port) -}}
 {{- $folder := printf "/etc/piko/tls/%s" $port -}}

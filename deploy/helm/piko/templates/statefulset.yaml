@@ -148,6 +148,11 @@ spec:
               mountPath: /etc/piko/cluster
               readOnly: true
             {{- end }}
+            {{- if .Values.state.urlSecret }}
+            - name: database
+              mountPath: /etc/piko/database
+              readOnly: true
+            {{- end }}
             {{- if .Values.existingSecret }}
             - name: secrets
               mountPath: /etc/piko/secrets
@@ -171,6 +176,12 @@ spec:
         - name: cluster
           secret:
             secretName: {{ default (printf "%s-cluster" (include "piko.fullname" .)) .Values.clusterSecret.existingSecret }}
+            defaultMode: 0440
+        {{- end }}
+        {{- with .Values.state.urlSecret }}
+        - name: database
+          secret:
+            secretName: {{ . }}
             defaultMode: 0440
         {{- end }}
         {{- with .Values.existingSecret }}

@@ -12,7 +12,7 @@ export const missingNode = object('MissingNode', 'A node whose part is missing i
 
 /** The members of the response to a write of a shared record. */
 export const WRITTEN = {
-  durable: flag('Whether it is on the disk of the responding node, which then has a `state_dir`.'),
+  durable: flag('Whether it is in the database, or in the `state_dir` of the responding node.'),
   missing_nodes: optional(
     list(
       'Nodes that do not enforce it yet; missing when all do. They fetch it later.',

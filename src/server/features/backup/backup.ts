@@ -1,7 +1,4 @@
-import { shaped } from '../../../std/shape.ts'
 import { ApiError } from '../../admin/api/operation.ts'
-import { defineCall, handler } from '../../calls/call.ts'
-import { gather } from '../../calls/gather.ts'
 import { RECORD_BYTES_MAX } from '../../records/record-set.ts'
 import { idOf, type SharedRecord } from '../../records/record.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
@@ -13,26 +10,9 @@ import {
 
 const STARTING = 'the node is starting and may lack records; ask again when it is ready'
 const PAGE_BYTES = 1024 * 1024
-/** A node that takes 1,000 tenants reads the settings of each. */
-const RESTORE_TIMEOUT_MS = 10_000
-
-/** Gives a node the records that an import has written. */
-const RESTORE = defineCall<{ readonly records: readonly unknown[] }, void>({
-  name: 'backup.restore',
-  parse: shaped({ records: 'list' }),
-  needsSecret: true,
-  merge: 'primary',
-})
 
 /** Reads and writes the records of all kinds in parts; the caller keeps and seals the backup. */
 class Backup {
-  readonly handlers = [
-    handler(RESTORE, async ({ records: sent }) => {
-      const records = this.read(sent)
-      if (records instanceof ApiError) throw new Error(records.error)
-      await this.node.records.restore(records, false)
-    }),
-  ]
   private readonly node: NodeServices
   /** The admin port opens earlier, when the node may lack records. */
   private hasJoined = false
@@ -70,19 +50,11 @@ class Backup {
     overwrites: boolean,
   ): Promise<ImportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError(503, STARTING)
-    const { records: store, calls, table, nodeId } = this.node
+    const { records: store } = this.node
     // All later writes count on from the highest counter: a file must not use the counters up.
     const records = this.read(sent, Date.now())
     if (records instanceof ApiError) return records
-    const { taken, skipped, durable } = await store.restore(records, overwrites)
-    const others = [...table.nodes()].filter(({ id, status }) => id !== nodeId && status !== 'left')
-    const ids = taken.length === 0 ? [] : others.map(({ id }) => id)
-    const { missing } = await gather(
-      { call: async (id, call, body) => calls.call(id, call, body, RESTORE_TIMEOUT_MS) },
-      ids,
-      RESTORE,
-      { records: taken },
-    )
+    const { records: taken, skipped, ...written } = await store.restore(records, overwrites)
     const known = new Set(store.readings().kinds.map(({ kind }) => kind))
     return {
       restored: taken.length,
@@ -91,12 +63,11 @@ class Backup {
       deleted_since: skipped.deleted,
       expired: skipped.expired,
       unknown_kinds: [...new Set(records.map(({ kind }) => kind))].filter((one) => !known.has(one)),
-      durable,
-      ...(missing.length > 0 && { missing_nodes: missing }),
+      ...written,
     }
   }
 
-  private read(sent: readonly unknown[], counterMax = Infinity): SharedRecord[] | ApiError {
+  private read(sent: readonly unknown[], counterMax: number): SharedRecord[] | ApiError {
     const records: SharedRecord[] = []
     for (const [index, item] of sent.entries()) {
       const record = this.node.records.parse(item)

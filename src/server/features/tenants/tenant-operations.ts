@@ -108,7 +108,7 @@ const createTenant = operation({
   method: 'POST',
   path: '/tenants',
   scope: 'write',
-  summary: 'Makes a tenant, on all nodes within 2 s.',
+  summary: 'Makes a tenant, on all nodes.',
   body: object('NewTenant', 'A tenant, with the settings of `upstream.tenants`.', {
     id: text('Up to 64 of `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' }),
     ...settings,

@@ -10,6 +10,7 @@ import { BATCH_BYTES, SAVE_MS, UsageCopies, type UsageCopiesOptions } from './us
 import { INDEX_CALL, type Period, type UsageIndex } from './usage-index.ts'
 import { hourMsOf, isNewer, UsageStore, type SentBucket } from './usage-store.ts'
 import { UsageSum, type UsageFilter, type UsageSumJson } from './usage-sum.ts'
+import type { UsageTable } from './usage-table.ts'
 
 /** Asks for the sum of some of them. */
 export const SUM_CALL = defineCall<SumRequest, UsageSumJson>({
@@ -67,10 +68,15 @@ export function countsFor(
   return { handler: handler(HOUR_CALL, () => sent(read())), send, end }
 }
 
+export interface UsageLedgerOptions extends UsageCopiesOptions {
+  readonly database?: UsageTable | undefined
+}
+
 /**
  * Keeps what was used, over restarts and departures:
  *
  *     meter ─ every minute ─▶ store ─┬─▶ files in `state_dir`
+ *                                    ├─▶ the database of `state_url`
  *                                    └─▶ a second node (usage-copies.ts)
  *
  * Copies of a bucket have the same id, so that a sum over the cluster counts each bucket once.
@@ -78,11 +84,11 @@ export function countsFor(
 export class UsageLedger {
   readonly handlers: readonly CallHandler[]
   readonly copies: UsageCopies
-  private readonly options: UsageCopiesOptions
+  private readonly options: UsageLedgerOptions
   private readonly timers: NodeJS.Timeout[] = []
   private isClosing = false
 
-  constructor(options: UsageCopiesOptions) {
+  constructor(options: UsageLedgerOptions) {
     this.options = options
     this.copies = new UsageCopies(options)
     this.handlers = [
@@ -120,9 +126,10 @@ export class UsageLedger {
 
   /** Never rejects: the next minute saves the same counts. */
   private async save(): Promise<void> {
-    const { store, logger } = this.options
+    const { store, database, logger } = this.options
     try {
       await this.keep(await this.counted())
+      await database?.save(store, Date.now())
     } catch (error) {
       logger.error('usage not saved', { reason: describeError(error) })
     }
@@ -172,7 +179,7 @@ export class UsageLedger {
 
   /** Nodes are asked one after the other, those that stay first, until one has taken everything. */
   private async handOver(): Promise<void> {
-    const { nodeId, table, logger, store } = this.options
+    const { nodeId, table, logger, store, database } = this.options
     const peers = [...table.nodes()]
       .filter(({ id, status }) => id !== nodeId && status === 'reachable')
       .toSorted((a, b) => Number(a.isLeaving) - Number(b.isLeaving))
@@ -184,7 +191,7 @@ export class UsageLedger {
         reason = describeError(error)
       }
     }
-    if (reason === undefined || store.isDurable) return
+    if (reason === undefined || store.isDurable || database !== undefined) return
     logger.info('usage ends with this node: no other node keeps it', { reason })
   }
 

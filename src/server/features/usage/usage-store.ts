@@ -188,6 +188,6 @@ async function readBucket(file: StateFile): Promise<BucketJson> {
 }
 
 /** `2026-07-01T12`: in the order of time, and a name for files. */
-function hourOf(timeMs: number): string {
+export function hourOf(timeMs: number): string {
   return new Date(timeMs).toISOString().slice(0, HOUR_LENGTH)
 }

@@ -9,13 +9,15 @@ import type {
 } from './usage-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { SAVE_MS } from './usage-copies.ts'
-import { gapsOf, INDEX_CALL, newestCopies, type UsageIndex } from './usage-index.ts'
+import { gapsOf, INDEX_CALL, newestCopies, type Period, type UsageIndex } from './usage-index.ts'
 import { SUM_CALL } from './usage-ledger.ts'
 import { HOUR_MS } from './usage-bucket.ts'
 import { hourMsOf, KEPT_MS } from './usage-store.ts'
-import { UsageSum } from './usage-sum.ts'
+import { type UsageFilter, UsageSum } from './usage-sum.ts'
 import type { Usage } from './usage-counts.ts'
-import { gather, reachableIds, type MissingNode } from '../../calls/gather.ts'
+import { gather, reachableIds, type Gathered, type MissingNode } from '../../calls/gather.ts'
+import { type UsageTable, DATABASE_ID } from './usage-table.ts'
+import { describeError } from '../../../std/errors.ts'
 
 /**
  * What was used on all nodes. Each bucket is counted once, although several nodes may have a copy
@@ -25,8 +27,10 @@ import { gather, reachableIds, type MissingNode } from '../../calls/gather.ts'
 export class UsageView implements UsageSource {
   private readonly table: ClusterTable
   private readonly calls: Caller
+  private readonly database: UsageTable | undefined
 
-  constructor(table: ClusterTable, calls: Caller) {
+  constructor(table: ClusterTable, calls: Caller, database?: UsageTable) {
+    this.database = database
     this.table = table
     this.calls = calls
   }
@@ -38,14 +42,13 @@ export class UsageView implements UsageSource {
     const toMs = Math.ceil((search.toMs ?? nowMs) / HOUR_MS) * HOUR_MS
     // With the hour before: a gap that begins in its last minute may reach into the period.
     const period = { fromMs: fromMs - HOUR_MS, toMs }
-    const found = await gather(this.calls, reachableIds(this.table), INDEX_CALL, period)
-    const sums = await Promise.all(
-      Array.from(assigned(found.results, fromMs), async ([nodeId, ids]) =>
-        gather(this.calls, [nodeId], SUM_CALL, { ids, tenant, endpoint }),
+    const found = await this.indexes(period)
+    const sum = new UsageSum()
+    const missing = await Promise.all(
+      Array.from(assigned(found.results, fromMs), async ([holder, ids]) =>
+        this.addTo(sum, holder, { ids, tenant, endpoint }),
       ),
     )
-    const sum = new UsageSum()
-    for (const part of sums.flatMap(({ results }) => results)) sum.addSum(part)
     const sinceMs = Math.min(nowMs, ...found.results.map((index) => index.sinceMs))
     return {
       from: timeText(fromMs),
@@ -63,8 +66,36 @@ export class UsageView implements UsageSource {
       gaps: gapsOf(found.results)
         .filter((gap) => gap.sinceMs + SAVE_MS > fromMs)
         .map((gap) => ({ node_id: gap.nodeId, since: timeText(gap.sinceMs) })),
-      missing_nodes: [...this.outOfReach(), ...[found, ...sums].flatMap(({ missing }) => missing)],
+      missing_nodes: [...this.outOfReach(), ...found.missing, ...missing.flat()],
     }
+  }
+
+  /** The database comes last, so that it is asked only for buckets that no node has. */
+  private async indexes(period: Period): Promise<Gathered<UsageIndex>> {
+    const nodes = await gather(this.calls, reachableIds(this.table), INDEX_CALL, period)
+    if (this.database === undefined) return nodes
+    try {
+      return { ...nodes, results: [...nodes.results, await this.database.index(period)] }
+    } catch (error) {
+      return { ...nodes, missing: [...nodes.missing, missingDatabase(error)] }
+    }
+  }
+
+  /** Resolves with the holder if it has not responded. */
+  private async addTo(
+    sum: UsageSum,
+    holder: string,
+    request: UsageFilter & { readonly ids: readonly string[] },
+  ): Promise<readonly MissingNode[]> {
+    if (holder === DATABASE_ID && this.database !== undefined) {
+      return this.database.addTo(sum, request.ids, request).then(
+        () => [],
+        (error: unknown) => [missingDatabase(error)],
+      )
+    }
+    const { results, missing } = await gather(this.calls, [holder], SUM_CALL, request)
+    for (const part of results) sum.addSum(part)
+    return missing
   }
 
   /** Nodes that may come back, with what they have counted. */
@@ -84,6 +115,10 @@ function assigned(indexes: readonly UsageIndex[], fromMs: number): Map<string, s
     if (ids.get(nodeId)?.push(id) === undefined) ids.set(nodeId, [id])
   }
   return ids
+}
+
+function missingDatabase(error: unknown): MissingNode {
+  return { id: DATABASE_ID, error: describeError(error) }
 }
 
 function documentOf(usage: Usage): UsageCountsDocument {

@@ -102,7 +102,8 @@ export class SimNode {
       isShared: true,
       joins: true,
       storage: disk?.storage(pause),
-      clock: { nowMs: () => timers.dateMs(), wait: async (delayMs) => timers.wait(delayMs) },
+      coordinator: () => order.firstWith('takes-records'),
+      timers,
       logger,
     })
     const changed = (key: string, live: unknown) =>
@@ -225,8 +226,8 @@ export class SimNode {
         join: addresses,
         joinTimeoutMs: JOIN_TIMEOUT_MS,
         abortIfJoinFails: true,
-        secret: SECRET,
       },
+      needsRecords: this.records.needsPeers,
       place: { bound: place, advertised: place },
       contact: (found, nowMs) => gossiper.contact(found, nowMs),
       visit: async (address) => visits.visit(address),
@@ -241,6 +242,7 @@ export class SimNode {
     this.records.start()
     await join.wait()
     gossiper.beginAlone()
+    await this.records.settle()
   }
 
   private async catchUp(nodeId: string): Promise<void> {

@@ -1,0 +1,1 @@
+state: { urlSecret: piko-database }

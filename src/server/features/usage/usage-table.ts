@@ -1,0 +1,93 @@
+import type { Database } from '../../database/database.ts'
+import { jsonOf } from '../../records/record.ts'
+import { HOUR_MS, parseBucket, weightOf } from './usage-bucket.ts'
+import type { Period, UsageIndex } from './usage-index.ts'
+import { type BucketEntry, type UsageStore, KEPT_MS, hourOf, isNewer } from './usage-store.ts'
+import type { UsageFilter, UsageSum } from './usage-sum.ts'
+
+/** Stands where a node's id would. */
+export const DATABASE_ID = '(database)'
+
+/** The buckets of one query. Records wait behind it. */
+const BUCKETS_MAX = 10
+
+const INDEX = `
+  SELECT id, node_id, since_ms, open_at_ms, weight FROM piko_usage WHERE id >= $1 AND id < $2`
+
+/** The same order as `isNewer`. */
+const PUT = `
+  INSERT INTO piko_usage AS held (id, node_id, since_ms, open_at_ms, weight, bucket)
+  VALUES ($1, $2, $3, $4, $5, $6)
+  ON CONFLICT (id) DO UPDATE
+    SET open_at_ms = excluded.open_at_ms, weight = excluded.weight, bucket = excluded.bucket
+    WHERE (excluded.weight, excluded.open_at_ms IS NULL, coalesce(excluded.open_at_ms, 0))
+        > (held.weight, held.open_at_ms IS NULL, coalesce(held.open_at_ms, 0))`
+
+/** `pg` returns each number as text. */
+interface IndexRow {
+  readonly id: string
+  readonly node_id: string | null
+  readonly since_ms: string
+  readonly open_at_ms: string | null
+  readonly weight: string
+}
+
+/** The buckets of all nodes in PostgreSQL. To a sum it is one more node that has copies. */
+export class UsageTable {
+  private readonly database: Database
+
+  constructor(database: Database) {
+    this.database = database
+  }
+
+  /** Writes the buckets of which the store has newer copies, and removes those that are too old. */
+  async save(store: UsageStore, nowMs: number): Promise<void> {
+    const period = { fromMs: nowMs - KEPT_MS, toMs: nowMs + HOUR_MS }
+    const held = new Map((await this.index(period)).sheets.map((entry) => [entry.id, entry]))
+    for (const entry of store.entries(period.fromMs, period.toMs)) {
+      const bucket = isNewer(entry, held.get(entry.id)) ? store.get(entry.id) : undefined
+      if (bucket === undefined) continue
+      const { nodeId, sinceMs, openAtMs } = bucket
+      const values = [entry.id, nodeId, sinceMs, openAtMs, weightOf(bucket), JSON.stringify(bucket)]
+      await this.database.query(PUT, values)
+    }
+    // By the clock of the database: a node whose own is ahead must not erase the counts of all.
+    await this.database.query(
+      'DELETE FROM piko_usage WHERE since_ms < extract(epoch FROM now()) * 1000 - $1',
+      [KEPT_MS + HOUR_MS],
+    )
+  }
+
+  async index({ fromMs, toMs }: Period): Promise<UsageIndex> {
+    const { database } = this
+    const rows = await database.query<IndexRow>(INDEX, [hourOf(fromMs), hourOf(toMs + HOUR_MS - 1)])
+    const [first] = await database.query<{ readonly ms: string | null }>(
+      'SELECT min(since_ms) AS ms FROM piko_usage',
+    )
+    return {
+      nodeId: DATABASE_ID,
+      sheets: rows.map(entryOf),
+      sinceMs: Number(first?.ms ?? Infinity),
+    }
+  }
+
+  /** Adds the buckets with these ids to a sum. */
+  async addTo(sum: UsageSum, ids: readonly string[], filter: UsageFilter): Promise<void> {
+    for (let next = 0; next < ids.length; next += BUCKETS_MAX) {
+      const rows = await this.database.query<{ readonly id: string; readonly bucket: string }>(
+        'SELECT id, bucket FROM piko_usage WHERE id = ANY($1)',
+        [ids.slice(next, next + BUCKETS_MAX)],
+      )
+      for (const row of rows) {
+        const bucket = parseBucket(jsonOf(row.bucket))
+        if (bucket === undefined) throw new Error(`the row ${row.id} of piko_usage is damaged`)
+        sum.addBucket(bucket, filter)
+      }
+    }
+  }
+}
+
+function entryOf({ id, node_id, open_at_ms, weight }: IndexRow): BucketEntry {
+  const openAtMs = open_at_ms === null ? undefined : Number(open_at_ms)
+  return { id, nodeId: node_id ?? undefined, openAtMs, weight: Number(weight) }
+}

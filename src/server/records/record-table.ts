@@ -1,0 +1,129 @@
+import type { Database } from '../database/database.ts'
+import { type RecordParser, type SharedRecord, hashOf, jsonOf } from './record.ts'
+
+/** The rows of one query. */
+export const ROWS_MAX = 500
+
+/** How far a node has read the table. */
+export interface Cursor {
+  /** Changes when revisions may have gone back: at a restart, a failover and a restore. */
+  readonly lineage: string
+  readonly revision: number
+  /** The start of the table's history (history.ts); infinite until a node has filled it. */
+  readonly sinceMs: number
+}
+
+export const NO_CURSOR: Cursor = { lineage: '', revision: 0, sinceMs: Number.POSITIVE_INFINITY }
+
+export interface Changes {
+  readonly records: readonly SharedRecord[]
+  readonly cursor: Cursor
+  /** The old cursor was void: the new one is at the beginning, and nothing was read. */
+  readonly isAnew: boolean
+  /** The time of the database, in milliseconds since 1970. */
+  readonly nowMs: number
+}
+
+const LINEAGE = `extract(epoch FROM pg_postmaster_start_time()) || ' ' || head.tableoid`
+const NOW_MS = '(extract(epoch FROM now()) * 1000)::bigint'
+
+const CHANGES = `
+  SELECT ${LINEAGE} AS lineage, head.revision AS head, since_ms, ${NOW_MS} AS now_ms,
+         changed.revision, changed.record
+  FROM piko_head head LEFT JOIN (
+    SELECT revision, record FROM piko_records WHERE revision > $1 ORDER BY revision LIMIT $2
+  ) changed ON true
+  ORDER BY changed.revision`
+
+/** Writers wait for each other at the row of `piko_head`, so revisions are committed in order. */
+const PUT = `
+  WITH moved AS (
+    UPDATE piko_head head SET revision = revision + cardinality($3::bytea[])
+    WHERE ${LINEAGE} = $1 AND revision >= $2
+    RETURNING revision - cardinality($3::bytea[]) AS base
+  )
+  INSERT INTO piko_records AS held (id, kind, kept_until_ms, record, revision)
+  SELECT id, kind, kept_until_ms, record, base + place
+  FROM moved, unnest($3::bytea[], $4::text[], $5::bigint[], $6::text[])
+    WITH ORDINALITY AS sent (id, kind, kept_until_ms, record, place)
+  ON CONFLICT (id) DO UPDATE
+    SET kept_until_ms = excluded.kept_until_ms, record = excluded.record,
+        revision = excluded.revision
+    WHERE held.revision <= $2
+  RETURNING encode(id, 'hex') AS id`
+
+/** `pg` returns each bigint as text. */
+interface ChangedRow {
+  readonly lineage: string
+  readonly head: string
+  readonly since_ms: string | null
+  readonly now_ms: string
+  readonly revision: string | null
+  readonly record: string | null
+}
+
+/**
+ * The records in PostgreSQL, a row for each. Every change gives its row the next revision. Each
+ * method is one statement, so a node that freezes holds no lock, and any pooler will do.
+ */
+export class RecordTable {
+  private readonly database: Database
+
+  constructor(database: Database) {
+    this.database = database
+  }
+
+  get place(): string {
+    return this.database.place
+  }
+
+  /** The next changes behind a cursor. Rejects when a row is damaged: it may be a revocation. */
+  async changes(after: Cursor, parse: RecordParser): Promise<Changes> {
+    const rows = await this.database.query<ChangedRow>(CHANGES, [after.revision, ROWS_MAX])
+    const last = rows.at(-1)
+    if (last === undefined) throw new Error('the table piko_head is empty; restore a backup')
+    const { lineage } = last
+    const nowMs = Number(last.now_ms)
+    const sinceMs = Number(last.since_ms ?? Number.POSITIVE_INFINITY)
+    if (lineage !== after.lineage || Number(last.head) < after.revision) {
+      return { records: [], cursor: { lineage, revision: 0, sinceMs }, isAnew: true, nowMs }
+    }
+    const records = rows.flatMap(({ record, revision }) => {
+      const parsed = record === null ? [] : parse(jsonOf(record))
+      if (parsed !== undefined) return parsed
+      throw new Error(`the row of piko_records with revision ${revision} is damaged; delete it`)
+    })
+    const revision = Number(last.revision ?? after.revision)
+    return { records, cursor: { lineage, revision, sinceMs }, isAnew: false, nowMs }
+  }
+
+  /** Writes those records whose rows have not changed behind the cursor, and returns them. */
+  async put(records: readonly SharedRecord[], at: Cursor): Promise<readonly SharedRecord[]> {
+    if (records.length === 0) return []
+    // A hash, since a key may be too long for an index, and may contain what `text` cannot.
+    const ids = records.map(({ kind, key }) => hashOf(JSON.stringify([kind, key])))
+    const rows = await this.database.query<{ readonly id: string }>(PUT, [
+      at.lineage,
+      at.revision,
+      ids,
+      records.map(({ kind }) => kind),
+      records.map(({ keptUntilMs }) => keptUntilMs ?? null),
+      records.map((record) => JSON.stringify(record)),
+    ])
+    const taken = new Set(rows.map(({ id }) => id))
+    return records.filter((_, index) => taken.has((ids[index] as Buffer).toString('hex')))
+  }
+
+  /** Notes that the table has all records of a node whose history goes back so far. */
+  async filledSince(sinceMs: number, at: Cursor): Promise<void> {
+    await this.database.query(
+      `UPDATE piko_head head SET since_ms = least(since_ms, $2) WHERE ${LINEAGE} = $1`,
+      [at.lineage, sinceMs],
+    )
+  }
+
+  /** Removes the rows that keep no older version from returning any more. */
+  async purge(): Promise<void> {
+    await this.database.query(`DELETE FROM piko_records WHERE kept_until_ms < ${NOW_MS}`)
+  }
+}

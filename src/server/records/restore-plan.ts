@@ -1,0 +1,66 @@
+import { RecordError, type RecordSet } from './record-set.ts'
+import { type SharedRecord, idOf, isNewerThan } from './record.ts'
+
+/** Why a record of a backup is left out: its time is over, or what this node has is as new. */
+export type Skip = 'expired' | 'unchanged' | 'changed' | 'deleted'
+
+export interface RestorePlan {
+  /** The versions to write, one of each record. */
+  readonly records: readonly SharedRecord[]
+  readonly skipped: Readonly<Record<Skip, number>>
+}
+
+export interface RestoreTarget {
+  readonly set: RecordSet
+  readonly nodeId: string
+  readonly nowMs: number
+  readonly budgetOf: (kind: string) => number
+}
+
+/**
+ * What to take of the records of a backup. They keep their versions, so that later changes and
+ * deletions stay, also those on nodes out of reach. `overwrites` writes new versions over those
+ * that the node has. Throws a RecordError when they do not fit.
+ */
+export function planRestore(
+  backup: readonly SharedRecord[],
+  overwrites: boolean,
+  target: RestoreTarget,
+): RestorePlan {
+  const { set, nowMs, budgetOf } = target
+  const planned = new Map<string, SharedRecord>()
+  const counts = new Map<string, number>()
+  const skipped = { expired: 0, unchanged: 0, changed: 0, deleted: 0 }
+  for (const record of backup) {
+    const { kind, key } = record
+    const before = planned.get(idOf(record))
+    const outcome = outcomeOf(record, before ?? set.latest(kind, key), overwrites, target)
+    if (typeof outcome === 'string') {
+      skipped[outcome] += 1
+      continue
+    }
+    planned.set(idOf(record), outcome)
+    if ((before ?? set.get(kind, key, nowMs)) !== undefined) continue
+    const count = (counts.get(kind) ?? set.liveCount(kind)) + 1
+    counts.set(kind, count)
+    if (count > budgetOf(kind) || !set.hasRoomFor(kind, counts.size - 1)) {
+      throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
+    }
+  }
+  return { records: [...planned.values()], skipped }
+}
+
+function outcomeOf(
+  record: SharedRecord,
+  held: SharedRecord | undefined,
+  overwrites: boolean,
+  { set, nodeId, nowMs }: RestoreTarget,
+): SharedRecord | Skip {
+  const { kind, key, value, expiresAtMs, keptUntilMs } = record
+  if (Math.min(expiresAtMs ?? Infinity, keptUntilMs ?? Infinity) <= nowMs) return 'expired'
+  if (held === undefined || isNewerThan(record, held)) return record
+  const isSame = JSON.stringify(held.value) === JSON.stringify(value)
+  if (isSame && held.expiresAtMs === expiresAtMs) return 'unchanged'
+  if (!overwrites) return held.value === undefined ? 'deleted' : 'changed'
+  return set.draft({ kind, key, value, expiresAtMs, nodeId }, nowMs)
+}

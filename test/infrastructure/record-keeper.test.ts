@@ -1,0 +1,228 @@
+import { cpSync } from 'node:fs'
+import { describe, expect, test } from 'vitest'
+import { SecretText } from '../../src/config/schema/secret-text.ts'
+import { Database } from '../../src/server/database/database.ts'
+import { SYSTEM_TIMERS } from '../../src/net/loop/timers.ts'
+import { defineRecordKind } from '../../src/server/records/record-kind.ts'
+import type { RecordStore } from '../../src/server/records/record-store.ts'
+import { shaped } from '../../src/std/shape.ts'
+import {
+  startPooler,
+  startPostgres,
+  whyNoPooler,
+  whyNoPostgres,
+} from '../support/database-server.ts'
+import { eventually } from '../support/eventually.ts'
+import { BLOCK, FakeCluster, LONG_MS, TENANT, keysOf } from '../support/record-cluster.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { stateFolder } from '../support/state-folder.ts'
+
+/** What every keeper of records promises, and what PostgreSQL adds. */
+
+const COUNTER = defineRecordKind({ name: 'counter', parse: shaped({ n: 'integer' }), budget: 3 })
+const kinds = [TENANT, BLOCK, COUNTER]
+
+/** Real time, ten times as fast between rounds. */
+const timersAt = (skewMs = 0) => ({
+  dateMs: () => Date.now() + skewMs,
+  wait: async (delayMs: number) => SYSTEM_TIMERS.wait(delayMs / 10),
+})
+
+const databaseAt = (url: string) => new Database(new SecretText(url))
+
+/** Makes the storage; the result gives a node its options. */
+type Storage = () => Promise<(nodeId: string) => { folder?: string; database?: Database }>
+
+const onDisks: Storage = async () => {
+  const folders = new Map<string, string>()
+  return (nodeId) => {
+    if (!folders.has(nodeId)) folders.set(nodeId, stateFolder())
+    return { folder: folders.get(nodeId) as string }
+  }
+}
+
+const inPostgres: Storage = async () => {
+  const { url } = await startPostgres()
+  return () => ({ database: databaseAt(url) })
+}
+
+const behindPooler: Storage = async () => {
+  const postgres = await startPostgres()
+  await postgres.query(`ALTER DATABASE postgres SET default_transaction_isolation = serializable`)
+  const url = await startPooler(postgres)
+  return () => ({ database: databaseAt(url) })
+}
+
+describe.each([
+  ['embedded', onDisks, undefined],
+  ['PostgreSQL', inPostgres, whyNoPostgres()],
+  ['serializable PostgreSQL behind PgBouncer', behindPooler, whyNoPostgres() ?? whyNoPooler()],
+] as const)('%s', (_, storage, obstacle) => {
+  skipTestsIf(obstacle)
+
+  /** They start together. The clock of the second is behind, that of the third ahead. */
+  async function startThree() {
+    const optionsOf = await storage()
+    const cluster = new FakeCluster()
+    const start = async (id: string, skewMs: number, into = cluster) =>
+      into.start(id, { ...optionsOf(id), kinds, timers: timersAt(skewMs) })
+    const nodes = await Promise.all([start('a', 0), start('b', -600_000), start('c', 600_000)])
+    return { cluster, nodes, restart: async (id: string) => start(id, 0, new FakeCluster()) }
+  }
+
+  test('writes are in force everywhere at their response, and outlive all nodes', async () => {
+    const { cluster, nodes, restart } = await startThree()
+    const [a, b, c] = nodes
+    const odd = `\0 '; DROP TABLE piko_records; -- \ud800 ${'€'.repeat(470)}`
+    expect(await c.put(TENANT, 'acme', { by: 'c' })).toEqual({ durable: true })
+    await b.put(TENANT, 'acme', { by: 'b' })
+    await a.put(TENANT, odd, { text: odd })
+    await a.put(TENANT, 'gone', {})
+    await b.delete(TENANT, 'gone')
+    const contents = (node: RecordStore) =>
+      Object.fromEntries(node.list(TENANT).map(({ key, value }) => [key, value]))
+    const expected = { acme: { by: 'b' }, [odd]: { text: odd } }
+    expect(nodes.map(contents)).toEqual([expected, expected, expected])
+
+    cluster.cut('c')
+    const written = await a.put(BLOCK, 'orders', {})
+    expect(written).toEqual({ durable: true, missing_nodes: [{ id: 'c', error: 'no response' }] })
+    const alone = await restart('b')
+    expect([contents(alone), keysOf(alone, BLOCK)]).toEqual([expected, ['orders']])
+  })
+
+  test('a budget refuses a write, and a backup that does not fit changes nothing', async () => {
+    const [a, b] = (await startThree()).nodes
+    const backup = ['w', 'x', 'y', 'z'].map((key) => {
+      return { kind: 'counter', key, counter: 1, nodeId: 'old', value: { n: 1 } }
+    })
+    await expect(a.restore(backup, false)).rejects.toMatchObject({ code: 'too-many' })
+    expect(keysOf(a, COUNTER)).toEqual([])
+    const twice = [...backup.slice(1), { ...backup[1], counter: 2, value: { n: 2 } }]
+    expect(await a.restore(twice, false)).toMatchObject({ records: { length: 3 }, durable: true })
+    expect(b.get(COUNTER, 'x')?.value).toEqual({ n: 2 })
+    await expect(b.put(COUNTER, 'w', { n: 1 })).rejects.toMatchObject({ code: 'too-many' })
+  })
+
+  test('of 30 increments by compare-and-set on three nodes at once, none is lost', async () => {
+    const { nodes } = await startThree()
+    const increment = async (node: RecordStore): Promise<void> => {
+      const written = await node.compareAndSet(COUNTER, 'n', (held) => {
+        return { value: { n: (held?.n ?? 0) + 1 } }
+      })
+      if (written === undefined) await increment(node)
+    }
+    await Promise.all(
+      nodes.flatMap((node) => Array.from({ length: 10 }, async () => increment(node))),
+    )
+    expect(nodes.map((node) => node.get(COUNTER, 'n')?.value.n)).toEqual([30, 30, 30])
+  })
+
+  test('a lease has one holder until it is given back or over, despite the clocks', async () => {
+    const { nodes } = await startThree()
+    const [a, b, c] = nodes
+    const got = await Promise.all(nodes.map(async (node, i) => node.lease('job', `${i}`, 300_000)))
+    expect(got.filter(Boolean)).toHaveLength(1)
+    const holder = `${got.indexOf(true)}`
+    expect(await b.lease('job', holder, 300_000)).toBe(true)
+    expect(await c.lease('job', 'other', 1)).toBe(false)
+    expect(await c.lease('job', holder, 0)).toBe(true)
+    expect(await b.lease('job', 'crashes', 50)).toBe(true)
+    await eventually(async () => expect(await a.lease('job', 'next', 300_000)).toBe(true))
+  })
+})
+
+test('embedded: a node that cannot reach the coordinator gets no lease', async () => {
+  const cluster = new FakeCluster()
+  await cluster.start('a')
+  const b = await cluster.start('b')
+  cluster.cut('a')
+  await expect(b.lease('job', 'b', 1_000)).rejects.toMatchObject({ code: 'not-confirmed' })
+})
+
+describe('PostgreSQL alone', () => {
+  skipTestsIf(whyNoPostgres())
+
+  /** A node that has no other one in reach. */
+  const startAlone = async (url: string, options = {}) =>
+    new FakeCluster().start('n', { database: databaseAt(url), timers: timersAt(), ...options })
+
+  test('nodes follow each other through the database, over several pages', async () => {
+    const { url } = await startPostgres()
+    const [writer, follower] = await Promise.all([startAlone(url), startAlone(url)])
+    const many = Array.from({ length: 1_234 }, (_, i) => {
+      return { kind: 'block', key: `${i}`, counter: 1, nodeId: 'old', value: {} }
+    })
+    await writer.restore(many, false)
+    await writer.delete(BLOCK, '7')
+    await eventually(() => expect(follower.get(BLOCK, '1233')).toBeDefined())
+    await eventually(() => expect(follower.list(BLOCK)).toHaveLength(1_233))
+    expect((await startAlone(url)).list(BLOCK)).toHaveLength(1_233)
+  })
+
+  test('the first start imports a disk, and writes of embedded nodes follow', async () => {
+    const { url } = await startPostgres()
+    const [cluster, folder] = [new FakeCluster(), stateFolder()]
+    const before = await new FakeCluster().start('a', { folder })
+    await before.put(TENANT, 'on-disk', {})
+    await before.close()
+    const embedded = await cluster.start('b')
+    await cluster.start('a', { folder, database: databaseAt(url), timers: timersAt() })
+    const reader = await startAlone(url)
+    expect([keysOf(reader), reader.needsPeers]).toEqual([['on-disk'], false])
+    await embedded.put(TENANT, 'meanwhile', {})
+    await eventually(() => expect(keysOf(reader)).toEqual(['meanwhile', 'on-disk']))
+  })
+
+  test('a disk that was away for months revives nothing, but fills a new database', async () => {
+    const [postgres, folder] = [await startPostgres(), stateFolder()]
+    const longAgo = { timers: timersAt(-2 * LONG_MS) }
+    const away = await startAlone(postgres.url, { folder, ...longAgo })
+    await away.put(TENANT, 'deleted', {})
+    await away.put(TENANT, 'stays', {})
+    await away.close()
+    const stayed = await startAlone(postgres.url, longAgo)
+    await stayed.delete(TENANT, 'deleted')
+    await stayed.close()
+    await startAlone(postgres.url)
+    expect(await postgres.query('SELECT kind FROM piko_records')).toHaveLength(1)
+
+    const other = await startPostgres()
+    const copy = stateFolder()
+    cpSync(folder, copy, { recursive: true })
+    await startAlone(other.url)
+    await startAlone(other.url, { folder: copy })
+    expect(keysOf(await startAlone(other.url))).toEqual(['deleted', 'stays'])
+    expect(keysOf(await startAlone(postgres.url, { folder }))).toEqual(['stays'])
+    expect(keysOf(await startAlone(postgres.url))).toEqual(['stays'])
+  })
+
+  test.each([
+    ['has lost its last commits', 'DELETE FROM piko_records; UPDATE piko_head SET revision = 0'],
+    ['has lost its tables', 'DROP TABLE piko_format, piko_head, piko_records, piko_usage'],
+  ])('a database that %s gets the records back from a node', async (_, loss) => {
+    const postgres = await startPostgres()
+    const node = await startAlone(postgres.url)
+    await node.put(BLOCK, 'orders', {})
+    await node.put(BLOCK, 'users', {})
+    await postgres.query(loss)
+    await eventually(async () => {
+      expect(await postgres.query('SELECT kind FROM piko_records')).toHaveLength(2)
+    })
+  })
+
+  test.each([
+    ['a damaged row', `UPDATE piko_records SET record = '{"secret'`, /revision 1 is damaged/],
+    ['a newer format', 'UPDATE piko_format SET format = 99', /have format 99, and this release/],
+  ])('a node does not begin with %s, and says so', async (_, damage, reason) => {
+    const postgres = await startPostgres()
+    const first = await startAlone(postgres.url)
+    await first.put(BLOCK, 'orders', {})
+    await first.close()
+    await postgres.query(damage)
+    const node = new FakeCluster().add('n', { database: databaseAt(postgres.url) })
+    await node.load()
+    expect(node.readings().isDatabaseUp).toBe(false)
+    await expect(node.put(BLOCK, 'users', {})).rejects.toThrow(reason)
+  })
+})

@@ -1,0 +1,134 @@
+import { onTestFinished, vi } from 'vitest'
+import { GOSSIPED_FEATURES } from '../../src/announcement/node-announcement.ts'
+import { ClusterTable } from '../../src/cluster/cluster-table.ts'
+import { RECORDS_KEY, FEATURES_KEY } from '../../src/cluster/node.ts'
+import { RecordingLogger } from '../../src/log/recording-logger.ts'
+import { RecordFiles } from '../../src/server/records/record-files.ts'
+import { defineRecordKind, recordHandler } from '../../src/server/records/record-kind.ts'
+import { DELETIONS_KEPT_MS } from '../../src/server/records/record-set.ts'
+import { RecordStore, type RecordStoreOptions } from '../../src/server/records/record-store.ts'
+import { shaped } from '../../src/std/shape.ts'
+import { FakeCalls } from './fake-calls.ts'
+
+export const kindOf = (name: string, parse: (value: unknown) => object | undefined = shaped({})) =>
+  defineRecordKind({ name, parse, budget: 10_000 })
+export const [TENANT, BLOCK] = [kindOf('tenant'), kindOf('block')]
+export const KINDS = [TENANT, BLOCK, kindOf('revocation', shaped({ sinceMs: 'integer' }))]
+
+export const LONG_MS = DELETIONS_KEPT_MS + 60_000
+
+interface NodeOptions extends Partial<RecordStoreOptions> {
+  readonly folder?: string
+  /** Gets a line for each change. */
+  readonly changes?: string[]
+  /** As 0.2.0: it takes no pushed records, and tells nothing of later kinds. */
+  readonly isOlder?: boolean
+  readonly kinds?: typeof KINDS
+}
+
+/** Nodes whose gossip and calls arrive at once, unless they are cut off. */
+export class FakeCluster {
+  readonly calls = new FakeCalls()
+  private readonly members = new Map<string, { table: ClusterTable; keys: Map<string, string> }>()
+
+  add(nodeId: string, options: NodeOptions = {}): RecordStore {
+    const {
+      folder,
+      changes,
+      isOlder = false,
+      kinds = KINDS,
+      logger = new RecordingLogger(),
+    } = options
+    const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
+    const keys = new Map([[FEATURES_KEY, isOlder ? 'node-calls' : GOSSIPED_FEATURES]])
+    const records = new RecordStore({
+      nodeId,
+      calls: this.calls.from(nodeId),
+      nodes: () => table.nodes(),
+      advertise: (key, digest) => {
+        if (!isOlder || key === RECORDS_KEY) keys.set(key, digest)
+        this.gossip()
+      },
+      isShared: true,
+      joins: true,
+      coordinator: () => [...this.members.keys()][0] as string,
+      storage: folder === undefined ? undefined : new RecordFiles(folder, logger),
+      timers: { dateMs: () => Date.now(), wait: nextTick },
+      logger,
+      ...options,
+    })
+    for (const kind of kinds) {
+      records.handle(
+        recordHandler(kind, (key, live) =>
+          changes?.push(`${kind.name} ${key} ${live !== undefined}`),
+        ),
+      )
+    }
+    this.calls.handle(nodeId, ...records.handlers)
+    this.members.set(nodeId, { table, keys })
+    this.gossip()
+    onTestFinished(async () => {
+      this.cut(nodeId)
+      for (const id of this.members.keys()) table.unreachable(id, 0)
+      await records.close()
+      options.database?.close()
+    })
+    return records
+  }
+
+  /** A node that has read its folder, and shares. */
+  async start(nodeId: string, options?: NodeOptions): Promise<RecordStore> {
+    const records = this.add(nodeId, options)
+    await records.load()
+    records.start()
+    await records.settle()
+    return records
+  }
+
+  cut(nodeId: string): void {
+    this.calls.cutOff.add(nodeId)
+  }
+
+  heal(): void {
+    this.calls.cutOff.clear()
+    this.gossip()
+  }
+
+  private gossip(): void {
+    const { cutOff } = this.calls
+    for (const [id, { table }] of this.members) {
+      for (const [other, { keys }] of this.members) {
+        if (other === id || cutOff.has(id) || cutOff.has(other)) continue
+        if (table.node(other) === undefined) table.joined(other, '', 0)
+        for (const [key, value] of keys) table.upserted(other, key, value, 0)
+      }
+    }
+  }
+}
+
+/** Stores wait for the test, not for time. */
+const waiting = new Set<() => void>()
+
+async function nextTick(): Promise<void> {
+  return new Promise((resolve) => void waiting.add(resolve))
+}
+
+export async function ticks(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) {
+    const due = [...waiting]
+    waiting.clear()
+    for (const resolve of due) resolve()
+    await new Promise(setImmediate)
+  }
+}
+
+export function passTime(delayMs: number): void {
+  vi.setSystemTime(Date.now() + delayMs)
+  onTestFinished(() => void vi.useRealTimers())
+}
+
+export const keysOf = (records: RecordStore, kind = TENANT) =>
+  records
+    .list(kind)
+    .map(({ key }) => key)
+    .sort()
