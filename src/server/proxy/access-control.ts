@@ -12,6 +12,7 @@ import type { EndpointPolicies, EndpointPolicy } from '../policy/endpoint-policy
 import { type FilteredRequest, verdictOf } from '../policy/request-filter.ts'
 import { endpointIdError, routeKeyOf, tenantPrefix } from '../tenants/route-key.ts'
 import type { Release, TenantLimit, TenantQuotas } from '../tenants/quotas.ts'
+import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { ClientInfo } from '../edge/forwarded-head.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { HostDirectory, HostTarget } from '../policy/host-directory.ts'
@@ -57,8 +58,7 @@ type Deciding = Decision | Promise<Decision>
 export interface AccessControlOptions {
   readonly gate: ProxyGate
   readonly quotas: TenantQuotas
-  /** Whether tenants have endpoints of their own, or share them all. */
-  readonly tenantNamespaces: boolean
+  readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
   readonly policies: EndpointPolicies
   /** See ClusterTable.endpointOfLabel. */
   readonly endpointOfLabel: (prefix: string, label: string) => string | undefined
@@ -104,13 +104,13 @@ export class AccessControl {
    * read. Undefined: the host leads to no endpoint whose service has the certificate.
    */
   decideTls(received: EdgeRequest, client: Client): Deciding | undefined {
-    const { gate, hosts, tenantNamespaces, policies } = this.options
+    const { gate, hosts, tenants, policies } = this.options
     const target = hosts.find(received.host)
     const tenantId = target?.tenantId || gate.tenantOf(received.host)
     const request = target === undefined ? received : withTarget(received, target)
     const resolved = this.resolved(request, tenantId)
     if (resolved?.endpointId === undefined) return undefined
-    const routeKey = routeKeyOf(tenantNamespaces ? tenantId : '', resolved.endpointId)
+    const routeKey = routeKeyOf(tenants.namespaceOf(tenantId), resolved.endpointId)
     return policies.of(routeKey).passesTls ? this.admitted(resolved, tenantId, client) : undefined
   }
 
@@ -157,20 +157,20 @@ export class AccessControl {
    */
   private resolved(request: EdgeRequest, tenantId: string): EdgeRequest | undefined {
     if (!request.isNamedByHost || request.endpointId === undefined) return request
-    const { tenantNamespaces, endpointOfLabel } = this.options
-    const prefix = tenantPrefix(tenantNamespaces ? tenantId : '')
+    const { tenants, endpointOfLabel } = this.options
+    const prefix = tenantPrefix(tenants.namespaceOf(tenantId))
     const endpointId = endpointOfLabel(prefix, request.endpointId)
     if (endpointId === undefined) return undefined
     return endpointId === request.endpointId ? request : { ...request, endpointId }
   }
 
   private admitted(request: EdgeRequest, tenantId: string, client: Client): Deciding {
-    const { tenantNamespaces, policies } = this.options
+    const { tenants, policies } = this.options
     const { endpointId } = request
     if (endpointId === undefined) {
       return { request, errorResponse: ERROR_RESPONSES.missingEndpoint }
     }
-    const namespace = tenantNamespaces ? tenantId : ''
+    const namespace = tenants.namespaceOf(tenantId)
     // A path can hold any name, also the route key of another tenant's endpoint.
     const error = endpointIdError(endpointId, namespace)
     if (error !== undefined) return { request, errorResponse: badRequest(error) }

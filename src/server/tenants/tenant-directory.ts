@@ -5,7 +5,7 @@ import { routeKeyOf } from './route-key.ts'
 /** The tenants of the configuration file, and those that were made at run time. The file wins. */
 export class TenantDirectory {
   /** Whether tenants have endpoints of their own, or share them all. */
-  readonly hasNamespaces: boolean
+  private readonly hasNamespaces: boolean
   private readonly ofFile: ReadonlyMap<string, TenantConfig>
   private readonly made = new Map<string, TenantConfig>()
 

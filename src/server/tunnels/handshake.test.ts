@@ -8,6 +8,7 @@ import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { blockFilter } from '../features/blocks/block-filter.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
+import { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { AgentAnnouncements } from './agent-announcements.ts'
 import { Handshake, type Authorized, type Registration } from './handshake.ts'
 import { Placement } from './placement.ts'
@@ -65,7 +66,7 @@ class World {
       gate: this.gate({ grant: undefined, tenantId: '', field: undefined, ...identity }),
       origins: { refusal: () => options.foreignOrigin } as unknown as OriginCheck,
       quotas: new TenantQuotas([tenant as never], exceeded),
-      tenantNamespaces: options.tenantNamespaces ?? true,
+      tenants: new TenantDirectory([], options.tenantNamespaces),
       tenantHosts: new Map([['acme', ['app.customer.com']]]),
       policies: { listenerRefusal: (key) => (key === 'blocked' ? block.listener?.() : undefined) },
       placement: new Placement('n1', () => options.liveNodes ?? 1),

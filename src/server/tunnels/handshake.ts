@@ -13,6 +13,7 @@ import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
+import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { endpointIdError, routeKeyOf } from '../tenants/route-key.ts'
 import { movesFirst, type AgentAnnouncements } from './agent-announcements.ts'
 import type { Placement } from './placement.ts'
@@ -61,8 +62,7 @@ export interface HandshakeOptions {
   /** Which web pages may register. */
   readonly origins: OriginCheck
   readonly quotas: TenantQuotas
-  /** Whether tenants have endpoints of their own, or share them all. */
-  readonly tenantNamespaces: boolean
+  readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
   /** The hosts that the listeners of each tenant may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
   readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
@@ -136,7 +136,7 @@ export class Handshake {
       if (grant !== undefined && !allows(grant, 'listen', endpointId)) {
         return DENIALS[gate.refuse({ refused: 'endpoint-not-permitted' }).refused]
       }
-      const error = endpointIdError(endpointId, this.namespaceOf(tenantId))
+      const error = endpointIdError(endpointId, this.options.tenants.namespaceOf(tenantId))
       if (error !== undefined) return { status: 400, error }
       if (hosts === undefined) return { status: 400, error: `invalid ${HOSTS_FIELD}` }
       return this.refusalOfHosts(hosts, identity) ?? { endpointId, hosts, identity }
@@ -156,7 +156,7 @@ export class Handshake {
     const clientIp = peerAddress(request.socket)
     const about = { 'endpoint-id': endpointId, 'client-ip': clientIp }
     const agent = announcements.read(request.headers, about)
-    const routeKey = routeKeyOf(this.namespaceOf(tenantId), endpointId)
+    const routeKey = routeKeyOf(this.options.tenants.namespaceOf(tenantId), endpointId)
     placement.dialled(request.headers)
     const filtered = policies.listenerRefusal(routeKey)
     if (filtered !== undefined) return filtered
@@ -217,10 +217,6 @@ export class Handshake {
     if (this.isLeaving) return 'node is leaving'
     const { placement, tunnels } = this.options
     return placement.whyElsewhere(headers, { routeKey, listenerId }, tunnels)
-  }
-
-  private namespaceOf(tenantId: string): string {
-    return this.options.tenantNamespaces ? tenantId : ''
   }
 }
 

@@ -20,6 +20,7 @@ import { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { NewEvent } from '../events/event.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
+import { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import { ClaimedHosts } from './claimed-hosts.ts'
 import { DialShedding } from './dial-shedding.ts'
@@ -80,7 +81,7 @@ class World {
         refused: () => {},
       }),
       quotas: new TenantQuotas([], () => {}),
-      tenantNamespaces: true,
+      tenants: new TenantDirectory([]),
       graceMs: 1_000,
       placement: new Placement('n1', () => 1),
       caseVariants: () => [],

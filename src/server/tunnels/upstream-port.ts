@@ -18,6 +18,7 @@ import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { TenantQuotas } from '../tenants/quotas.ts'
+import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { AgentAnnouncements, noticeTo } from './agent-announcements.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
@@ -46,8 +47,7 @@ export interface UpstreamPortOptions {
   /** Which web pages may register. */
   readonly origins: OriginCheck
   readonly quotas: TenantQuotas
-  /** Whether tenants have endpoints of their own, or share them all. */
-  readonly tenantNamespaces: boolean
+  readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
   /** How long requests may go on after the token of their tunnel has expired. */
   readonly graceMs: number
   readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
