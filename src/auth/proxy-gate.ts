@@ -2,6 +2,7 @@ import type { Credentials } from './credentials.ts'
 import type { JwtVerifier, Verdict } from './jwt-verifier.ts'
 import { type Identity, OPEN, PortGate, type PortGateOptions, whenKnown } from './port-gate.ts'
 import type { Denied } from './denial.ts'
+import { hostNameOf } from '../std/host-name.ts'
 
 export interface ProxyGateOptions extends PortGateOptions {
   /** Tenants by domain: `acme.example.com` → `acme`. */
@@ -102,9 +103,9 @@ function asTenant(verdict: Verdict, { tenantId, field }: Presented): Identity | 
   return isItsTenant ? { grant: verdict, tenantId, field } : { refused: 'unknown-tenant' }
 }
 
-/** The host name after its first label, in lower case and without the port. */
+/** The host name after its first label, in the form of hostNameOf. */
 function domainOf(host: string): string {
-  const name = host.replace(/:\d*$/, '').toLowerCase()
+  const name = hostNameOf(host)
   const dot = name.indexOf('.')
   return dot < 0 ? '' : name.slice(dot + 1)
 }

@@ -12,6 +12,7 @@ import { secret, text, url } from '../config/schema/text-fields.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { toError } from '../std/errors.ts'
 import { ecdsaKey, fewerThan, rsaKey, type VerificationKey } from './verification-key.ts'
+import { parseDomain } from '../net/http/host-pattern.ts'
 
 const jwksSection = section({
   endpoint: url({
@@ -137,11 +138,33 @@ export const tenantItems = items(tenantSection, {
 
 /** Conflicts between tenants. */
 export function* tenantMistakes(tenants: readonly TenantConfig[]): Generator<Diagnostic> {
-  const taken = new Set<string>()
-  for (const name of tenants.flatMap(({ id, domains }) => [id, ...domains.map(lowerCase)])) {
-    if (taken.has(name)) yield { at: 'tenants', text: `${name} is defined twice` }
-    taken.add(name)
+  const [ids, names] = [new Set<string>(), new Set<string>()]
+  for (const tenant of tenants) {
+    const { id } = tenant
+    if (ids.has(id)) yield { at: 'tenants', text: `${id} is defined twice` }
+    ids.add(id)
+    for (const name of domainsOf(tenant)) {
+      if (names.has(name)) yield { at: 'tenants', text: `${name} is defined twice` }
+      names.add(name)
+    }
+    const malformed = domainMistake(tenant)
+    if (malformed !== undefined) yield { at: 'tenants', text: malformed }
   }
+}
+
+/** The domains of a tenant, in the form in which hosts are compared. */
+export function domainsOf({ domains }: Pick<TenantConfig, 'domains'>): string[] {
+  return [...new Set(domains.flatMap((domain) => parseDomain(domain) ?? []))]
+}
+
+/** Not a check of the field: a tenant that 0.2.0 stored with such a domain is still served. */
+export function domainMistake({ id, domains }: TenantConfig): string | undefined {
+  const malformed = domains.find((domain) => parseDomain(domain) === undefined)
+  if (malformed === undefined) return undefined
+  return (
+    `the domain ${JSON.stringify(malformed)} of tenant ${id} is not a host name; write it ` +
+    'without scheme, port and path, as in acme.example.com'
+  )
 }
 
 export function isAuthEnabled({ hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks }: AuthConfig) {
@@ -184,8 +207,4 @@ function isTenantId(id: string): boolean {
 
 export function isNamed(value: string): boolean {
   return value !== ''
-}
-
-function lowerCase(domain: string): string {
-  return domain.toLowerCase()
 }

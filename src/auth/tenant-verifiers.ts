@@ -1,5 +1,5 @@
 import type { JwtVerifier } from './jwt-verifier.ts'
-import type { AuthConfig, TenantConfig } from './settings.ts'
+import { type AuthConfig, type TenantConfig, domainsOf } from './settings.ts'
 
 export interface VerifierFactory {
   open(auth: AuthConfig): JwtVerifier
@@ -35,9 +35,9 @@ export class TenantVerifiers {
     return this.tenants.values()
   }
 
-  /** The tenants that list the domain. */
+  /** The tenants that list the domain, which has the form of `domainsOf`. */
   claimantsOf(domain: string): readonly string[] {
-    return this.claims.get(nameOf(domain)) ?? []
+    return this.claims.get(domain) ?? []
   }
 
   /** Adds or replaces one tenant; undefined deletes it. */
@@ -49,11 +49,12 @@ export class TenantVerifiers {
   }
 
   private add(tenant: TenantConfig): void {
-    const { id, auth, domains } = tenant
+    const { id, auth } = tenant
     this.tenants.set(id, tenant)
     this.verifiers.set(id, this.factory.open(auth))
     if (auth.disableDisconnectOnExpiry) this.outliving.add(id)
-    for (const domain of domains) this.setClaimants(domain, [...this.claimantsOf(domain), id])
+    for (const domain of domainsOf(tenant))
+      this.setClaimants(domain, [...this.claimantsOf(domain), id])
   }
 
   private remove({ id, auth, domains }: TenantConfig): void {
@@ -61,15 +62,14 @@ export class TenantVerifiers {
     this.factory.close(auth)
     this.verifiers.delete(id)
     this.outliving.delete(id)
-    for (const domain of domains) {
+    for (const domain of domainsOf({ domains })) {
       const others = this.claimantsOf(domain).filter((other) => other !== id)
       this.setClaimants(domain, others)
     }
   }
 
   /** Each node gives the domain to the same tenant: one of the file, else the lowest id. */
-  private setClaimants(domain: string, ids: readonly string[]): void {
-    const name = nameOf(domain)
+  private setClaimants(name: string, ids: readonly string[]): void {
     const owner = ids.find((id) => this.ofFile.has(id)) ?? ids.toSorted()[0]
     if (owner === undefined) {
       this.claims.delete(name)
@@ -79,8 +79,4 @@ export class TenantVerifiers {
       this.domains.set(name, owner)
     }
   }
-}
-
-function nameOf(domain: string): string {
-  return domain.toLowerCase().replace(/^\./, '')
 }

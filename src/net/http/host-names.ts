@@ -1,5 +1,7 @@
 import { hostname } from 'node:os'
+import { hostNameOf } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
+import { parseDomain } from './host-pattern.ts'
 
 /**
  * Suffixes under which no attacker can register a name that resolves to a node: localhost (RFC 6761
@@ -22,10 +24,10 @@ export class HostNames {
    * names of this machine and its ports.
    */
   constructor(listed: readonly string[], own: readonly string[] = []) {
-    const all = listed.map((name) => name.toLowerCase().replace(/^\*(?=\.)/, ''))
+    const all = listed.flatMap((name) => entryOf(name) ?? [])
     this.isAny = all.includes('*')
     this.suffixes = [...PRIVATE_SUFFIXES, ...all.filter((name) => name.startsWith('.'))]
-    this.names = new Set([...all, ...[hostname(), ...own].map((name) => name.toLowerCase())])
+    this.names = new Set([...all, ...[hostname(), ...own].map(hostNameOf)])
   }
 
   /**
@@ -33,7 +35,7 @@ export class HostNames {
    * DNS rebinding has a name, and so do names without a dot, which the public DNS does not have.
    */
   includes(host: string): boolean {
-    const name = host.toLowerCase().replace(/:\d*$/, '').replace(/\.$/, '')
+    const name = hostNameOf(host)
     if (this.isAny || !name.includes('.') || isIpAddress(name)) return true
     return this.names.has(name) || this.suffixes.some((suffix) => name.endsWith(suffix))
   }
@@ -41,5 +43,11 @@ export class HostNames {
 
 /** Whether `text` is a valid entry: a name, a suffix, or `*`. */
 export function isHostPattern(text: string): boolean {
-  return /^(?:\*|(?:\*?\.)?[a-z0-9_-]+(?:\.[a-z0-9_-]+)*)$/i.test(text)
+  return entryOf(text) !== undefined
+}
+
+function entryOf(text: string): string | undefined {
+  if (text === '*') return text
+  const name = parseDomain(text)
+  return name !== undefined && /^\*?\./.test(text) ? `.${name}` : name
 }

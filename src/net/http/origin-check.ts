@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { fieldCount, fieldValue, fieldValues, type Fields } from '../../http/fields.ts'
 import type { HostNames } from './host-names.ts'
 import { isLoopback } from '../../std/host-port.ts'
+import { parseHostPattern } from './host-pattern.ts'
 
 /** An origin (RFC 6454 §6.2): a scheme, a host, and a port unless it is the default. */
 interface Origin {
@@ -103,7 +104,12 @@ const DEFAULT_PORTS: ReadonlyMap<string, string> = new Map([
 function parseOrigin(text: string): Origin | undefined {
   const [, scheme, host] = ORIGIN.exec(text.toLowerCase()) ?? []
   if (scheme === undefined || host === undefined) return undefined
-  return { scheme, host: withoutDefaultPort(host, scheme) }
+  // Browsers send an international name in its ASCII form.
+  const ascii = host.replace(
+    /^[^:]*/,
+    (name) => (/[^ -~]/.test(name) && parseHostPattern(name)) || name,
+  )
+  return { scheme, host: withoutDefaultPort(ascii, scheme) }
 }
 
 function formatOrigin({ scheme, host }: Origin): string {

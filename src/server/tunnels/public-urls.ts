@@ -1,5 +1,6 @@
 import { PUBLIC_URL_FIELD } from '../../announcement/header-fields.ts'
 import { isHostLabel } from '../../std/host-label.ts'
+import { domainsOf } from '../../auth/settings.ts'
 
 export interface PublicUrlOptions {
   /** `proxy.public_url`: `https://*.piko.example.com`; '' without one. */
@@ -42,10 +43,10 @@ export class PublicUrls {
   }): string | undefined {
     if (this.publicUrl === '') return undefined
     const url = new URL(this.publicUrl)
-    const domain = this.tenants.get(tenantId)?.domains[0]
+    const [domain] = domainsOf(this.tenants.get(tenantId) ?? { domains: [] })
     // Without a domain, clients name the tenant in a header, which no URL contains.
     if (tenantId !== '' && domain === undefined) return undefined
-    const pattern = domain === undefined ? url.hostname : `*.${domain.replace(/^\./, '')}`
+    const pattern = domain === undefined ? url.hostname : `*.${domain}`
     if (pattern.startsWith('*.')) {
       if (!isHostLabel(endpointId)) return undefined
       url.hostname = `${endpointId}${pattern.slice(1)}`

@@ -3,7 +3,8 @@ import { covers } from '../../../auth/host-grant.ts'
 import {
   isNamed,
   type TenantConfig,
-  tenantMistakes,
+  domainMistake,
+  domainsOf,
   tenantSection,
 } from '../../../auth/settings.ts'
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
@@ -86,6 +87,8 @@ class TenantRecords {
     if (tenants.isOfFile(id)) return ofFile(id)
     const tenant = readTenant(id, settings)
     if (typeof tenant === 'string') return new ApiError(400, tenant)
+    const mistake = domainMistake(tenant)
+    if (mistake !== undefined) return new ApiError(400, mistake)
     const conflict = this.conflictOf(tenant)
     if (conflict !== undefined) return new ApiError(409, conflict)
     const { incarnation } = records.get(TENANT, id)?.value ?? { incarnation: randomUUID() }
@@ -102,12 +105,10 @@ class TenantRecords {
 
   /** Only conflicts of this tenant count: those of others must not block it. */
   private conflictOf(tenant: TenantConfig): string | undefined {
-    const [mistake] = tenantMistakes([tenant])
-    if (mistake !== undefined) return typeof mistake === 'string' ? mistake : mistake.text
-    const taken = tenant.domains.find((domain) =>
+    const taken = domainsOf(tenant).find((domain) =>
       this.node.authentication.claimantsOf(domain).some((id) => id !== tenant.id),
     )
-    return taken && `${taken.toLowerCase()} is defined twice`
+    return taken && `${taken} is defined twice`
   }
 
   private changed(id: string, value: TenantValue | undefined): void {
