@@ -47,14 +47,14 @@ const agents: fc.Arbitrary<AgentAnnouncement> = fc.record({
 })
 
 test('serializeAgent: writes the field that parseAgent reads', () => {
-  expect(serializeAgent(AGENT)).toBe(FIELD)
+  expect(serializeAgent(AGENT)).toEqual({ 'x-piko-agent': FIELD })
   expect(parseAgent(FIELD)).toEqual(AGENT)
 })
 
 test('serializeAgent: the id and the features arrive for any name', () => {
   fc.assert(
     fc.property(agents, (agent) => {
-      const field = serializeAgent(agent)
+      const field = serializeAgent(agent)['x-piko-agent'] as string
       expect(field.length).toBeLessThanOrEqual(AGENT_FIELD_CHARACTERS_MAX)
       expect(parseAgent(field)).toMatchObject({
         listenerId: agent.listenerId,
@@ -64,11 +64,21 @@ test('serializeAgent: the id and the features arrive for any name', () => {
   )
 })
 
-test('serializeAgent: leaves labels out before the name when there is no room for both', () => {
-  const many = Array.from({ length: 16 }, (_, i) => [`label-${i}`, 'x'.repeat(64)] as const)
-  const agent = { ...AGENT, labels: new Map(many) }
-  expect(parseAgent(serializeAgent(agent))).toEqual({ ...AGENT, labels: new Map() })
-})
+test.each([
+  [16, 'x'],
+  [3, '東'],
+  [16, '東'],
+  [16, '"'],
+])(
+  'serializeAgent: %i labels of 64 × %s arrive, and the rest at a node of 0.2.0',
+  (count, sign) => {
+    const names = Array.from({ length: count }, (_, i) => `label-${i}`.padEnd(32, '.'))
+    const agent = { ...AGENT, labels: new Map(names.map((name) => [name, sign.repeat(64)])) }
+    const { 'x-piko-agent': field = '', 'x-piko-labels': labels } = serializeAgent(agent)
+    expect(parseAgent(field, labels)).toEqual(agent)
+    expect(parseAgent(field)).toEqual({ ...AGENT, labels: new Map() })
+  },
+)
 
 test('parseAgent: takes any text without throwing', () => {
   fc.assert(

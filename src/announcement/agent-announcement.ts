@@ -2,12 +2,16 @@ import { formatAffinityMode, NO_AFFINITY, parseAffinityMode } from './affinity-m
 import type { AffinityMode } from './affinity-mode.ts'
 import { FEATURE_NAME, NO_FEATURES } from './features.ts'
 import type { AgentFeature, Features } from './features.ts'
+import { AGENT_FIELD, LABELS_FIELD } from './header-fields.ts'
 import { DEFAULT_SHARE, isPriority, isWeight, type ListenerShare } from './listener-share.ts'
 import { Token, parseDictionary, serializeDictionary } from './structured-dictionary.ts'
 import type { BareItem, Member } from './structured-dictionary.ts'
 
 /** The longest `x-piko-agent`, in bytes too: the field is ASCII. */
 export const AGENT_FIELD_CHARACTERS_MAX = 1024
+
+/** Room for the most labels, whose characters may take nine each. */
+const LABELS_FIELD_CHARACTERS_MAX = 10_000
 
 export const LABELS_MAX = 16
 export const LABEL_KEY = /^[a-z][a-z0-9_.-]{0,31}$/
@@ -59,10 +63,18 @@ export const UNANNOUNCED: AgentAnnouncement = {
   ...DEFAULT_SHARE,
 }
 
-/** The field's value. If it would be too long, the labels are left out, then the name. */
-export function serializeAgent(agent: AgentAnnouncement): string {
-  const texts = [agent, { ...agent, labels: NO_LABELS }, { ...agent, labels: NO_LABELS, name: '' }]
-  return texts.map(fieldText).find(isFit) ?? ''
+/**
+ * The fields of a handshake. Labels that do not fit into the announcement get a field of their own,
+ * which nodes of 0.2.0 do not read; a name that does not fit is left out.
+ */
+export function serializeAgent(agent: AgentAnnouncement): Readonly<Record<string, string>> {
+  const whole = fieldText(agent)
+  if (isFit(whole)) return { [AGENT_FIELD]: whole }
+  const rest = { ...agent, labels: NO_LABELS }
+  const text = [rest, { ...rest, name: '' }].map(fieldText).find(isFit) ?? ''
+  if (agent.labels.size === 0) return { [AGENT_FIELD]: text }
+  const labels = serializeDictionary([['labels', { value: true, parameters: agent.labels }]])
+  return { [AGENT_FIELD]: text, [LABELS_FIELD]: labels }
 }
 
 const NO_LABELS: ReadonlyMap<string, string> = new Map()
@@ -100,12 +112,16 @@ function isFit(text: string): boolean {
 }
 
 /**
- * The content of the field, or the reason why the whole field is ignored. Members that this version
- * does not know are skipped.
+ * The content of the fields, or the reason why they are ignored as a whole. Members that this
+ * version does not know are skipped.
  */
-export function parseAgent(field: string): AgentAnnouncement | { readonly error: string } {
+export function parseAgent(
+  field: string,
+  labelsField = '',
+): AgentAnnouncement | { readonly error: string } {
+  if (labelsField.length > LABELS_FIELD_CHARACTERS_MAX) return { error: 'labels is too long' }
   if (!isFit(field)) return { error: `longer than ${AGENT_FIELD_CHARACTERS_MAX} characters` }
-  const members = parseDictionary(field)
+  const members = parseDictionary(labelsField === '' ? field : `${field}, ${labelsField}`)
   if (members === undefined) return { error: 'not a structured dictionary' }
   const agent = {
     listenerId: textOf(members.get('id'), (text) => LISTENER_ID.test(text)),

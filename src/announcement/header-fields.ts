@@ -31,6 +31,8 @@ export const HALF_CLOSE_FIELD = 'x-piko-half-close'
  * the id.
  */
 export const AGENT_FIELD = 'x-piko-agent'
+/** The member `labels` of AGENT_FIELD, where it has no room there. */
+export const LABELS_FIELD = 'x-piko-labels'
 /** `js`: the listener opens its next tunnel first. For nodes that do not read AGENT_FIELD. */
 export const CLIENT_FIELD = 'x-piko-client'
 /**

@@ -46,6 +46,12 @@ export function formatTraits({ weight, priority, affinity, labels }: ListenerTra
   return text
 }
 
+/** Whether gossip has room for these labels, beside any weight and priority. */
+export function hasRoomFor(labels: ReadonlyMap<string, string>): boolean {
+  const text = formatTraits({ weight: WEIGHT_MAX, priority: PRIORITY_MAX, affinity: '', labels })
+  return parseTraits(text).labels.size === labels.size
+}
+
 /** Unknown members come from later versions, and malformed ones count as missing. */
 export function parseTraits(text: string): ListenerTraits {
   let { weight, priority, affinity } = PLAIN_TRAITS

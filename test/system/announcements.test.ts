@@ -144,7 +144,7 @@ test('a node keeps what an agent told, and tells it what it understands', async 
         endpointId: ENDPOINT,
         connectTimeoutMs: 5_000,
         runtime: new MuxShared(),
-        announcement: `id="${ID}"`,
+        announcement: { 'x-piko-agent': `id="${ID}"` },
       },
       { accepted() {}, connected: () => resolve(tunnel), disconnected() {}, refused: reject },
     )

@@ -1,5 +1,4 @@
 import {
-  AGENT_FIELD,
   AVOID_FIELD,
   CLIENT_FIELD,
   HOLDS_FIELD,
@@ -32,7 +31,7 @@ export class DialFields {
 
   /** `heldCount`: the tunnels that it holds, if it takes one more to the node of a sibling. */
   next(heldCount: number | undefined): Record<string, string> {
-    const { announcement = '', hosts = [], wantsNodes, siblings } = this.options
+    const { announcement, hosts = [], wantsNodes, siblings } = this.options
     const avoided = this.avoided(heldCount === undefined ? (siblings?.() ?? []) : [])
     return {
       ...(wantsNodes !== undefined && { [WANTS_NODES_FIELD]: String(wantsNodes()) }),
@@ -40,7 +39,7 @@ export class DialFields {
       ...(avoided.length > 0 && { [AVOID_FIELD]: avoided.join(',') }),
       ...(this.isMoving && { [MOVES_FIELD]: '1' }),
       ...(hosts.length > 0 && { [HOSTS_FIELD]: hosts.join(', ') }),
-      ...(announcement !== '' && { [AGENT_FIELD]: announcement }),
+      ...announcement,
       // Tells nodes that do not read the announcement that this listener moves first.
       [CLIENT_FIELD]: 'js',
     }

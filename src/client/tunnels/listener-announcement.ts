@@ -36,8 +36,10 @@ export function newListenerId(): string {
   return randomBytes(16).toString('hex')
 }
 
-/** The announcement of a listener to nodes. */
-export function listenerAnnouncement(options: AnnouncementOptions = {}): string {
+/** The announcement of a listener to nodes, as fields of its handshakes. */
+export function listenerAnnouncement(
+  options: AnnouncementOptions = {},
+): Readonly<Record<string, string>> {
   const { features = [], name = hostname(), labels = new Map(), affinity = NO_AFFINITY } = options
   const { listenerId = newListenerId(), share = DEFAULT_SHARE } = options
   return serializeAgent({

@@ -35,8 +35,8 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly adviceOn?: (reason: PikoError) => Readonly<Record<string, string>>
   /** Hosts that lead to the endpoint, in the form of parseHostPattern. */
   readonly hosts?: readonly string[] | undefined
-  /** The listener's announcement to nodes, the value of AGENT_FIELD. */
-  readonly announcement?: string
+  /** The listener's announcement to nodes, as fields of the handshake. */
+  readonly announcement?: Readonly<Record<string, string>>
 }
 
 /** The events of a tunnel. */

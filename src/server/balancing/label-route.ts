@@ -37,7 +37,10 @@ export function routedLabels(
   labels: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, string> {
   const names = new Set(routes.flatMap((route) => [...route.labels.keys()]))
-  return new Map([...labels].filter(([name]) => names.has(name)))
+  const routed = [...labels].filter(([name]) => names.has(name))
+  // Gossip has little room, and the labels that a route asks for must have it.
+  const asked = routed.filter(([name, value]) => routes.some((to) => to.labels.get(name) === value))
+  return new Map([...asked, ...routed])
 }
 
 function matches({ header, value }: LabelRoute, fields: Readonly<Fields>): boolean {

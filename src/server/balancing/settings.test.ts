@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest'
-import { unreachedRules, type RouteRule } from './settings.ts'
+import { routesSetting, unreachedRules, type RouteRule } from './settings.ts'
+import { loadValue } from '../../config/read/load-config.ts'
+import { section } from '../../config/schema/section.ts'
 
 function route(endpoint: string, header: string, value = ''): RouteRule {
   return { endpoint, match: { header, value }, labels: [['version', 'canary']] }
@@ -29,4 +31,13 @@ test('unreachedRules: routes differ by their field and its value, too', () => {
   expect(warnings([], apart)).toEqual([])
   const covered = [route('*', 'X-Canary'), route('shop', 'x-canary', 'b')]
   expect(warnings([], covered)).toMatchObject([{ at: 'routes' }])
+})
+
+test('a route is refused when gossip has no room for its labels', () => {
+  const withLabel = (value: string) => () =>
+    loadValue(section({ routes: routesSetting }), {
+      routes: [{ endpoint: 'shop', match: { header: 'x-canary' }, labels: [`version=${value}`] }],
+    })
+  expect(withLabel('x'.repeat(64))).not.toThrow()
+  expect(withLabel('東'.repeat(30))).toThrow('too long to pass between nodes')
 })

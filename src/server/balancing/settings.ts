@@ -3,6 +3,7 @@ import { items, section, type ConfigOf, type Diagnostic } from '../../config/sch
 import { text } from '../../config/schema/text-fields.ts'
 import { labelList } from '../../net/label-settings.ts'
 import { endpointPattern } from './endpoint-pattern.ts'
+import { hasRoomFor } from '../../cluster/listener-traits.ts'
 
 const affinityRuleSection = section({
   endpoint: text({
@@ -35,27 +36,37 @@ export type AffinityRule = ConfigOf<typeof affinitySetting>[number]
 /** RFC 9110 §5.6.2 */
 const FIELD_NAME = /^[\w!#$%&'*+.^`|~-]+$/
 
-const routeRuleSection = section({
-  endpoint: text({
-    required: true,
-    help: 'Endpoints that the rule is for; * stands for any characters.',
-  }),
-  match: section(
-    {
-      header: text({
-        required: true,
-        help: 'The name of a field.',
-        check: (name) => (FIELD_NAME.test(name) ? undefined : 'header is not the name of a field'),
-      }),
-      value: text({ help: 'Its value; empty for any.' }),
+const routeRuleSection = section(
+  {
+    endpoint: text({
+      required: true,
+      help: 'Endpoints that the rule is for; * stands for any characters.',
+    }),
+    match: section(
+      {
+        header: text({
+          required: true,
+          help: 'The name of a field.',
+          check: (name) =>
+            FIELD_NAME.test(name) ? undefined : 'header is not the name of a field',
+        }),
+        value: text({ help: 'Its value; empty for any.' }),
+      },
+      { help: 'The requests that the rule is for.' },
+    ),
+    labels: labelList({
+      required: true,
+      help: 'Labels of the agents that get these requests, such as version=canary.',
+    }),
+  },
+  {
+    *check({ labels }) {
+      if (hasRoomFor(new Map(labels))) return
+      const text = 'labels are too long to pass between nodes; use fewer or shorter ones'
+      yield { at: 'labels', text: `${text}, about 200 ASCII characters in all` }
     },
-    { help: 'The requests that the rule is for.' },
-  ),
-  labels: labelList({
-    required: true,
-    help: 'Labels of the agents that get these requests, such as version=canary.',
-  }),
-})
+  },
+)
 
 /** `proxy.routes` */
 export const routesSetting = items(routeRuleSection, {

@@ -6,6 +6,7 @@ import {
 } from '../../announcement/agent-announcement.ts'
 import {
   AGENT_FIELD,
+  LABELS_FIELD,
   CLIENT_FIELD,
   NODE_FEATURES_FIELD,
   NOTICE_FIELD,
@@ -38,7 +39,7 @@ export class AgentAnnouncements {
   read(headers: IncomingHttpHeaders, about: Readonly<Record<string, string>>): AgentAnnouncement {
     const field = headers[AGENT_FIELD]
     if (typeof field !== 'string') return UNANNOUNCED
-    const agent = parseAgent(field)
+    const agent = parseAgent(field, String(headers[LABELS_FIELD] ?? ''))
     if (!('error' in agent)) return agent
     this.ignored.inc()
     this.logger.warn('x-piko-agent ignored', { ...about, reason: agent.error })
