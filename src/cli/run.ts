@@ -12,6 +12,7 @@ import { isWorker, runWorker } from './run-worker.ts'
 import { spellingsOf } from './spelling.ts'
 import { UsageError } from './usage.ts'
 import { COLUMNS } from '../config/describe/wrap.ts'
+import { escapeControls } from '../std/terminal-text.ts'
 
 /** Runs `piko` with its arguments; resolves with the exit code. Never throws. */
 export async function run(argv: readonly string[], context: CommandContext): Promise<number> {
@@ -19,7 +20,7 @@ export async function run(argv: readonly string[], context: CommandContext): Pro
     return isWorker() ? await runWorker() : await dispatch(argv, context)
   } catch (error) {
     if (error instanceof ConfigError) context.warn(`${problemText(error, context)}\n`)
-    else context.warn(`piko: ${describeError(error)}\n`)
+    else context.warn(`piko: ${escapeControls(describeError(error))}\n`)
     return exitCodeOf(error)
   }
 }
@@ -37,8 +38,17 @@ async function dispatch(given: readonly string[], context: CommandContext): Prom
   if (wantsAll) context.print(helpText(fullHelp(command, columnsOf(context)), context))
   else if (asksForHelp(rest))
     context.print(helpText(commandHelp(command, columnsOf(context)), context))
-  else return command.execute(rest, context)
+  else return command.execute(rest, escaping(context))
   return ExitCode.ok
+}
+
+/** Commands print what nodes, agents, tokens and files say. None of that may steer the terminal. */
+function escaping(context: CommandContext): CommandContext {
+  return {
+    ...context,
+    print: (text) => context.print(escapeControls(text)),
+    warn: (text) => context.warn(escapeControls(text)),
+  }
 }
 
 /** `piko help agent http` is `piko agent http --help`, and `piko --version` is `piko version`. */
@@ -71,7 +81,7 @@ function helpText(text: string, { colors }: CommandContext): string {
 }
 
 function problemText(error: ConfigError, { colors }: CommandContext): string {
-  const text = formatDiagnostics(error)
+  const text = escapeControls(formatDiagnostics(error))
   return colors?.warn === true ? coloredProblems(text) : text
 }
 

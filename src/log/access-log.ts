@@ -4,6 +4,7 @@ import { FieldSelection, type HeaderFilter, withoutQuery } from './field-selecti
 import { JsonBytes } from './json-bytes.ts'
 import type { Logger, LogLevel } from './logger.ts'
 import { plainText } from './text-line.ts'
+import { escapeControls } from '../std/terminal-text.ts'
 
 /** The values of a finished request that are logged. Optional ones are logged if they are known. */
 export interface AccessRecord {
@@ -127,7 +128,7 @@ export class AccessLog {
     const path = plainText(withoutQuery(target).slice(0, this.lineBytesMax))
     const client = clientAddress === undefined ? '' : ` client=${plainText(clientAddress)}`
     const tries = attempts < 2 ? '' : ` attempts=${attempts}`
-    const why = reason === undefined ? '' : ` reason=${JSON.stringify(reason)}`
+    const why = reason === undefined ? '' : ` reason=${escapeControls(JSON.stringify(reason))}`
     this.json.clear()
     this.json.text(
       `${place} method=${plainText(method)} path=${path} status=${status} ` +

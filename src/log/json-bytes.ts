@@ -1,3 +1,5 @@
+import { escapeControls } from '../std/terminal-text.ts'
+
 /** The initial capacity; lines of ordinary requests are shorter. */
 const BYTES_MIN = 4_096
 
@@ -76,7 +78,7 @@ export class JsonBytes {
   }
 
   private escaped(text: string): void {
-    const json = JSON.stringify(text)
+    const json = escapeControls(JSON.stringify(text))
     this.makeRoom(3 * json.length)
     this.length += this.buffer.write(json, this.length)
   }

@@ -7,6 +7,7 @@ import { LogLevels, rankOf } from './log-levels.ts'
 import type { LogFields, Logger, LogLevel } from './logger.ts'
 import { wantsColor } from './terminal.ts'
 import { TextLines } from './text-line.ts'
+import { escapeControls } from '../std/terminal-text.ts'
 
 /** Receives one line at a time. Bytes are valid until the call returns. */
 export interface LogDestination {
@@ -230,7 +231,8 @@ class ProgramLogger implements Logger {
     const { isText, text, clock, write } = this.parts
     if (!isText) {
       const head = `{"level":"${level}","ts":"${clock.text()}"${this.prefixText}`
-      return write(`${head}${JSON.stringify(message)}${jsonMembers(readable(fields))}}\n`)
+      const rest = `${JSON.stringify(message)}${jsonMembers(readable(fields))}`
+      return write(escapeControls(`${head}${rest}}\n`))
     }
     const shown = hasError(fields) ? readable(fields) : fields
     write(`${this.textOf(level, message)}${text.fields(shown)}\n`)

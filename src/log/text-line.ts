@@ -1,7 +1,5 @@
 import type { LogFields, LogLevel } from './logger.ts'
-
-/** Characters that a terminal would interpret and that JSON does not escape. */
-const UNSAFE_OF_JSON = /[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g
+import { escapeControls } from '../std/terminal-text.ts'
 
 /** A value that needs no quotes: printable ASCII but space, `"`, `=`, `\`, `{` and `}`. */
 const BARE = /^[!#-<>-[\]-z|~]+$/
@@ -74,24 +72,16 @@ export class TextLines {
 
 /** A text that is safe on a terminal: bare if possible, else in quotes as in JSON. */
 export function plainText(text: string): string {
-  return BARE.test(text) ? text : quoted(JSON.stringify(text))
+  return BARE.test(text) ? text : escapeControls(JSON.stringify(text))
 }
 
 function shown(value: unknown): string {
   if (typeof value === 'string') return plainText(value)
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   try {
-    return quoted(JSON.stringify(value) ?? String(value))
+    return escapeControls(JSON.stringify(value) ?? String(value))
   } catch {
     // The value refers to itself.
     return '[circular]'
   }
-}
-
-/** Escapes the C1 control characters, which JSON does not. */
-function quoted(json: string): string {
-  return json.replaceAll(
-    UNSAFE_OF_JSON,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
 }

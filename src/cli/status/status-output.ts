@@ -4,6 +4,7 @@ import type { OutputFormat } from './settings.ts'
 import { unreachable } from '../../std/assert.ts'
 import { textTable } from './text-table.ts'
 import type { TableRow } from './text-table.ts'
+import { escapeControls } from '../../std/terminal-text.ts'
 
 /** A status page for output in any format. */
 export interface StatusDocument {
@@ -47,7 +48,12 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
   switch (format) {
     case 'yaml': {
       const end = document.endsWithEmptyLine === true ? '\n' : ''
-      return stringify(document.value, { ...YAML_OPTIONS, customTags: [TIMESTAMP_TAG] }) + end
+      const options = { ...YAML_OPTIONS, customTags: [TIMESTAMP_TAG] }
+      const text = stringify(document.value, options)
+      if (escapeControls(text) === text) return text + end
+      // Only in double quotes does an escape stand for its character.
+      const quoted = stringify(document.value, { ...options, defaultStringType: 'QUOTE_DOUBLE' })
+      return quoted + end
     }
     case 'json':
       return `${JSON.stringify(document.value, plainObject, 2)}\n`
