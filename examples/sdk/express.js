@@ -5,7 +5,8 @@ import { listen } from 'piko'
 
 const app = express()
 app.get('/hello/:name', (request, response) => {
-  response.send(`hello ${request.params.name}\n`)
+  // As text: Express would send the caller's words as HTML.
+  response.type('text').send(`hello ${request.params.name}\n`)
 })
 
 const listener = await listen('my-express-app', { logger: console })

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { HttpService } from '../support/http-service.ts'
 import { pageProgram } from '../support/page-program.ts'
 import { Recipe, urlOf } from '../support/recipe.ts'
-import { RunningProgram } from '../support/running-program.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { TestReceiver } from '../support/webhook-receiver.ts'
 
 /** The recipes of docs/manage, with their own files, commands and programs. */
@@ -71,6 +71,21 @@ test('byoc.md: the control plane invites a customer, sees it and asks its servic
   await expect.poll(async () => ask('acme')).toMatch(/"state":"online"/)
   expect(await ask('acme/reports/today')).toBe('200 at /reports/today')
   expect(await ask('other/reports/today')).toMatch(/^502 /)
+
+  // Neither a path nor a redirect leads the control plane's token to another host.
+  let strayCount = 0
+  const stranger = await HttpService.start((_, response) => void response.end(`${++strayCount}`))
+  const redirecting = await HttpService.start((_, response) => {
+    response.writeHead(302, { location: `http://127.0.0.1:${stranger.port}/` }).end()
+  })
+  onTestFinished(async () => void (await Promise.all([stranger.close(), redirecting.close()])))
+  const path = `//127.0.0.1:${stranger.port}/x`
+  expect(await ask(`acme${path}`)).toBe(`200 at ${path}`)
+  const [, invited = ''] = (await ask('globex', 'POST')).split(' ')
+  const connect = [`--connect.url=${urlOf(node, 'upstream')}`, `--connect.token=${invited}`]
+  void new RunningProgram([BUNDLE, 'agent', 'http', 'globex', `${redirecting.port}`, ...connect])
+  await expect.poll(async () => ask('globex/')).toBe('302 ')
+  expect(strayCount).toBe(0)
 
   // The token of a customer is for its own endpoint only.
   recipe.replace('http acme ', 'http other ')
