@@ -197,7 +197,7 @@ const revoke = adminCommand({
     sub: text({ help: 'Subject of the tokens, their claim sub.' }),
     tenant: text({ help: 'Revoke only tokens of this tenant.' }),
     expiresAt: text({
-      help: 'Time when the last of the tokens expires: the revocation is forgotten then.',
+      help: 'When the last of the tokens expires (RFC 3339): the revocation is forgotten then.',
     }),
   }),
   call({ own: { jti, sub, tenant: tenantId, expiresAt } }) {

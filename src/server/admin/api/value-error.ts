@@ -1,3 +1,4 @@
+import { parseTime, TIME_FORM } from '../../../std/time-text.ts'
 import type { JsonSchema } from './schema.ts'
 
 /**
@@ -26,6 +27,9 @@ function textError(schema: JsonSchema, value: string, at: string): string | unde
   const { enum: words, pattern, maxLength = Number.POSITIVE_INFINITY } = schema
   if (words !== undefined && !words.includes(value)) return `${at} must be ${choiceOf(words)}`
   if (value.length > maxLength) return `${at} is longer than ${maxLength} characters`
+  if (schema.format === 'date-time' && parseTime(value) === undefined) {
+    return `${at} must be ${TIME_FORM}`
+  }
   if (pattern !== undefined && !new RegExp(pattern, 'u').test(value)) {
     return `${at} must match ${pattern}`
   }

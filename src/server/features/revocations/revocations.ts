@@ -13,6 +13,7 @@ import {
 } from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
+import { parseTime } from '../../../std/time-text.ts'
 
 /** Tokens that were issued until `sinceMs` are refused; the key is that of `revocationKey`. */
 const REVOCATION = defineRecordKind({
@@ -94,7 +95,7 @@ const revokeTokens = operation({
     if ((jti === undefined) === (sub === undefined) || value === '') {
       return new ApiError(400, 'the body needs either jti or sub')
     }
-    const expiresAtMs = end === undefined ? undefined : Date.parse(end)
+    const expiresAtMs = end === undefined ? undefined : parseTime(end)
     if (expiresAtMs !== undefined && !(expiresAtMs > Date.now())) {
       return new ApiError(400, 'expires_at must be a time to come: such tokens have expired')
     }

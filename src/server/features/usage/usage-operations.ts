@@ -1,5 +1,5 @@
 import { missingNode } from '../../admin/api/members.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { operation } from '../../admin/api/operation.ts'
 import {
   integer,
   list,
@@ -9,6 +9,7 @@ import {
   time,
   type ValueOf,
 } from '../../admin/api/schema.ts'
+import { parseTime } from '../../../std/time-text.ts'
 
 const counts = {
   requests: integer('Requests and connections that ended.'),
@@ -80,10 +81,7 @@ const getUsage = operation({
   },
   response: usage,
   respond: async (source: UsageSource, { query: { from, to, ...search } }) => {
-    const [fromMs, toMs] = [from, to].map((at) => (at === undefined ? at : Date.parse(at)))
-    if (Number.isNaN(fromMs) || Number.isNaN(toMs)) {
-      return new ApiError(400, '`from` and `to` are times such as 2026-07-01T12:00:00Z')
-    }
+    const [fromMs, toMs] = [from, to].map((at) => (at === undefined ? at : parseTime(at)))
     return source.read({ ...search, fromMs, toMs })
   },
 })

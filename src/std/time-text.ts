@@ -1,0 +1,23 @@
+const DATE = String.raw`(\d{4}-\d\d-\d\d)`
+const CLOCK = String.raw`([01]\d|2[0-3]):([0-5]\d)(?::([0-5]\d|60)(\.\d+)?)?`
+const ZONE = String.raw`(?:Z|([+-])([01]\d|2[0-3]):?([0-5]\d))`
+const TIME = new RegExp(`^${DATE}(?:[T ]${CLOCK}${ZONE})?$`, 'i')
+
+/** What `parseTime` takes, for errors. */
+export const TIME_FORM = 'a time with its zone (RFC 3339), as in 2027-01-31T12:00:00Z'
+
+/**
+ * A time of RFC 3339 §5.6 in milliseconds since 1970; a date alone begins in UTC. The seconds and
+ * the colon of the zone may be missing. Undefined for all that `Date.parse` would guess at:
+ * `01.12.2028`, a time without a zone, 30 February.
+ */
+export function parseTime(text: string): number | undefined {
+  const [, date, ...parts] = TIME.exec(text) ?? []
+  const dayMs = Date.parse(`${date}T00:00:00Z`)
+  if (Number.isNaN(dayMs) || !new Date(dayMs).toISOString().startsWith(`${date}T`)) return undefined
+  const [hours = 0, minutes = 0, seconds = 0, fraction = 0, sign, zoneHours = 0, zoneMinutes = 0] =
+    parts
+  const zone = (sign === '-' ? -1 : 1) * (60 * Number(zoneHours) + Number(zoneMinutes))
+  const wholeSeconds = 60 * (60 * Number(hours) + Number(minutes) - zone) + Number(seconds)
+  return dayMs + 1_000 * wholeSeconds + Math.round(1_000 * Number(fraction))
+}
