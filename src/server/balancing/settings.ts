@@ -62,8 +62,8 @@ const routeRuleSection = section(
   {
     *check({ labels }) {
       if (hasRoomFor(new Map(labels))) return
-      const text = 'labels are too long to pass between nodes; use fewer or shorter ones'
-      yield { at: 'labels', text: `${text}, about 200 ASCII characters in all` }
+      const cause = 'labels are too long to pass between nodes; use fewer or shorter ones'
+      yield { at: 'labels', text: `${cause}, about 200 ASCII characters in all` }
     },
   },
 )

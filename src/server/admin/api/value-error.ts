@@ -1,4 +1,4 @@
-import { parseTime, TIME_FORM } from '../../../std/time-text.ts'
+import { parseTime, TIME_FORM } from './parse-time.ts'
 import type { JsonSchema } from './schema.ts'
 
 /**

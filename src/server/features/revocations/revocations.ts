@@ -13,7 +13,7 @@ import {
 } from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
-import { parseTime } from '../../../std/time-text.ts'
+import { parseTime } from '../../admin/api/parse-time.ts'
 
 /** Tokens that were issued until `sinceMs` are refused; the key is that of `revocationKey`. */
 const REVOCATION = defineRecordKind({

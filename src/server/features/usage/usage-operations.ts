@@ -9,7 +9,7 @@ import {
   time,
   type ValueOf,
 } from '../../admin/api/schema.ts'
-import { parseTime } from '../../../std/time-text.ts'
+import { parseTime } from '../../admin/api/parse-time.ts'
 
 const counts = {
   requests: integer('Requests and connections that ended.'),

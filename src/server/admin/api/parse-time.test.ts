@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { parseTime } from './time-text.ts'
+import { parseTime } from './parse-time.ts'
 
 test.each([
   // The examples of RFC 3339 §5.8.
