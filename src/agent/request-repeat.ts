@@ -36,6 +36,7 @@ export async function repeatRequest(past: PastRequest): Promise<Omit<PastRequest
       socketPath: service.path,
       tls: service.tls ? serviceTls() : undefined,
       proxyUrl: 'none',
+      isOfClient: true,
       method,
       path: `${service.basePath}${target}`,
       headers: headersOf(rewrite?.request(method, passed) ?? passed),

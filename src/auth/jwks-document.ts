@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises'
+import { createReadStream } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { fileURLToPath } from 'node:url'
 import { readText, sendRequest } from '../net/outbound/http-request.ts'
@@ -7,19 +7,23 @@ import { keyOfJwk, type VerificationKey } from './verification-key.ts'
 
 /** Real key sets are a few kilobytes. */
 const DOCUMENT_BYTES_MAX = 256 * 1024
+const FILE_BYTES_MAX = 4 * 1024 * 1024
 const KEYS_MAX = 100
+
+/** The first is the type of RFC 7517 §8.5. Servers of plain files have others. */
+const ACCEPT = 'application/jwk-set+json, application/json, */*;q=0.1'
 
 /**
  * Reads the text of a key set from an http, https or file URL. Rejects with an Error whose message
  * is fit for a log and contains nothing of the response.
  */
 export async function readJwks(url: URL, timeoutMs: number): Promise<string> {
-  if (url.protocol === 'file:') return readFile(fileURLToPath(url), 'utf8')
+  if (url.protocol === 'file:')
+    return readText(createReadStream(fileURLToPath(url)), FILE_BYTES_MAX)
   const signal = AbortSignal.timeout(timeoutMs)
   let response: IncomingMessage | undefined
   try {
-    const headers = { accept: 'application/json' }
-    response = await sendRequest({ url, proxyUrl: 'none', headers, signal })
+    response = await sendRequest({ url, headers: { accept: ACCEPT }, signal })
     if (response.statusCode !== 200) {
       response.destroy()
       throw new Error(`the server responds with status ${response.statusCode}`)

@@ -11,12 +11,15 @@ import type { TokenSource } from '../connect/connect-options.ts'
 import { abortedBy } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
+/** Above the status pages of the largest clusters, and below the longest string of V8. */
+const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
+
 /** How to reach an admin port. */
 export interface AdminTarget extends RouteTarget {
   /** http or https; paths are below its path. */
   readonly url: URL
   readonly token?: TokenSource | undefined
-  /** How long a response may take to begin. */
+  /** How long a response may take to begin, and a document may stall. */
   readonly timeoutMs: number
   /** Ends all requests of `read` and `open`. */
   readonly signal?: AbortSignal | undefined
@@ -58,14 +61,17 @@ export class AdminPort {
   /** The response, whatever its status. Rejects when it is not complete before `signal` aborts. */
   async exchange(request: AdminRequest, signal: AbortSignal): Promise<AdminResponse> {
     const response = await this.send(request, signal)
-    return { status: response.statusCode as number, text: await readText(response) }
+    const text = await readText(response, RESPONSE_BYTES_MAX)
+    const status = response.statusCode as number
+    return { status, text }
   }
 
   /** The JSON document that a node responds with. */
   async read(request: AdminRequest): Promise<unknown> {
     const response = await this.open(request)
+    response.setTimeout(this.target.timeoutMs, () => response.destroy())
     try {
-      return JSON.parse(await readText(response)) as unknown
+      return JSON.parse(await readText(response, RESPONSE_BYTES_MAX)) as unknown
     } catch (cause) {
       throw this.signal?.aborted === true
         ? abortedBy(this.signal)

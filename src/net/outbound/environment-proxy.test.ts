@@ -26,6 +26,7 @@ test.each<[string, Record<string, string>, string | undefined]>([
   ['http://piko.example', { ALL_PROXY: PROXY, no_proxy: 'piko.example' }, undefined],
   ['http://piko.example', { HTTP_PROXY: PROXY, REQUEST_METHOD: 'GET' }, undefined],
   ['http://piko.example', { http_proxy: PROXY, REQUEST_METHOD: 'GET' }, `${PROXY} of http_proxy`],
+  ['http://piko.example', { ALL_PROXY: PROXY, NO_PROXY: '', no_proxy: '.example' }, undefined],
   ['http://localhost:8001', { ALL_PROXY: PROXY }, undefined],
   ['http://127.0.0.9', { ALL_PROXY: PROXY }, undefined],
   ['http://[::1]:8001', { ALL_PROXY: PROXY }, undefined],

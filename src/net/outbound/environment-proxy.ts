@@ -40,7 +40,7 @@ export function environmentProxy(
 
 /** The environment's list of hosts that are reached without a proxy. */
 export function noProxyOf(env: Environment): string | undefined {
-  return env['NO_PROXY'] ?? env['no_proxy']
+  return env['NO_PROXY'] || env['no_proxy']
 }
 
 /** Accepts an address without a scheme: `proxy:3128`. */

@@ -3,6 +3,7 @@ import { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { urlToHttpOptions } from 'node:url'
 import { toError } from '../../std/errors.ts'
+import { VERSION } from '../../std/version.ts'
 import { ClientTls } from '../tls/client-tls.ts'
 import type { SocketDialer } from '../socket/socket-dialer.ts'
 
@@ -26,7 +27,10 @@ export type CreateConnection = Required<Pick<RequestOptions, 'createConnection'>
 export function beginRequest(url: URL, options: RequestOptions & CreateConnection): ClientRequest {
   // Without an agent node:http knows no default port, and would write `Host: name:80` for https.
   const defaultPort = isSecure(url.protocol) ? 443 : 80
-  return request({ ...urlToHttpOptions(url), protocol: 'http:', defaultPort, ...options })
+  const begun = request({ ...urlToHttpOptions(url), protocol: 'http:', defaultPort, ...options })
+  // Firewalls of web applications refuse requests without it (RFC 9110 §10.1.5).
+  if (!begun.hasHeader('user-agent')) begun.setHeader('User-Agent', `piko/${VERSION}`)
+  return begun
 }
 
 /** A direct connection to the target. */

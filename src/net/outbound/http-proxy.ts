@@ -1,4 +1,5 @@
 import { Socket } from 'node:net'
+import { unescape } from 'node:querystring'
 import { assert } from '../../std/assert.ts'
 import type { ProxyChoice } from './environment-proxy.ts'
 import { beginRequest, directConnection, portOf } from './http-connection.ts'
@@ -60,9 +61,9 @@ function authorityOf(url: URL): string {
   return `${url.hostname}:${portOf(url)}`
 }
 
-/** RFC 7617 §2. User and password are percent-encoded in a URL. */
+/** RFC 7617 §2. User and password are percent-encoded in a URL; a lone `%` stays. */
 function credentials({ username, password }: URL): Record<string, string> {
   if (username === '' && password === '') return {}
-  const pair = `${decodeURIComponent(username)}:${decodeURIComponent(password)}`
+  const pair = `${unescape(username)}:${unescape(password)}`
   return { 'Proxy-Authorization': `Basic ${Buffer.from(pair).toString('base64')}` }
 }

@@ -32,23 +32,23 @@ test('sendRequest: a DELETE has the length of its body, and a path is sent as it
   const send = await serve(({ url, headers }, response) => {
     response.end(`${url} ${headers['content-length']}`)
   })
-  expect(await readText(await send({ method: 'DELETE', body: 'é' }))).toBe('/a?b 2')
-  expect(await readText(await send({ path: '/x/../y' }))).toBe('/x/../y undefined')
+  expect(await readText(await send({ method: 'DELETE', body: 'é' }), 100)).toBe('/a?b 2')
+  expect(await readText(await send({ path: '/x/../y' }), 100)).toBe('/x/../y undefined')
 })
 
 test('sendRequest: requests share a connection only if it is kept', async () => {
   const send = await serve(({ socket }, response) => response.end(String(socket.remotePort)))
   const connections = keptConnections()
-  const kept = await readText(await send({ connections }))
-  expect(await readText(await send({ connections }))).toBe(kept)
-  expect(await readText(await send())).not.toBe(kept)
+  const kept = await readText(await send({ connections }), 100)
+  expect(await readText(await send({ connections }), 100)).toBe(kept)
+  expect(await readText(await send(), 100)).not.toBe(kept)
   connections.destroy()
 })
 
 test('sendRequest: the signal ends a response that has begun', async () => {
   const send = await serve((_request, response) => response.write('a'))
   const ended = new AbortController()
-  const text = readText(await send({ signal: ended.signal }))
+  const text = readText(await send({ signal: ended.signal }), 100)
   ended.abort()
   await expect(text).rejects.toThrow('aborted')
 })
@@ -57,4 +57,19 @@ test('readText: reads up to its limit, and no more', async () => {
   const send = await serve((_request, response) => response.end('four'))
   expect(await readText(await send(), 4)).toBe('four')
   await expect(readText(await send(), 3)).rejects.toThrow('the response is too large')
+})
+
+test.each([
+  [{}, /^piko\/\d+\.\d+/],
+  [{ headers: { 'User-Agent': 'own' } }, /^own$/],
+  [{ isOfClient: true }, /^none$/],
+  [{ isOfClient: true, headers: { 'user-agent': 'curl' } }, /^curl$/],
+])('sendRequest: the User-Agent of %j is %s', async (request, expected) => {
+  const send = await serve(({ headers }, response) => response.end(headers['user-agent'] ?? 'none'))
+  expect(await readText(await send(request), 100)).toMatch(expected)
+})
+
+test('readText: a byte order mark is no part of the text', async () => {
+  const send = await serve((_request, response) => response.end('\uFEFF{}'))
+  expect(await readText(await send(), 100)).toBe('{}')
 })

@@ -14,6 +14,8 @@ export interface OutboundRequest extends RouteTarget {
   readonly signal: AbortSignal
   /** From `keptConnections`. By default, the request has a connection of its own. */
   readonly connections?: Agent
+  /** The request is that of another client, so it does not get Piko's `User-Agent`. */
+  readonly isOfClient?: boolean
 }
 
 /**
@@ -29,26 +31,30 @@ export async function sendRequest(request: OutboundRequest): Promise<IncomingMes
   const { connection } = routeTo(request, signal)
   const options = { ...connection, ...(path !== undefined && { path }), method, headers, signal }
   return new Promise((resolve, reject) => {
-    beginRequest(url, { ...options, agent })
-      .once('response', resolve)
-      .on('error', reject)
-      .end(body)
+    const begun = beginRequest(url, { ...options, agent })
+    if (request.isOfClient === true && !('user-agent' in headers)) begun.removeHeader('user-agent')
+    begun.once('response', resolve).on('error', reject).end(body)
   })
 }
 
-/** The body of a response as text. Rejects when it breaks off, or exceeds `bytesMax`. */
-export async function readText(
-  response: IncomingMessage,
-  bytesMax = Number.POSITIVE_INFINITY,
-): Promise<string> {
+/** A body as UTF-8 without a byte order mark (RFC 8259 §8.1). Rejects like `readBytes`. */
+export async function readText(body: AsyncIterable<Uint8Array>, bytesMax: number): Promise<string> {
+  return new TextDecoder().decode(await readBytes(body, bytesMax))
+}
+
+/** The body of a response. Rejects when it breaks off, or exceeds `bytesMax`. */
+export async function readBytes(
+  body: AsyncIterable<Uint8Array>,
+  bytesMax: number,
+): Promise<Buffer> {
   const pieces: Uint8Array[] = []
   let byteLength = 0
-  for await (const piece of response as AsyncIterable<Uint8Array>) {
+  for await (const piece of body) {
     byteLength += piece.length
     if (byteLength > bytesMax) throw new Error('the response is too large')
     pieces.push(piece)
   }
-  return Buffer.concat(pieces).toString('utf8')
+  return Buffer.concat(pieces)
 }
 
 /** Keeps one idle connection for the next request to the same target, until `destroy`. */
@@ -58,4 +64,11 @@ export function keptConnections(): Agent {
   agent.createConnection = (options, created = () => {}) =>
     (options as CreateConnection).createConnection?.(options, created)
   return agent
+}
+
+/** The delay that a Retry-After field asks for: seconds or a date (RFC 9110 §10.2.3); else 0. */
+export function retryAfterMs(value: string | undefined, dateMs: number): number {
+  const text = value ?? ''
+  const askedMs = /^\d+$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - dateMs
+  return askedMs > 0 ? askedMs : 0
 }

@@ -1,7 +1,6 @@
 import type { IncomingMessage } from 'node:http'
-import { keptConnections, sendRequest } from '../../../net/outbound/http-request.ts'
+import { keptConnections, retryAfterMs, sendRequest } from '../../../net/outbound/http-request.ts'
 import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
-import { VERSION } from '../../../std/version.ts'
 import type { Outcome } from './webhook-queue.ts'
 
 /** How long a receiver may take to respond. Standard Webhooks recommends 15 to 30 s. */
@@ -31,11 +30,7 @@ export class WebhookReceiver {
   async post(body: string, fields: Readonly<Record<string, string>>): Promise<WebhookResponse> {
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     const { url, dialer, connections } = this
-    const headers = {
-      'content-type': 'application/json',
-      'user-agent': `piko/${VERSION}`,
-      ...fields,
-    }
+    const headers = { 'content-type': 'application/json', ...fields }
     const request = { url, dialer, connections, method: 'POST', headers, body, signal }
     const response = await sendRequest(request).catch((cause: unknown) => {
       throw signal.aborted ? new Error('no response in time', { cause }) : cause
@@ -50,15 +45,12 @@ export class WebhookReceiver {
 }
 
 /** The meaning of a response (Standard Webhooks). `dateMs`: now, in milliseconds since 1970. */
-export function outcomeOf({ status, retryAfter = '' }: WebhookResponse, dateMs: number): Outcome {
+export function outcomeOf({ status, retryAfter }: WebhookResponse, dateMs: number): Outcome {
   if (status >= 200 && status < 300) return { kind: 'accepted' }
   if (status === 410) return { kind: 'gone' }
-  // Seconds or a date (RFC 9110, 10.2.3).
-  const isSeconds = /^\d+$/.test(retryAfter)
-  const askedMs = isSeconds ? Number(retryAfter) * 1_000 : Date.parse(retryAfter) - dateMs
   // 408 and 429 are about the receiver, not about the event.
   const isRefused = status >= 400 && status < 500 && status !== 408 && status !== 429
-  return { kind: isRefused ? 'refused' : 'failed', retryAfterMs: askedMs > 0 ? askedMs : 0 }
+  return { kind: isRefused ? 'refused' : 'failed', retryAfterMs: retryAfterMs(retryAfter, dateMs) }
 }
 
 function discard(response: IncomingMessage): void {
