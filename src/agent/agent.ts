@@ -283,6 +283,7 @@ export class Agent implements Reloadable<AgentConfig> {
       dials: this.dials,
       logger: this.logger.child('listener'),
       token: () => this.config.connect.token.reveal(),
+      hasTokenFile: this.config.connect.tokenFile !== '',
       adviceOn: (reason: PikoError) =>
         adviceField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
       windowBytesMax: this.config.stream.maxWindowSize,

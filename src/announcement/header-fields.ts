@@ -21,6 +21,14 @@ export const TENANT_FIELD = 'x-piko-tenant-id'
  */
 export const HALF_CLOSE_FIELD = 'x-piko-half-close'
 
+// Node → client, in a response of the proxy port.
+
+/**
+ * `proxy`, in refusals of a TCP connection, and of the token of a request for a route of another
+ * port. Piko's programs learn from it who has refused them.
+ */
+export const PORT_FIELD = 'x-piko-port'
+
 // Listener → node, in the handshake of a tunnel. The Go Piko sends none of them.
 
 /**
@@ -51,6 +59,11 @@ export const WANTS_NODES_FIELD = 'x-piko-wants-nodes'
 export const HOLDS_FIELD = 'x-piko-holds'
 /** `1`: the tunnel replaces one that its node asked the listener to leave, so it is no event. */
 export const MOVES_FIELD = 'x-piko-moves'
+/**
+ * `1`: `piko doctor` tests the link. The node responds to pings for a moment and registers no
+ * upstream. Older nodes take it for a listener.
+ */
+export const PROBE_FIELD = 'x-piko-probe'
 
 // Node → listener, in the response to that handshake.
 

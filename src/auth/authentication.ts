@@ -80,6 +80,7 @@ export class Authentication {
       hasTenants,
       tenantDomains: domains,
       refusals,
+      logger,
       revoked,
     })
     this.upstream = new PortGate({
@@ -90,11 +91,12 @@ export class Authentication {
       learnsTenants: options.learnsTenants ?? false,
       requiresTenant: tenants.length > 0,
       refusals,
+      logger,
       revoked,
       outliving,
     })
     const verifier = this.verifierIfEnabled(options.admin)
-    const gate = new PortGate({ port: 'admin', verifier, refusals, revoked })
+    const gate = new PortGate({ port: 'admin', verifier, refusals, logger, revoked })
     this.admin = new AdminGate(gate, () => this.sharing)
   }
 
@@ -119,6 +121,11 @@ export class Authentication {
   /** The tenants that list the domain. */
   claimantsOf(domain: string): readonly string[] {
     return this.tenants.claimantsOf(domain)
+  }
+
+  /** The longest time for which a port or a tenant accepts a token after its `exp`. */
+  get leewayMs(): number {
+    return this.settings().reduce((longest, [, auth]) => Math.max(longest, auth.leewayMs), 0)
   }
 
   /** The state of each key set. */
@@ -206,13 +213,14 @@ export class Authentication {
   }
 
   private verifierOf(auth: AuthConfig): JwtVerifier {
-    const { audience, issuer, requireEndpoints } = auth
+    const { audience, issuer, leewayMs, requireEndpoints } = auth
     const keys = this.keys.add(auth)
     this.sources.set(auth, keys)
     const verifier = new JwtVerifier({
       keys,
       audience,
       issuer,
+      leewayMs,
       requireEndpoints,
       logger: this.options.logger,
       verified: (how) => this.tokens.with(how).inc(),

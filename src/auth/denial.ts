@@ -1,4 +1,5 @@
 import type { ErrorResponse } from '../net/http/error-response.ts'
+import type { Grant, Scope } from './grant.ts'
 
 /** Why a request or listener is refused; the label of `piko_auth_refusals_total`. */
 export type RefusalReason =
@@ -7,6 +8,7 @@ export type RefusalReason =
   | 'unsupported-auth-type'
   | 'invalid-token'
   | 'expired-token'
+  | 'early-token'
   | 'revoked-token'
   | 'unknown-tenant'
   | 'no-tenants-yet'
@@ -14,15 +16,21 @@ export type RefusalReason =
   | 'admin-read-required'
   | 'admin-write-required'
   | 'unavailable'
+  | 'unknown-key'
   | 'busy'
+
+/** Marks the refusal of an invalid token, also in copies with further fields. */
+const BAD_TOKEN = 'isBadToken'
 
 /** The response to each; status and text are a contract (compatibility, §1.3). */
 export const DENIALS = {
   'missing-authorization': unauthorized('missing authorization'),
   'invalid-authorization': unauthorized('invalid authorization'),
   'unsupported-auth-type': unauthorized('unsupported auth type'),
-  'invalid-token': unauthorized('invalid token'),
+  'invalid-token': { ...unauthorized('invalid token'), [BAD_TOKEN]: true },
   'expired-token': unauthorized('expired token'),
+  // Its `nbf` is a moment ahead. Listeners retry after a 401 that has Retry-After.
+  'early-token': { ...unauthorized('invalid token'), fields: { 'Retry-After': '1' } },
   'revoked-token': unauthorized('revoked token'),
   'unknown-tenant': unauthorized('unknown tenant'),
   'endpoint-not-permitted': unauthorized('endpoint not permitted'),
@@ -31,9 +39,10 @@ export const DENIALS = {
   'admin-write-required': forbidden('admin scope required: piko.admin must be write'),
   // The token may be valid: listeners retry after a 503 and give up after a 401.
   unavailable: unavailable('verification keys unavailable', 5),
+  'unknown-key': unavailable('unknown key', 1),
   'no-tenants-yet': unavailable('unknown tenant: this node has no tenants yet', 1),
   busy: unavailable('too many tokens to verify', 1),
-} as const satisfies Record<RefusalReason, ErrorResponse>
+} as const satisfies Record<RefusalReason, ErrorResponse & { [BAD_TOKEN]?: true }>
 
 function unauthorized(error: string) {
   return { status: 401, error, kind: 'request' } as const
@@ -51,9 +60,36 @@ function forbidden(error: string) {
 /** The outcome of a refusal. */
 export interface Denied {
   readonly refused: RefusalReason
+  /** For the node's log, never for the client. */
+  readonly failed?: FailedClaim
+}
+
+/** The claim, or the member of the header, for which a token is refused. */
+export interface FailedClaim {
+  readonly claim: string
+  /** The token's value; undefined if it has none. */
+  readonly found: unknown
+  /** The node's value. */
+  readonly expected: unknown
+  readonly subject?: unknown
+}
+
+/** The refusal of a token whose claim names another tenant than `expected`. */
+export function foreignTenant({ tenantId: found, subject }: Grant, expected: string): Denied {
+  return {
+    refused: 'unknown-tenant',
+    failed: { claim: 'piko.tenant_id', found, expected, subject },
+  }
+}
+
+/** The refusal of a token whose grant does not cover the endpoint. */
+export function notPermitted(grant: Grant, scope: Scope, expected: string): Denied {
+  const claim = `piko.${scope} or piko.endpoints`
+  const failed = { claim, found: grant[scope], expected, subject: grant.subject }
+  return { refused: 'endpoint-not-permitted', failed }
 }
 
 /** Whether a response refuses an invalid token; a client that is not abusive sends few of them. */
 export function refusesBadToken(response: object | undefined): boolean {
-  return response === DENIALS['invalid-token']
+  return response !== undefined && BAD_TOKEN in response
 }

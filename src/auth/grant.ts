@@ -23,7 +23,7 @@ export interface Grant {
   readonly issuedAtMs?: number
   /** The only tenant that the token is valid for; undefined for any. */
   readonly tenantId: string | undefined
-  /** In milliseconds since 1970; infinite for a token without `exp`. */
+  /** `exp` and the leeway, in milliseconds since 1970; infinite for a token without `exp`. */
   readonly expiresAtMs: number
   /** The fingerprint of the key that verified the token. */
   readonly keyFingerprint: string
@@ -33,6 +33,7 @@ export interface Grant {
 export interface GrantContext {
   readonly requireEndpoints: boolean
   readonly keyFingerprint: string
+  readonly leewayMs?: number
 }
 
 /**
@@ -52,7 +53,7 @@ export interface GrantContext {
  */
 export function readGrant(
   claims: Readonly<Record<string, unknown>>,
-  { requireEndpoints, keyFingerprint }: GrantContext,
+  { requireEndpoints, keyFingerprint, leewayMs = 0 }: GrantContext,
 ): Grant | undefined {
   const { piko = {}, exp, iat, sub, jti } = claims
   if (!isObject(piko)) return undefined
@@ -74,7 +75,7 @@ export function readGrant(
     issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
     keyFingerprint,
     tenantId: tenantId === '' ? undefined : tenantId,
-    expiresAtMs: typeof exp === 'number' ? exp * 1_000 : Number.POSITIVE_INFINITY,
+    expiresAtMs: typeof exp === 'number' ? exp * 1_000 + leewayMs : Number.POSITIVE_INFINITY,
   }
 }
 

@@ -1,5 +1,6 @@
 import type { RequestListener } from 'node:http'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { startConnectProxy } from '../../test/support/connect-proxy.ts'
 import { KeyServer } from '../../test/support/key-server.ts'
 import {
   makeSigningKey,
@@ -72,9 +73,11 @@ test('unknown key ids cause loads at the allowed rate only', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { outcome } = await verifierAt(server, { lookAgainMs: 3_600_000 })
-  const wrong = ['b', 'c', 'd', 'e'].map(async (kid) => outcome(second, kid, kid))
-  expect(new Set(await Promise.all(wrong))).toEqual(new Set(['invalid-token']))
-  expect(await outcome(second, 'f')).toBe('invalid-token')
+  expect(await outcome(second, 'b')).toBe('invalid-token')
+  const wrong = ['c', 'd', 'e'].map(async (kid) => outcome(second, kid, kid))
+  expect(new Set(await Promise.all(wrong))).toEqual(new Set(['unknown-key']))
+  // Time cures no token whose key is known.
+  expect(await outcome(second, 'a')).toBe('invalid-token')
   expect(server.asked).toBe(2)
 })
 
@@ -133,7 +136,7 @@ test('an address causes a load once per interval, and others soon after it', asy
   server.serve({ a: first })
   const { keys } = await verifierAt(server, { lookAgainMs: 3_600_000 })
   expect(await keys.lookAgain('a')).toBe('looked')
-  expect([await keys.lookAgain('a'), await keys.lookAgain('b')]).toEqual(['looked', 'busy'])
+  expect([await keys.lookAgain('a'), await keys.lookAgain('b')]).toEqual(['paused', 'paused'])
   expect(server.asked).toBe(2)
 })
 
@@ -241,4 +244,30 @@ test.each(BAD_RESPONSES)('JwksKeys: %s leaves the keys unchanged', async (name, 
 test('a key set in a missing file is an error', async () => {
   const server = { url: new URL('file:///nowhere/keys.json') } as KeyServer
   await expect(verifierAt(server)).rejects.toThrow(/keys\.json is unusable/)
+})
+
+test.each<[string, (headers: Record<string, unknown>) => boolean, string]>([
+  ['wants a User-Agent', (headers) => String(headers['user-agent']).startsWith('piko/'), ''],
+  ['has only the type of RFC 7517', ({ accept }) => String(accept).includes('jwk-set+json'), ''],
+  ['has a plain file', ({ accept }) => String(accept).includes('*/*'), ''],
+  ['sends a byte order mark', () => true, '\uFEFF'],
+])('a key set loads from a server that %s', async (_what, isServed, start) => {
+  const server = await KeyServer.start()
+  const text = start + JSON.stringify({ keys: [publicJwk(first)] })
+  server.answer = ({ headers }, response) =>
+    response.writeHead(isServed(headers) ? 200 : 406).end(text)
+  expect(await (await verifierAt(server)).outcome(first)).toBe('in')
+})
+
+test('a key set loads through the proxy of the environment', async () => {
+  const server = await KeyServer.start()
+  server.serve({ a: first })
+  const proxy = await startConnectProxy()
+  onTestFinished(() => void vi.unstubAllEnvs())
+  vi.stubEnv('HTTP_PROXY', proxy.url).stubEnv('NO_PROXY', '').stubEnv('no_proxy', '')
+  const { outcome } = await verifierAt(server, {
+    url: new URL(`http://idp.test:${server.url.port}`),
+  })
+  expect(await outcome(first, 'a')).toBe('in')
+  expect(proxy.requests).toHaveLength(1)
 })

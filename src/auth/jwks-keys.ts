@@ -90,10 +90,10 @@ export class JwksKeys implements KeySource {
     if (this.loading === undefined) {
       const nowMs = performance.now()
       this.forgetLooks(nowMs - lookAgainMs)
-      if (this.lookedFor.has(address)) return this.lastIsGood ? 'looked' : 'failed'
+      if (this.lookedFor.has(address)) return this.lastIsGood ? 'paused' : 'failed'
       // Clients with unknown keys must neither keep others from a new key nor cause endless loads.
       const pauseMs = Math.min(LOOK_FOR_ALL_MS, lookAgainMs)
-      if (nowMs - this.lookedAgainMs < pauseMs) return 'busy'
+      if (nowMs - this.lookedAgainMs < pauseMs) return 'paused'
       this.lookedAgainMs = nowMs
       this.lookedFor.set(address, nowMs)
     }

@@ -58,7 +58,7 @@ test('a cached token expires at its time', async () => {
 test('a token is refused before `nbf` and accepted from then on', async () => {
   const { outcome, clock } = start()
   const token = await signToken(signer, { nbf: NOW_S + 1 })
-  expect(await outcome(token)).toBe('invalid-token')
+  expect(await outcome(token)).toBe('early-token')
   clock.nowMs += 1_000
   expect(await outcome(token)).toBe('in')
 })
@@ -211,4 +211,38 @@ test('a key that the library cannot use is skipped and logged once', async () =>
     expect(await outcome(await signToken(stranger, { sub }))).toBe('invalid-token')
   }
   expect(logger.entries.map(({ message }) => message)).toEqual(['key cannot be used'])
+})
+
+const GOOD = { aud: 'piko', iss: 'idp' }
+
+test.each([
+  [{ aud: ['a', 'b'] }, 'invalid-token', ['aud', ['a', 'b'], 'piko']],
+  [{ aud: undefined }, 'invalid-token', ['aud', undefined, 'piko']],
+  [{ iss: 'idp/' }, 'invalid-token', ['iss', 'idp/', 'idp']],
+  [{ exp: 1 }, 'expired-token', ['exp', '1970-01-01T00:00:01.000Z', /^after 2027-01-15T08:00:00/]],
+  [{ exp: 'soon' }, 'invalid-token', ['exp', 'soon', 'a number of seconds']],
+  [{ nbf: NOW_S + 300 }, 'early-token', ['nbf', /T08:05:00/, /^not after .*T08:00:00/]],
+  [{ nbf: NOW_S + 301 }, 'invalid-token', ['nbf', /T08:05:01/, /^not after .*T08:00:00/]],
+  [{ nbf: 1e300 }, 'invalid-token', ['nbf', /e\+300/, /^not after/]],
+  [{ piko: { listen: 'a' } }, 'invalid-token', ['piko', { listen: 'a' }, /lists of texts/]],
+])('the refusal of %j names the claim and both values', async (claims, refused, values) => {
+  const { verifier } = start({ audience: 'piko', issuer: 'idp' })
+  const [claim, found, expected] = values.map((value) =>
+    value instanceof RegExp ? expect.stringMatching(value) : value,
+  )
+  const verdict = await verifier.verify(await signToken(signer, { ...GOOD, ...claims }), 'a')
+  expect(verdict).toEqual({ refused, failed: { claim, found, expected } })
+})
+
+test('the leeway widens the life of a token at both ends, also in the cache', async () => {
+  const { outcome, clock } = start({ leewayMs: 30_000 })
+  const token = await signToken(signer, { nbf: NOW_S + 31, exp: NOW_S + 60 })
+  expect(await outcome(token)).toBe('early-token')
+  clock.nowMs += 1_000
+  expect(await outcome(token)).toBe('in')
+  clock.nowMs += 88_999
+  const uncached = await signToken(signer, { exp: NOW_S + 60 })
+  expect([await outcome(token), await outcome(uncached)]).toEqual(['in', 'in'])
+  clock.nowMs += 1
+  expect(await outcome(token)).toBe('expired-token')
 })

@@ -4,6 +4,7 @@ import type { Logger } from '../log/logger.ts'
 import { type Grant, readGrant } from './grant.ts'
 import { FairQueue } from './fair-queue.ts'
 import type { KeySource, LookOutcome } from './key-source.ts'
+import { claimRefusal, keyRefusal } from './claim-refusal.ts'
 import type { Denied } from './denial.ts'
 import { hashToken, TokenCache } from './token-cache.ts'
 import type { VerificationKey } from './verification-key.ts'
@@ -19,6 +20,8 @@ export interface JwtVerifierOptions {
   /** Both are checked when given. */
   readonly audience: string
   readonly issuer: string
+  /** Widens the time between `nbf` and `exp` at both ends (RFC 7519 §4.1.4). */
+  readonly leewayMs?: number
   readonly requireEndpoints: boolean
   readonly logger: Logger
   /** Called for each verified token. */
@@ -104,7 +107,7 @@ export class JwtVerifier {
     const known = this.cache.get(hash, this.options.keys.version)
     if (known !== undefined) {
       this.options.verified('cache')
-      return known.expiresAtMs > this.now() ? known : { refused: 'expired-token' }
+      return known.expiresAtMs > this.now() ? known : this.expired(known)
     }
     if (!COMPACT.test(token)) return INVALID
     const pending = this.pending.get(hash)
@@ -112,6 +115,11 @@ export class JwtVerifier {
     const verdict = this.checkOnce(token, hash, address)
     this.pending.set(hash, verdict)
     return verdict
+  }
+
+  private expired({ expiresAtMs, subject: sub }: Grant): Denied {
+    const exp = (expiresAtMs - (this.options.leewayMs ?? 0)) / 1_000
+    return claimRefusal('exp', { exp, sub }, this.options, this.now())
   }
 
   private async checkOnce(token: string, hash: string, address: string): Promise<Verdict> {
@@ -143,12 +151,12 @@ export class JwtVerifier {
     if (keys.candidates(kid, alg).length > 0) return undefined
     const looked = await this.lookAgain(address)
     if (looked === 'failed') return { refused: 'unavailable' }
-    // With newer keys the token may be valid: the client should retry.
     if (looked === 'busy') return BUSY
-    return keys.candidates(kid, alg).length > 0 ? undefined : INVALID
+    if (keys.candidates(kid, alg).length > 0) return undefined
+    return keyRefusal({ kid, alg }, keys.keys, looked === 'paused')
   }
 
-  private async lookAgain(address: string): Promise<LookOutcome> {
+  private async lookAgain(address: string): Promise<LookOutcome | 'busy'> {
     let drop: () => void = () => {}
     const dropped = new Promise<'busy'>((resolve) => {
       drop = () => resolve('busy')
@@ -183,16 +191,20 @@ export class JwtVerifier {
     verificationKey: VerificationKey,
   ): Promise<Verdict | 'other-key'> {
     const { key, algorithms, fingerprint: keyFingerprint } = verificationKey
-    const { audience, issuer, requireEndpoints } = this.options
+    const { audience, issuer, leewayMs = 0, requireEndpoints } = this.options
+    const nowMs = this.now()
     try {
       const { payload } = await jose.jwtVerify(token, key, {
         algorithms: [...algorithms],
-        currentDate: new Date(this.now()),
+        currentDate: new Date(nowMs),
+        clockTolerance: leewayMs / 1_000,
         ...(audience !== '' && { audience }),
         ...(issuer !== '' && { issuer }),
       })
-      return readGrant(payload, { requireEndpoints, keyFingerprint }) ?? INVALID
+      const grant = readGrant(payload, { requireEndpoints, keyFingerprint, leewayMs })
+      return grant ?? claimRefusal('piko', payload, this.options, nowMs)
     } catch (error) {
+      if (isClaimError(error)) return claimRefusal(error.claim, error.payload, this.options, nowMs)
       return verdictOf(error) ?? this.passOver(verificationKey, error)
     }
   }
@@ -223,11 +235,16 @@ function headerOf(jose: Jose, token: string): Header | undefined {
   }
 }
 
+/** The library checks claims only after the signature. */
+function isClaimError(error: unknown): error is Library.errors.JWTClaimValidationFailed {
+  const code = errorCode(error)
+  return code === 'ERR_JWT_CLAIM_VALIDATION_FAILED' || code === 'ERR_JWT_EXPIRED'
+}
+
 /** Undefined when the error is not the token's fault. */
 function verdictOf(error: unknown): Verdict | 'other-key' | undefined {
   const code = errorCode(error)
   if (code === 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED') return 'other-key'
-  if (code === 'ERR_JWT_EXPIRED') return { refused: 'expired-token' }
   if (code?.startsWith('ERR_J') === true) return INVALID
   return undefined
 }

@@ -19,9 +19,9 @@ export interface KeySource {
 
 /**
  * The outcome of `lookAgain`. `failed`: the keys could not be loaded, so the token may be valid.
- * `busy`: not loaded, because the set was just loaded for other clients.
+ * `paused`: not loaded, because the set was loaded a moment ago; a later look may find the key.
  */
-export type LookOutcome = 'looked' | 'failed' | 'busy'
+export type LookOutcome = 'looked' | 'failed' | 'paused'
 
 /** The keys that fit a token's header. */
 export function fittingKeys(

@@ -1,9 +1,11 @@
+import type { Logger } from '../log/logger.ts'
 import type { Counter } from '../metrics/counter.ts'
 import type { Family } from '../metrics/family.ts'
+import { RepeatFilter } from '../std/repeat-filter.ts'
 import type { Credentials, TokenField } from './credentials.ts'
 import type { Grant } from './grant.ts'
 import type { JwtVerifier, Verdict } from './jwt-verifier.ts'
-import type { Denied } from './denial.ts'
+import { type Denied, type FailedClaim, foreignTenant } from './denial.ts'
 import type { RevokedTokens } from './revoked-tokens.ts'
 
 /** The identity of an admitted request or listener. */
@@ -33,10 +35,16 @@ export interface PortGateOptions {
   /** Whether each caller belongs to a tenant. Otherwise `verifier` decides about the others. */
   readonly requiresTenant?: boolean
   readonly refusals: RefusalCounts
+  readonly logger: Logger
   readonly revoked: RevokedTokens
   /** Tenants ('' for none) whose tunnels may outlive their tokens. */
   readonly outliving?: ReadonlySet<string>
 }
+
+/** A port logs each claim once in this time, whatever clients send. */
+const SAME_CLAIM_MS = 10_000
+/** Values of tokens are logged up to this length. */
+const SHOWN_MAX = 200
 
 /**
  * Decides about connections to the upstream and the admin port. A listener that
@@ -44,6 +52,7 @@ export interface PortGateOptions {
  */
 export class PortGate {
   private readonly options: PortGateOptions
+  private readonly loggedClaims = new RepeatFilter(SAME_CLAIM_MS)
 
   constructor(options: PortGateOptions) {
     this.options = options
@@ -91,8 +100,18 @@ export class PortGate {
   /** Counts the outcome if it is a refusal, and returns it. */
   refuse<Outcome extends Identity | Denied>(outcome: Outcome): Outcome {
     const { port, refusals } = this.options
-    if ('refused' in outcome) refusals.with(port, outcome.refused).inc()
+    if (!('refused' in outcome)) return outcome
+    refusals.with(port, outcome.refused).inc()
+    if (outcome.failed !== undefined) this.log(outcome.failed)
     return outcome
+  }
+
+  private log({ claim, found, expected, subject }: FailedClaim): void {
+    const { port, logger } = this.options
+    if (!this.loggedClaims.isNew(claim, performance.now())) return
+    const values = { found: shown(found), expected: shown(expected) }
+    const caller = subject !== undefined && { subject: shown(subject) }
+    logger.warn('token refused', { port, claim, ...values, ...caller })
   }
 
   /**
@@ -106,6 +125,11 @@ export class PortGate {
   }
 }
 
+function shown(value: unknown): string {
+  if (value === undefined) return '(none)'
+  return (typeof value === 'string' ? value : JSON.stringify(value)).slice(0, SHOWN_MAX)
+}
+
 /** The identity on a port without authentication. */
 export const OPEN: Identity = { grant: undefined, tenantId: '', field: undefined }
 
@@ -116,7 +140,7 @@ function identity(
 ): Identity | Denied {
   if ('refused' in verdict) return verdict
   const isForeign = verdict.tenantId !== undefined && verdict.tenantId !== tenantId
-  return isForeign ? { refused: 'unknown-tenant' } : { grant: verdict, field, tenantId }
+  return isForeign ? foreignTenant(verdict, tenantId) : { grant: verdict, field, tenantId }
 }
 
 /** Applies `use` to a value, synchronously unless the value is a promise. */

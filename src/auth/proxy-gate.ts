@@ -1,13 +1,22 @@
 import type { Credentials } from './credentials.ts'
 import type { JwtVerifier, Verdict } from './jwt-verifier.ts'
 import { type Identity, OPEN, PortGate, type PortGateOptions, whenKnown } from './port-gate.ts'
-import type { Denied } from './denial.ts'
 import { hostNameOf } from '../std/host-name.ts'
+import { type Denied, foreignTenant, type RefusalReason } from './denial.ts'
 
 export interface ProxyGateOptions extends PortGateOptions {
   /** Tenants by domain: `acme.example.com` → `acme`. */
   readonly tenantDomains: ReadonlyMap<string, string>
 }
+
+/** The tenant's keys have not accepted the token, and those of the port may. */
+const UNVERIFIED: ReadonlySet<RefusalReason> = new Set([
+  'invalid-token',
+  'unknown-key',
+  'unavailable',
+])
+
+const KEY_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg'])
 
 /** The token of a request that names a tenant. */
 interface Presented {
@@ -71,18 +80,20 @@ export class ProxyGate {
     const presented = { token, tenantId, field, address }
     // A cached token of the port's keys is not tried with the tenant's keys at every request.
     if (verifier.knows(token)) return this.asOperator(verifier, presented)
-    return whenKnown(own.verify(token, address), (verdict) =>
-      'refused' in verdict && verdict.refused === 'invalid-token'
-        ? this.asOperator(verifier, presented)
-        : asTenant(verdict, presented),
-    )
+    return whenKnown(own.verify(token, address), (verdict) => {
+      const mayBeOfPort = 'refused' in verdict && UNVERIFIED.has(verdict.refused)
+      if (!mayBeOfPort) return asTenant(verdict, presented)
+      return whenKnown(this.asOperator(verifier, presented), (outcome) =>
+        'refused' in outcome && isForeignKey(outcome) ? verdict : outcome,
+      )
+    })
   }
 
   private byClaim(verdict: Verdict, field: Credentials['field']): Identity | Denied {
     if ('refused' in verdict) return verdict
     const { tenantId = '' } = verdict
     const isKnown = tenantId === '' || this.options.tenants?.has(tenantId) === true
-    return isKnown ? { grant: verdict, tenantId, field } : { refused: 'unknown-tenant' }
+    return isKnown ? { grant: verdict, tenantId, field } : foreignTenant(verdict, 'a known tenant')
   }
 
   private asOperator(
@@ -92,15 +103,20 @@ export class ProxyGate {
     return whenKnown(verifier.verify(token, address), (verdict) => {
       if ('refused' in verdict) return verdict
       const isItsTenant = verdict.tenantId === tenantId
-      return isItsTenant ? { grant: verdict, tenantId, field } : { refused: 'unknown-tenant' }
+      return isItsTenant ? { grant: verdict, tenantId, field } : foreignTenant(verdict, tenantId)
     })
   }
+}
+
+/** Whether the token is not signed with these keys: their refusal says nothing about it. */
+function isForeignKey({ refused, failed }: Denied): boolean {
+  return refused === 'invalid-token' && (failed === undefined || KEY_CLAIMS.has(failed.claim))
 }
 
 function asTenant(verdict: Verdict, { tenantId, field }: Presented): Identity | Denied {
   if ('refused' in verdict) return verdict
   const isItsTenant = verdict.tenantId === undefined || verdict.tenantId === tenantId
-  return isItsTenant ? { grant: verdict, tenantId, field } : { refused: 'unknown-tenant' }
+  return isItsTenant ? { grant: verdict, tenantId, field } : foreignTenant(verdict, tenantId)
 }
 
 /** The host name after its first label, in the form of hostNameOf. */

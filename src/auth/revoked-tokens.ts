@@ -14,7 +14,7 @@ interface Scope {
   readonly expiresAtMs: number
 }
 
-/** The tokens that operators revoked. They are refused, and the tunnels opened with them end. */
+/** The tokens that operators revoked. They are refused, and what was opened with them ends. */
 export class RevokedTokens {
   private readonly scopes = new Map<string, Scope>()
 
@@ -26,23 +26,31 @@ export class RevokedTokens {
     this.scopes.delete(key)
   }
 
-  has({ tokenId, subject, issuedAtMs = 0 }: Grant, tenantId: string, nowMs = Date.now()): boolean {
-    if (this.scopes.size === 0) return false
-    const tenants = tenantId === '' ? [''] : ['', tenantId]
-    return tenants.some(
-      (tenant) =>
-        this.covers({ claim: 'jti', value: tokenId, tenantId: tenant }, { nowMs, issuedAtMs: 0 }) ||
-        this.covers({ claim: 'sub', value: subject, tenantId: tenant }, { nowMs, issuedAtMs }),
-    )
+  has(grant: Grant, tenantId: string, nowMs = Date.now()): boolean {
+    return this.keyOf(grant, tenantId, nowMs) !== undefined
   }
 
-  private covers(
+  /** The key of a revocation that covers the token; undefined if none does. */
+  keyOf(grant: Grant, tenantId: string, nowMs = Date.now()): string | undefined {
+    if (this.scopes.size === 0) return undefined
+    const { tokenId, subject, issuedAtMs = 0 } = grant
+    const byId = { nowMs, issuedAtMs: 0 }
+    const within = (tenant: string): string | undefined =>
+      this.covering({ claim: 'jti', value: tokenId, tenantId: tenant }, byId) ??
+      this.covering({ claim: 'sub', value: subject, tenantId: tenant }, { nowMs, issuedAtMs })
+    return within('') ?? (tenantId === '' ? undefined : within(tenantId))
+  }
+
+  private covering(
     { claim, value, tenantId }: Omit<Revocation, 'value'> & { readonly value: string | undefined },
     { nowMs, issuedAtMs }: { readonly nowMs: number; readonly issuedAtMs: number },
-  ): boolean {
-    if (value === undefined) return false
-    const scope = this.scopes.get(revocationKey({ claim, value, tenantId }))
-    return scope !== undefined && scope.expiresAtMs > nowMs && issuedAtMs <= scope.issuedUntilMs
+  ): string | undefined {
+    if (value === undefined) return undefined
+    const key = revocationKey({ claim, value, tenantId })
+    const scope = this.scopes.get(key)
+    const covers =
+      scope !== undefined && scope.expiresAtMs > nowMs && issuedAtMs <= scope.issuedUntilMs
+    return covers ? key : undefined
   }
 }
 

@@ -66,6 +66,13 @@ const authFields = {
   }),
   audience: text({ help: 'Audience that the claim aud of a token must contain.' }),
   issuer: text({ help: 'Issuer that the claim iss of a token must be.' }),
+  leewayMs: duration({
+    default: '0',
+    max: '10m',
+    help:
+      'How far the clock of the issuer may differ: a token is valid for this long before its ' +
+      'nbf and after its exp.',
+  }),
   requireEndpoints: flag({
     help:
       'Whether a token without piko.endpoints, or with an empty list, permits no endpoint. ' +

@@ -35,6 +35,8 @@ async function statusesOf([owner, other]: readonly ClusterMember[], id: KeyId) {
 
 const IN = [200, 200, 101, 200]
 const all = (status: number) => IN.map(() => status)
+/** A 401 after a look for the key, a 503 during the pause between two looks. */
+const REFUSED = IN.map(() => expect.toBeOneOf([401, 503]))
 
 /** Two nodes that ask `server` every moment, and a service behind the first. */
 async function cluster(server: KeyServer): Promise<readonly ClusterMember[]> {
@@ -74,7 +76,7 @@ test('keys rotate under nodes, and no port lets in whom the last set does not', 
   expect(await statusesOf(nodes, 'b')).toEqual(IN)
   server.serve({ b: keys.b })
   await tried(nodes, 'loaded')
-  expect(await statusesOf(nodes, 'a')).toEqual(all(401))
+  expect(await statusesOf(nodes, 'a')).toEqual(REFUSED)
   expect(await statusesOf(nodes, 'b')).toEqual(IN)
 })
 
@@ -97,6 +99,6 @@ test.each([
     server.serve({ a: keys.a, b: keys.b })
     await tried(nodes, 'loaded')
     expect(await statusesOf(nodes, 'b')).toEqual(IN)
-    expect(await statusesOf(nodes, 'c')).toEqual(all(401))
+    expect(await statusesOf(nodes, 'c')).toEqual(REFUSED)
   },
 )

@@ -70,6 +70,9 @@ test('a revoked token is refused on all nodes, its tunnels end, a new one is val
   const api = new ApiClient(first)
   expect(await api.get('revokeTokens', { body: { sub: 'device-1' } })).toEqual({
     id: 'sub:device-1',
+    tunnels: 1,
+    tcp_connections: 0,
+    websockets: 0,
     durable: false,
   })
   await third.log.logged('upstream disconnected')

@@ -25,8 +25,12 @@ async function forwardTo(port: Port): Promise<string> {
 }
 
 /** The error output of a command that reads from an admin port. */
-async function statusOf(port: Port, command: readonly string[]): Promise<string> {
-  const { addresses } = await startServer()
+async function statusOf(
+  port: Port,
+  command: readonly string[],
+  flags: readonly string[] = [],
+): Promise<string> {
+  const { addresses } = await startServer(flags)
   const url = `http://127.0.0.1:${addresses[port].port}`
   let stderr = ''
   const context: CommandContext = { env: {}, print: () => {}, warn: (text) => (stderr += text) }
@@ -71,3 +75,11 @@ test.each(['proxy', 'upstream', 'gossip'] as const)(
     )
   },
 )
+
+test('a proxy port that wants a token is recognised, and no token is blamed', async () => {
+  const keyed = ['--proxy.auth.hmac-secret-key', 'k'.repeat(32)]
+  expect(await agentAt('proxy', keyed)).toMatch(/^HOST is the proxy port/)
+  for (const command of [['health'], ['status', 'endpoints'], ['admin', 'drain', 'n1']]) {
+    expect(await statusOf('proxy', command, keyed)).toContain('URL is the proxy port')
+  }
+})

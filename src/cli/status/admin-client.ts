@@ -135,8 +135,8 @@ export function failureCode(cause: unknown): string | undefined {
 }
 
 /** Explains a response that came from another port of a node; undefined when none did. */
-export function explainWrongPort({ text }: AdminResponse, url: string): string | undefined {
-  const port = portOfError(reasonOf(text))
+export function explainWrongPort(response: AdminResponse, url: string): string | undefined {
+  const port = portOfError({ ...response, error: reasonOf(response.text) })
   if (port === undefined) return undefined
   const advice = `set --server.url to its ${portWithDefault('admin')}`
   return `${url} is the ${port} port of a Piko node; ${advice}`

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { portOfError, portWithDefault } from '../../net/http/port-routes.ts'
 import { toError } from '../../std/errors.ts'
 import { networkError, type RouteTarget } from '../../net/outbound/route.ts'
-import { DialError, refusal } from '../../net/outbound/dial-error.ts'
+import { DialError, namesProxyPort, refusal } from '../../net/outbound/dial-error.ts'
 import { readText, sendRequest } from '../../net/outbound/http-request.ts'
 import { onAbort } from '../connect/abort-hooks.ts'
 import { authorizationFields } from '../connect/authorization-fields.ts'
@@ -43,6 +43,7 @@ export interface AdminRequest {
 export interface AdminResponse {
   readonly status: number
   readonly text: string
+  readonly isFromProxyPort: boolean
 }
 
 /**
@@ -63,7 +64,7 @@ export class AdminPort {
     const response = await this.send(request, signal)
     const text = await readText(response, RESPONSE_BYTES_MAX)
     const status = response.statusCode as number
-    return { status, text }
+    return { status, text, isFromProxyPort: namesProxyPort(response) }
   }
 
   /** The JSON document that a node responds with. */
@@ -124,7 +125,7 @@ function adminError(thrown: unknown, { url, tls }: AdminTarget): PikoError {
     return connectError(networkError({ url, tls }, toError(thrown), url.origin))
   }
   const { message, status, error, cause } = thrown
-  const port = portOfError(error)
+  const port = portOfError(thrown)
   if (port !== undefined && port !== 'admin') {
     const advice = `set the URL to its ${portWithDefault('admin')}`
     return new PikoError('rejected', `${url.host} is the ${port} port of a Piko node; ${advice}`)

@@ -10,7 +10,13 @@ export interface Credentials {
 /** The claims that the advice shows; the token is not verified here. */
 interface ShownClaims {
   readonly exp?: number
-  readonly piko?: { readonly endpoints?: readonly string[]; readonly tenant_id?: string }
+  readonly nbf?: number
+  readonly piko?: {
+    readonly endpoints?: readonly string[]
+    readonly listen?: readonly string[]
+    readonly connect?: readonly string[]
+    readonly tenant_id?: string
+  }
 }
 
 const HOST_ADVICE =
@@ -38,12 +44,11 @@ export function adviceOn(reason: PikoError, credentials: Credentials): string | 
     case 'missing authorization':
       return 'set connect.token or connect.token_file'
     case 'invalid token':
-      return (
-        'connect.token was signed with a key that the port does not know, or it is for another ' +
-        'audience or issuer'
-      )
+      return invalidText(claims)
+    case 'revoked token':
+      return 'an operator has revoked connect.token; replace it'
     case 'expired token':
-      return `connect.token expired${expiryText(claims)}; replace it`
+      return `connect.token expired${timeText(' at ', claims.exp)}; replace it`
     case 'unknown tenant':
       return tenantId === ''
         ? 'set connect.tenant_id: the port requires a tenant'
@@ -56,9 +61,23 @@ export function adviceOn(reason: PikoError, credentials: Credentials): string | 
   }
 }
 
-function expiryText({ exp }: ShownClaims): string {
-  const time = new Date(Number(exp) * 1_000)
-  return Number.isNaN(time.getTime()) ? '' : ` at ${time.toISOString()}`
+/** The clock of the node may be behind this one by so much. */
+const SKEW_MS = 300_000
+
+function invalidText({ nbf }: ShownClaims): string {
+  const aheadMs = Number(nbf) * 1_000 - Date.now()
+  const early = `is not valid${timeText(' before ', nbf)}`
+  if (aheadMs > 0) return `connect.token ${early}; check the clocks, or set auth.leeway of the port`
+  const orEarly = aheadMs > -SKEW_MS ? `, or it ${early} by the clock of the node` : ''
+  return (
+    'connect.token was signed with a key that the port does not know, or it is for another ' +
+    `audience or issuer${orEarly}`
+  )
+}
+
+function timeText(word: string, seconds: number | undefined): string {
+  const time = new Date(Number(seconds) * 1_000)
+  return Number.isNaN(time.getTime()) ? '' : word + time.toISOString()
 }
 
 function tenantText({ piko }: ShownClaims): string {
@@ -67,8 +86,14 @@ function tenantText({ piko }: ShownClaims): string {
 }
 
 function permittedText({ piko }: ShownClaims): string {
-  const endpoints = piko?.endpoints
-  return Array.isArray(endpoints) ? `; it permits ${JSON.stringify(endpoints)}` : ''
+  const lists = [
+    ['; it permits', piko?.endpoints],
+    ['; it may listen at', piko?.listen],
+    ['; it may connect to', piko?.connect],
+  ] as const
+  return lists
+    .map(([words, list]) => (Array.isArray(list) ? `${words} ${JSON.stringify(list)}` : ''))
+    .join('')
 }
 
 /** The claims of a JSON Web Token (RFC 7519 §3); none when it is malformed. */

@@ -17,8 +17,8 @@ export function connectError(thrown: unknown, url?: URL): PikoError {
   const code = codeOf(error)
   const wrongPort = url && explainWrongPort(error, url)
   if (wrongPort !== undefined) {
-    // A 502 is retried: the URL may lead through another Piko, whose upstream is starting.
-    const final = code === 'no-upstream' ? code : 'rejected'
+    // The URL may lead through another Piko, whose upstream is starting or which wants a token.
+    const final = KEPT_AT_WRONG_PORT.has(code) ? code : 'rejected'
     return new PikoError(final, wrongPort, { status, cause })
   }
   const isForeign = code === 'not-piko'
@@ -26,10 +26,21 @@ export function connectError(thrown: unknown, url?: URL): PikoError {
   return new PikoError(code, text, { status, cause })
 }
 
-function codeOf({ code, status, isFromNode, error }: DialError): PikoErrorCode {
+const KEPT_AT_WRONG_PORT: ReadonlySet<PikoErrorCode> = new Set([
+  'no-upstream',
+  'unavailable',
+  'unauthorized',
+])
+
+/** Whether the token was refused for its `exp`. The text is a contract, also of the Go Piko. */
+export function isExpiredToken({ status, message }: PikoError): boolean {
+  return status === 401 && message.endsWith(': expired token')
+}
+
+function codeOf({ code, status, isFromNode, isFromProxyPort, error }: DialError): PikoErrorCode {
   if (code !== 'status') return CODES[code]
   const final = FINAL_STATUSES.get(status)
-  const isFromPiko = isFromNode || PIKO_MESSAGES.has(error ?? '')
+  const isFromPiko = isFromNode || isFromProxyPort || PIKO_MESSAGES.has(error ?? '')
   if (final !== undefined && isFromPiko) return final
   return TEMPORARY_STATUSES.get(status) ?? (isFromPiko ? 'unavailable' : 'not-piko')
 }
@@ -49,13 +60,14 @@ const FINAL_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
   [409, 'rejected'],
 ])
 
-/** Errors of nodes that do not name themselves: the Go Piko, and this project’s TLS ports. */
+/** Errors of nodes that do not name themselves: the Go Piko, older nodes, and TLS ports. */
 const PIKO_MESSAGES: ReadonlySet<string> = new Set([
   'missing authorization',
   'invalid authorization',
   'unsupported auth type',
   'invalid token',
   'expired token',
+  'revoked token',
   'unknown tenant',
   'endpoint not permitted',
   'missing endpoint id',

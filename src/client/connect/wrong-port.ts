@@ -6,12 +6,13 @@ import type { DialError } from '../../net/outbound/dial-error.ts'
  * when the response does not come from another port.
  */
 export function explainWrongPort(
-  { error, status, isFromNode }: Pick<DialError, 'error' | 'status' | 'isFromNode'>,
+  answer: Pick<DialError, 'error' | 'status' | 'isFromNode' | 'isFromProxyPort'>,
   url: URL,
 ): string | undefined {
   const wanted: PortName = url.pathname.includes('/piko/v1/upstream/') ? 'upstream' : 'proxy'
   // Only the upstream port names its node; a 404 there means that it does not know the route.
-  const met = portOfError(error) ?? (isFromNode && status === 404 ? 'upstream' : undefined)
+  const met =
+    portOfError(answer) ?? (answer.isFromNode && answer.status === 404 ? 'upstream' : undefined)
   if (met === undefined || met === wanted) return undefined
   const advice = `change the URL (connect.url) to its ${portWithDefault(wanted)}`
   return `${url.host} is the ${met} port of a Piko node; ${advice}`

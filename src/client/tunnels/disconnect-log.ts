@@ -12,6 +12,8 @@ export interface Disconnect {
   readonly retryMs: number
   /** Whether the disconnect is part of normal operation, and so never worth a warning. */
   readonly isNormal: boolean
+  /** Further fields: what the operator can do about it. */
+  readonly advice?: Readonly<Record<string, string>> | undefined
 }
 
 /** Logs why a tunnel is down: a new reason as a warning, a repeated one at level debug. */
@@ -31,7 +33,7 @@ export class DisconnectLog {
     this.lastReason.clear()
   }
 
-  write({ reason, retryMs, isNormal }: Disconnect): void {
+  write({ reason, retryMs, isNormal, advice }: Disconnect): void {
     const text = describeError(reason)
     const level = !isNormal && this.lastReason.isNew(text, performance.now()) ? 'warn' : 'debug'
     this.logger?.[level]('disconnected', {
@@ -39,6 +41,7 @@ export class DisconnectLog {
       reason: text,
       code: reason.code,
       'retry-in': formatDuration(retryMs),
+      ...advice,
     })
   }
 }

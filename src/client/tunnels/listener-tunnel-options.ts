@@ -31,7 +31,9 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly dials?: DialQueue
   /** An additional delay before this tunnel is dialled again, so that others come first. */
   readonly extraDelayMs?: () => number
-  /** Fields for the log of a final refusal: what the operator can do about it. */
+  /** The token comes from a file, which may get a fresh one after the start. */
+  readonly hasTokenFile?: boolean
+  /** Fields for the log of a refusal: what the operator can do about it. */
   readonly adviceOn?: (reason: PikoError) => Readonly<Record<string, string>>
   /** Hosts that lead to the endpoint, in the form of parseHostPattern. */
   readonly hosts?: readonly string[] | undefined

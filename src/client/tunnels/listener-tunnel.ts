@@ -7,7 +7,7 @@ import { DEFAULT_SESSION_CONFIG, WATCHFUL_KEEP_ALIVE } from '../../yamux/config.
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
 import { connect } from '../connect/connect.ts'
-import { connectError } from '../connect/connect-error.ts'
+import { connectError, isExpiredToken } from '../connect/connect-error.ts'
 import { DialFields } from './dial-fields.ts'
 import { DialQueue, type QueuedDial } from './dial-queue.ts'
 import { DisconnectLog } from './disconnect-log.ts'
@@ -338,10 +338,15 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /**
    * A token function may return a valid token the next time, so a listener that was connected
-   * before retries. For one that never was, a refused token is a mistake in the program.
+   * before retries. For one that never was, a refused token is a mistake in the program, unless
+   * time cures it: the node asks for a retry, or the file of an expired token may be replaced.
    */
-  private isFinal({ code, retryable }: PikoError): boolean {
-    const mayRecover = typeof this.options.token === 'function' && this.hasConnected
+  private isFinal(reason: PikoError): boolean {
+    const { token, hasTokenFile = false } = this.options
+    const { code, retryable } = reason
+    const isCurable = this.retryAfterMs > 0 || (hasTokenFile && isExpiredToken(reason))
+    if (code === 'unauthorized' && isCurable) return false
+    const mayRecover = typeof token === 'function' && this.hasConnected
     return !retryable && !(mayRecover && (code === 'unauthorized' || code === 'invalid-option'))
   }
 
@@ -376,7 +381,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.wait(retryMs, !wasConnected && !this.isSentElsewhere)
     // The search for another node, and a busy node, are normal while another tunnel is open.
     const isNormal = (this.isSentElsewhere || this.retryAfterMs > 0) && this.siblings.length > 0
-    this.log.write({ reason, retryMs, isNormal })
+    this.log.write({ reason, retryMs, isNormal, advice: this.options.adviceOn?.(reason) })
     this.handler.disconnected(reason, retryMs)
   }
 

@@ -1,3 +1,4 @@
+import { PORT_FIELD } from '../../announcement/header-fields.ts'
 import type { ErrorResponse } from './error-response.ts'
 
 /** The ports of a node. */
@@ -23,6 +24,14 @@ export function wrongPortResponse(port: PortName, path: string): ErrorResponse |
   return { status: 404, error, kind: 'request' }
 }
 
+/**
+ * A refusal of the proxy port that names the port. Services may have any path, so the proxy port
+ * cannot respond with `wrongPortResponse`.
+ */
+export function ofProxyPort(refusal: ErrorResponse): ErrorResponse {
+  return { ...refusal, fields: { ...refusal.fields, [PORT_FIELD]: 'proxy' } }
+}
+
 /** `upstream port (8001 by default)` */
 export function portWithDefault(port: PortName): string {
   return `${port} port (${DEFAULT_PORTS[port]} by default)`
@@ -43,8 +52,14 @@ const PROXY_ERRORS: ReadonlySet<string> = new Set([
 ])
 
 /** The port of a node that responded with this error; undefined when the error does not tell. */
-export function portOfError(error: string | undefined): PortName | undefined {
+export function portOfError({
+  error,
+  isFromProxyPort = false,
+}: {
+  readonly error: string | undefined
+  readonly isFromProxyPort?: boolean
+}): PortName | undefined {
   const named = /^this is the (proxy|upstream|admin|gossip) port;/.exec(error ?? '')?.[1]
   if (named !== undefined) return named as PortName
-  return PROXY_ERRORS.has(error ?? '') ? 'proxy' : undefined
+  return isFromProxyPort || PROXY_ERRORS.has(error ?? '') ? 'proxy' : undefined
 }

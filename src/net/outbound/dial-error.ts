@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import { NODE_FIELD } from '../../announcement/header-fields.ts'
+import { NODE_FIELD, PORT_FIELD } from '../../announcement/header-fields.ts'
 import { CodedError } from '../../std/errors.ts'
 
 /**
@@ -14,6 +14,8 @@ export interface DialAnswer {
   readonly status?: number | undefined
   /** Whether it names a node of Piko. Responses of a proxy before the node do not. */
   readonly isFromNode?: boolean
+  /** Whether it names the proxy port of a node. */
+  readonly isFromProxyPort?: boolean
   /** The member `error` of its JSON body, if it has one. */
   readonly error?: string | undefined
 }
@@ -23,16 +25,15 @@ export class DialError extends CodedError<DialErrorCode> {
   override readonly name = 'DialError'
   readonly status: number | undefined
   readonly isFromNode: boolean
+  readonly isFromProxyPort: boolean
   readonly error: string | undefined
 
-  constructor(
-    code: DialErrorCode,
-    message: string,
-    { status, isFromNode = false, error, ...options }: DialAnswer & { cause?: unknown } = {},
-  ) {
+  constructor(code: DialErrorCode, message: string, answer: DialAnswer & { cause?: unknown } = {}) {
+    const { status, isFromNode = false, isFromProxyPort = false, error, ...options } = answer
     super(code, message, options)
     this.status = status
     this.isFromNode = isFromNode
+    this.isFromProxyPort = isFromProxyPort
     this.error = error
   }
 }
@@ -60,8 +61,12 @@ export async function refusal(response: IncomingMessage): Promise<DialError> {
     socket.destroy()
   }
   const error = errorText(body)
-  const answer = { status, isFromNode, error }
+  const answer = { status, isFromNode, isFromProxyPort: namesProxyPort(response), error }
   return new DialError('status', `${status}: ${error ?? response.statusMessage}`, answer)
+}
+
+export function namesProxyPort({ headers }: IncomingMessage): boolean {
+  return headers[PORT_FIELD] === 'proxy'
 }
 
 /** The member `error` of a JSON body, by which Piko says why it refuses. */

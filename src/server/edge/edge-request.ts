@@ -1,4 +1,5 @@
 import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD } from '../../announcement/header-fields.ts'
+import type { Grant } from '../../auth/grant.ts'
 import { fieldValue, isField, listMembers, type Fields } from '../../http/fields.ts'
 import {
   DecidingFields,
@@ -38,6 +39,8 @@ export interface EdgeRequest {
   readonly requestId?: RequestId | undefined
   /** The tenant whose token it has. */
   readonly tenantId?: string
+  /** The grant of its token. */
+  readonly grant?: Grant | undefined
 }
 
 /** The settings by which requests are read. */

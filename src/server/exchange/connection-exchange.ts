@@ -3,6 +3,7 @@ import type { ConnectionCounters, CountedConnection } from '../../metrics/connec
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type { InFlight } from '../../net/edge/client-request.ts'
 import { type ErrorResponse, errorResponseBytes } from '../../net/http/error-response.ts'
+import { ofProxyPort } from '../../net/http/port-routes.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
 import type { MessageTransport } from '../../websocket/message-transport.ts'
@@ -131,7 +132,7 @@ export class ConnectionExchange
     this.status = status
     // A fatal alert is the only response that a TLS client can read.
     const alert = Buffer.of(21, 3, 3, 0, 2, 2, ALERTS.get(status) ?? INTERNAL_ERROR)
-    this.socket.write(this.isTls ? alert : errorResponseBytes(errorResponse))
+    this.socket.write(this.isTls ? alert : errorResponseBytes(ofProxyPort(errorResponse)))
     this.waiting.close()
   }
 

@@ -50,7 +50,7 @@ export interface NodeServices {
   readonly telemetry: RequestTelemetry
   readonly proxy: ProxyPort
   readonly upstream: UpstreamPort
-  /** Ends the tunnels whose listeners this process would refuse now. */
+  /** Ends the tunnels whose listeners a filter of this process would refuse now. */
   readonly endRefusedTunnels: () => void
 }
 

@@ -77,15 +77,13 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   }
 
   readonly endRefusedTunnels = oncePerTurn(() => {
-    const { policies, authentication, upstream, logger } = this
+    const { policies, upstream, logger } = this
     const refused = [...upstream.tunnels.all()].filter(
-      ({ routeKey, grant, tenantId }) =>
-        policies.listenerRefusal(routeKey) !== undefined ||
-        (grant !== undefined && authentication.revoked.has(grant, tenantId)),
+      ({ routeKey }) => policies.listenerRefusal(routeKey) !== undefined,
     )
     for (const tunnel of refused) tunnel.end()
     if (refused.length === 0) return
-    const text = 'ended tunnels of blocked endpoints or revoked tokens'
+    const text = 'ended tunnels of blocked endpoints'
     logger.child('upstream').info(text, { tunnels: refused.length })
   })
 
@@ -164,6 +162,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       tracer: this.tracing?.requests,
       retryAllowance: this.retryAllowance,
       origins: this.webPages.proxy,
+      revoked: this.authentication.revoked,
       access: new AccessControl({
         gate: this.authentication.proxy,
         policies: this.policies,

@@ -3,10 +3,11 @@ import { type Credentials, findCredentials, namesTenant } from '../../auth/crede
 import { allows } from '../../auth/grant.ts'
 import { whenKnown, type Identity } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
-import { DENIALS, type Denied as DeniedIdentity } from '../../auth/denial.ts'
+import { DENIALS, type Denied as DeniedIdentity, notPermitted } from '../../auth/denial.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { withoutField } from '../../http/fields.ts'
 import { ERROR_RESPONSES, badRequest, type ErrorResponse } from '../../net/http/error-response.ts'
+import { ofProxyPort, wrongPortResponse } from '../../net/http/port-routes.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
 import type { EndpointPolicies, EndpointPolicy } from '../policy/endpoint-policy.ts'
 import { type FilteredRequest, verdictOf } from '../policy/request-filter.ts'
@@ -133,7 +134,7 @@ export class AccessControl {
     identity: Identity | DeniedIdentity,
     client: Client,
   ): Deciding {
-    if ('refused' in identity) return { request, errorResponse: DENIALS[identity.refused] }
+    if ('refused' in identity) return denied(request, identity)
     const { grant, tenantId, field } = identity
     const resolved = this.resolved(request, tenantId)
     if (resolved === undefined) return { request, errorResponse: ERROR_RESPONSES.ambiguous }
@@ -142,13 +143,12 @@ export class AccessControl {
       return { request: resolved, errorResponse: ERROR_RESPONSES.missingEndpoint }
     }
     if (grant !== undefined && !allows(grant, 'connect', endpointId)) {
-      const { refused } = this.options.gate.refuse({ refused: 'endpoint-not-permitted' })
-      return { request: resolved, errorResponse: DENIALS[refused] }
+      return denied(resolved, this.options.gate.refuse(notPermitted(grant, 'connect', endpointId)))
     }
     // No service may see the token. forwardedHead removes the other field that can carry it.
     const fields =
       field === 'authorization' ? withoutField(resolved.fields, field) : resolved.fields
-    return this.admitted({ ...resolved, fields }, tenantId, client)
+    return this.admitted({ ...resolved, fields, grant }, tenantId, client)
   }
 
   /**
@@ -200,6 +200,12 @@ export class AccessControl {
     const named = tenantId === '' ? request : { ...request, tenantId }
     return { request: named, routeKey, policy, filtered, release, rate: quotas.rateOf(tenantId) }
   }
+}
+
+/** An agent or a command at the wrong port must not blame its token. */
+function denied(request: EdgeRequest, { refused }: DeniedIdentity): Denied {
+  const mayBeMisled = wrongPortResponse('proxy', request.target) !== undefined
+  return { request, errorResponse: mayBeMisled ? ofProxyPort(DENIALS[refused]) : DENIALS[refused] }
 }
 
 /** The request for the endpoint of its host's rule. */

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net'
 import { HALF_CLOSE_FIELD } from '../../announcement/header-fields.ts'
+import { DENIALS } from '../../auth/denial.ts'
 import { wantsUpgrade } from '../../http/hop-by-hop.ts'
 import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
@@ -7,6 +8,7 @@ import type { ClientRequest } from '../../net/edge/client-request.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
+import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { acceptWebSocket, handshakeRefusal } from '../../websocket/accept.ts'
 import {
@@ -27,6 +29,7 @@ import type { AccessControl, Client, Decision } from './access-control.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
+import type { TokenConnections } from './token-connections.ts'
 
 export interface DispatchOptions {
   readonly shared: AttemptsShared
@@ -40,6 +43,7 @@ export interface DispatchOptions {
   readonly counters: ConnectionCounters
   /** Gets upgraded, TCP and TLS connections: a shutdown treats them alike. */
   readonly connections: DisappearedClients<ClientConnection>
+  readonly tokenConnections: TokenConnections
   readonly edge: () => EdgeSettings
   /** The settings that hold now. */
   readonly config: () => ProxyConfig
@@ -84,7 +88,10 @@ export class Dispatch {
     const upgrade = wantsUpgrade(request.fields)
     if (upgrade === undefined || isPlainWithBody(request, asked)) return ordinary()
     const read = (body: Uint8Array): void =>
-      this.decide(asked, request, (client, decision) => {
+      this.decide(asked, request, (client, decided) => {
+        const kind = request.isTcp ? 'tcp' : 'websocket'
+        const reset = (): void => abortSocket(client.socket)
+        const decision = this.options.tokenConnections.add(decided, kind, reset)
         if (request.isTcp) this.carryTcp(asked, client, decision)
         else this.carryUpgrade(asked, client, decision, { upgrade, body })
       })
@@ -136,9 +143,16 @@ export class Dispatch {
     else goOn(decision)
   }
 
-  private carryRequest(asked: ClientRequest, client: Client, decision: Decision): void {
+  private carryRequest(asked: ClientRequest, client: Client, decided: Decision): void {
     const { timeoutMs, http } = this.options.config()
     const { upgrade } = asked.head
+    // A WebSocket of HTTP/2 is one stream: the others of its connection go on.
+    const decision: Decision =
+      upgrade === undefined
+        ? decided
+        : this.options.tokenConnections.add(decided, 'websocket', () =>
+            exchange.refuse(DENIALS['revoked-token']),
+          )
     const attempts = this.attemptsOf(
       client,
       decision,

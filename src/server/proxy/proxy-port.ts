@@ -1,4 +1,5 @@
 import type { Server, Socket } from 'node:net'
+import type { RevokedTokens } from '../../auth/revoked-tokens.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -29,6 +30,7 @@ import type { RequestTelemetry } from './request-telemetry.ts'
 import { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
 import { TlsPassthrough } from './tls-passthrough.ts'
+import { TokenConnections } from './token-connections.ts'
 
 export interface ProxyPortOptions {
   readonly config: ProxyConfig
@@ -39,6 +41,7 @@ export interface ProxyPortOptions {
   readonly tracer: AttemptsShared['tracer']
   readonly retryAllowance: RetryLimit
   readonly access: AccessControl
+  readonly revoked: RevokedTokens
   readonly policies: EndpointPolicies
   /** Decides which web pages may open TCP connections. */
   readonly origins: OriginCheck
@@ -60,6 +63,7 @@ export interface ProxyPortOptions {
  *                                                    └── TLS of a service ─┘
  */
 export class ProxyPort {
+  readonly tokenConnections: TokenConnections
   private config: ProxyConfig
   private readonly options: ProxyPortOptions
   private readonly server: Server
@@ -83,6 +87,7 @@ export class ProxyPort {
     this.config = config
     this.edge = this.edgeSettings()
     this.options = options
+    this.tokenConnections = new TokenConnections(options.revoked)
     this.connections = this.createConnections(refused)
     const { connections } = this
     this.stopTicking = timer.add(connections)
@@ -228,6 +233,7 @@ export class ProxyPort {
       slowBodies: this.timeouts.slowBodies,
       counters: this.options.tcpCounters,
       connections: this.spliced,
+      tokenConnections: this.tokenConnections,
       config: () => this.config,
       isLeaving: () => this.isLeaving,
     })

@@ -2,7 +2,7 @@ import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts
 import { parseHosts } from '../../announcement/claimed-hosts.ts'
 import { HOSTS_FIELD } from '../../announcement/header-fields.ts'
 import { findCredentials, type Credentials } from '../../auth/credentials.ts'
-import { DENIALS } from '../../auth/denial.ts'
+import { DENIALS, notPermitted } from '../../auth/denial.ts'
 import { allows } from '../../auth/grant.ts'
 import { ANY_HOST, covers } from '../../auth/host-grant.ts'
 import { whenKnown, type Identity, type PortGate } from '../../auth/port-gate.ts'
@@ -134,7 +134,7 @@ export class Handshake {
       if ('refused' in identity) return DENIALS[identity.refused]
       const { grant, tenantId } = identity
       if (grant !== undefined && !allows(grant, 'listen', endpointId)) {
-        return DENIALS[gate.refuse({ refused: 'endpoint-not-permitted' }).refused]
+        return DENIALS[gate.refuse(notPermitted(grant, 'listen', endpointId)).refused]
       }
       const error = endpointIdError(endpointId, this.options.tenants.namespaceOf(tenantId))
       if (error !== undefined) return { status: 400, error }

@@ -57,3 +57,12 @@ test.each([
     expect(statusOf('read', headers, { isOpen, isLoopbackPort: true })).toBe(status)
   }
 })
+
+test.each([
+  [LOCAL, false, /open to other machines.*also on its own machine: set admin\.bind_addr/],
+  [{ host: 'node-1:8002' }, true, /another name than localhost: use localhost/],
+  [{ ...LOCAL, via: '1.1 proxy' }, true, /came through a proxy/],
+])('callerError: the refusal of %j names its cause', (headers, isLoopbackPort, cause) => {
+  const request = { headers, rawHeaders: Object.entries(headers).flat() }
+  expect(callerError(request, 'write', { isOpen: true, isLoopbackPort })?.error).toMatch(cause)
+})

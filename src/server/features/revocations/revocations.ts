@@ -4,6 +4,7 @@ import { WRITTEN, unknownTenant } from '../../admin/api/members.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
 import {
   text,
+  integer,
   list,
   object,
   time,
@@ -14,6 +15,7 @@ import {
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { parseTime } from '../../admin/api/parse-time.ts'
+import { RevokedConnections } from './revoked-connections.ts'
 
 /** Tokens that were issued until `sinceMs` are refused; the key is that of `revocationKey`. */
 const REVOCATION = defineRecordKind({
@@ -34,6 +36,9 @@ const revocationList = object('Revocations', 'The revoked tokens.', {
 
 const revoked = object('Revoked', 'The tokens are revoked.', {
   id: text('Names the revocation, to take it back.'),
+  tunnels: integer('How many tunnels it has ended.'),
+  tcp_connections: integer('How many TCP connections of clients it has ended.'),
+  websockets: integer('How many WebSockets and other upgrades of clients it has ended.'),
   ...WRITTEN,
 })
 
@@ -55,7 +60,9 @@ const request = object('RevokeRequest', 'Which tokens: either `jti` or `sub`.', 
 export type RevocationDocument = ValueOf<typeof revocation>
 export type RevocationsDocument = ValueOf<typeof revocationList>
 
-type Source = Pick<NodeServices, 'records' | 'tenants' | 'events'>
+type Source = Pick<NodeServices, 'records' | 'tenants' | 'events' | 'authentication'> & {
+  readonly connections: RevokedConnections
+}
 
 const listRevocations = operation({
   id: 'listRevocations',
@@ -80,8 +87,8 @@ const revokeTokens = operation({
   scope: 'write',
   summary: 'Revokes a token, or all tokens of a subject.',
   description:
-    'Within 2 s all nodes refuse them at every port, and close the tunnels that were opened with ' +
-    'them. Requests in flight of clients finish.',
+    'Within 2 s all nodes refuse them at every port, and end the tunnels, TCP connections and ' +
+    'WebSockets that were opened with them. Requests in flight of clients finish.',
   body: request,
   auditFields: ({ jti, sub, tenant }) => ({
     ...(jti !== undefined && { 'revoked-jti': jti }),
@@ -89,7 +96,8 @@ const revokeTokens = operation({
     ...(tenant !== undefined && { 'revoked-tenant': tenant }),
   }),
   response: revoked,
-  respond: async ({ records, tenants, events }: Source, { body }) => {
+  respond: async (source: Source, { body }) => {
+    const { records, tenants, events, authentication, connections } = source
     const { jti, sub, tenant: tenantId = '', expires_at: end } = body
     const value = jti ?? sub ?? ''
     if ((jti === undefined) === (sub === undefined) || value === '') {
@@ -102,9 +110,12 @@ const revokeTokens = operation({
     const claim = jti === undefined ? 'sub' : 'jti'
     if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenant(tenantId)
     const id = revocationKey({ claim, value, tenantId })
-    const written = await records.put(REVOCATION, id, { sinceMs: Date.now() }, expiresAtMs)
+    // An expired token is valid for the leeway, so its revocation has to last for that, too.
+    const untilMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
+    const written = await records.put(REVOCATION, id, { sinceMs: Date.now() }, untilMs)
     events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
-    return { id, ...written }
+    const { ended, missing } = await connections.ofCluster(id, written.missing_nodes ?? [])
+    return { id, ...ended, ...written, ...(missing.length > 0 && { missing_nodes: missing }) }
   },
 })
 
@@ -122,20 +133,27 @@ const restoreTokens = operation({
       : records.delete(REVOCATION, id),
 })
 
-/** Operators revoke tokens on any node; each node then refuses them, and ends their tunnels. */
+/** Operators revoke tokens on any node; each node then refuses them, and ends what they opened. */
 export const revocations = defineFeature({
   operations: [listRevocations, revokeTokens, restoreTokens],
-  build: ({ records, tenants, events, authentication, endRefusedTunnels }) => ({
-    records,
-    tenants,
-    events,
-    recordHandlers: [
-      recordHandler(REVOCATION, (id, record) => {
-        if (record === undefined) return authentication.revoked.delete(id)
-        const { value, expiresAtMs = Number.POSITIVE_INFINITY } = record
-        authentication.revoked.set(id, { issuedUntilMs: value.sinceMs, expiresAtMs })
-        return endRefusedTunnels()
-      }),
-    ],
-  }),
+  build: (node) => {
+    const { records, tenants, events, authentication } = node
+    const connections = new RevokedConnections(node)
+    return {
+      records,
+      tenants,
+      events,
+      authentication,
+      connections,
+      handlers: [connections.handler],
+      recordHandlers: [
+        recordHandler(REVOCATION, (id, record) => {
+          if (record === undefined) return authentication.revoked.delete(id)
+          const { value, expiresAtMs = Number.POSITIVE_INFINITY } = record
+          authentication.revoked.set(id, { issuedUntilMs: value.sinceMs, expiresAtMs })
+          return connections.revoked(id)
+        }),
+      ],
+    }
+  },
 })

@@ -34,6 +34,7 @@ const auth = object('TenantAuth', 'How its tokens are verified: it needs a key o
   ),
   audience: optional(text('What the claim `aud` has to contain.')),
   issuer: optional(text('What the claim `iss` has to be.')),
+  leeway: optional(text('How long a token is valid before its `nbf` and after its `exp`: `30s`.')),
   min_key_bytes: amount('HMAC keys with fewer bytes are refused.'),
   require_endpoints: optional(flag('Whether a token without `piko.endpoints` permits none.')),
   disable_disconnect_on_expiry: optional(flag('Whether tunnels stay after their token expired.')),

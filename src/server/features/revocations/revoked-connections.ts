@@ -1,0 +1,102 @@
+import type { Grant } from '../../../auth/grant.ts'
+import { oncePerTurn } from '../../../net/loop/once-per-turn.ts'
+import { defineCall, handler, textBody } from '../../calls/call.ts'
+import { gather, type MissingNode, reachableIds } from '../../calls/gather.ts'
+import type { NodeServices } from '../feature.ts'
+
+/** How many of each kind a revocation has ended, by the names of the API. */
+export interface Ended {
+  tunnels: number
+  tcp_connections: number
+  websockets: number
+}
+
+/** Asks what the revocation with this id has ended on a node. */
+const ENDED_CALL = defineCall<string, Ended>({
+  name: 'revocation-ended',
+  parse: textBody,
+  merge: sum,
+})
+
+/** Counts are asked for right after their revocation, so the latest ones suffice. */
+const COUNTS_MAX = 1_000
+
+const COUNTED_AS = { tcp: 'tcp_connections', websocket: 'websockets' } as const
+
+/** Ends what was opened with revoked tokens in this process, and counts it by revocation. */
+export class RevokedConnections {
+  readonly handler = handler(ENDED_CALL, (id) => this.counts.get(id) ?? sum([]))
+  private readonly node: NodeServices
+  private readonly counts = new Map<string, Ended>()
+  /** A tunnel stays listed until its connection has closed. */
+  private readonly endedTunnels = new WeakSet<object>()
+
+  private readonly review = oncePerTurn(() => {
+    const { proxy, upstream, logger } = this.node
+    const ended = sum([])
+    // Clients first: the end of a tunnel ends its connections, too.
+    for (const connection of proxy.tokenConnections) {
+      if (this.count(connection, COUNTED_AS[connection.kind], ended)) connection.end()
+    }
+    for (const tunnel of Array.from(upstream.tunnels.all())) {
+      if (this.endedTunnels.has(tunnel) || !this.count(tunnel, 'tunnels', ended)) continue
+      this.endedTunnels.add(tunnel)
+      tunnel.end()
+    }
+    const { tunnels, tcp_connections: tcp, websockets } = ended
+    if (tunnels + tcp + websockets === 0) return
+    const about = { tunnels, 'tcp-connections': tcp, websockets }
+    logger.child('auth').info('ended connections of revoked tokens', about)
+  })
+
+  constructor(node: NodeServices) {
+    this.node = node
+  }
+
+  /** The revocation is new, or was repeated. */
+  revoked(id: string): void {
+    this.counts.delete(id)
+    this.review()
+  }
+
+  /** What the revocation has ended on all nodes, except those that do not have it yet. */
+  async ofCluster(
+    id: string,
+    without: readonly MissingNode[],
+  ): Promise<{ ended: Ended; missing: readonly MissingNode[] }> {
+    const { calls, table } = this.node
+    const nodeIds = reachableIds(table).filter((node) => !without.some((not) => not.id === node))
+    const { results, missing } = await gather(calls, nodeIds, ENDED_CALL, id)
+    const uncounted = missing.map(({ id: node, error }) => ({
+      id: node,
+      error: `it may keep open connections: ${error}`,
+    }))
+    return { ended: sum(results), missing: [...without, ...uncounted] }
+  }
+
+  /** Counts it if its token is revoked; whether it is. */
+  private count(
+    { grant, tenantId }: { readonly grant: Grant | undefined; readonly tenantId: string },
+    kind: keyof Ended,
+    total: Ended,
+  ): boolean {
+    const id = grant && this.node.authentication.revoked.keyOf(grant, tenantId)
+    if (id === undefined) return false
+    const counts = this.counts.get(id) ?? sum([])
+    counts[kind] += 1
+    total[kind] += 1
+    this.counts.set(id, counts)
+    const [oldest] = this.counts.keys()
+    if (this.counts.size > COUNTS_MAX) this.counts.delete(oldest as string)
+    return true
+  }
+}
+
+function sum(parts: readonly Ended[]): Ended {
+  const total = (kind: keyof Ended): number => parts.reduce((all, part) => all + part[kind], 0)
+  return {
+    tunnels: total('tunnels'),
+    tcp_connections: total('tcp_connections'),
+    websockets: total('websockets'),
+  }
+}
