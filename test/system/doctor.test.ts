@@ -4,6 +4,7 @@ import { connect, createServer as createTcpServer, type AddressInfo, type Server
 import { expect, onTestFinished, test } from 'vitest'
 import type { CommandContext } from '../../src/cli/command.ts'
 import { run } from '../../src/cli/run.ts'
+import { ApiClient } from '../support/api-client.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { startServer, type RunningServer } from '../support/piko.ts'
 import { RawService } from '../support/raw-service.ts'
@@ -73,7 +74,7 @@ async function nodeWith(flags: readonly string[]): Promise<{ node: RunningServer
   return { node, url: urlOf(node.addresses.upstream.port) }
 }
 
-test('piko doctor: without a fault every check succeeds, and no tunnel is left', async () => {
+test('piko doctor: without a fault every check succeeds, and nothing is left', async () => {
   const { node, url } = await nodeWith([])
   const { code, results } = await doctor(await startService(), ['--connect.url', url])
   expect(Object.values(results).filter(({ status }) => status !== 'ok')).toEqual([])
@@ -89,7 +90,9 @@ test('piko doctor: without a fault every check succeeds, and no tunnel is left',
     'service',
   ])
   expect(code).toBe(0)
-  await node.log.logged('upstream disconnected')
+  const api = new ApiClient(node)
+  expect(JSON.stringify(await api.get('listEndpoints'))).not.toContain('orders')
+  expect(JSON.stringify(node.log.everything())).not.toContain('orders')
 })
 
 test('piko doctor finds a host name without an address', async () => {
@@ -207,4 +210,27 @@ test('piko doctor finds a service that does not run', async () => {
   expect(results['tunnel']?.status).toBe('ok')
   expect(results['service']).toMatchObject({ status: 'error' })
   expect(results['service']?.advice).toContain('start the program that should listen there')
+})
+
+test('piko doctor does not blame the token for the proxy port', async () => {
+  const { node } = await nodeWith(['--proxy.auth.hmac-secret-key', 'k'.repeat(32)])
+  const token = await signToken(makeSigningKey('HS256'))
+  const flags = ['--connect.url', urlOf(node.addresses.proxy.port), '--connect.token', token]
+  const check = { check: 'port', detail: /is the proxy port/, advice: /to its upstream port/ }
+  expect(await failureOf(flags)).toEqual(failure(check))
+})
+
+test('piko doctor does not call a token accepted that the node cannot check', async () => {
+  const keys = await listening(createServer((_request, response) => response.writeHead(500).end()))
+  const { url } = await nodeWith(['--upstream.auth.jwks.endpoint', keys])
+  const flags = ['--connect.url', url, '--connect.token', await signToken(makeSigningKey('ES256'))]
+  const check = { check: 'token', detail: /keys unavailable/, advice: /log of the node/ }
+  expect(await failureOf(flags)).toEqual(failure(check))
+})
+
+test('piko doctor does not blame a load balancer for a blocked endpoint', async () => {
+  const { node, url } = await nodeWith([])
+  await new ApiClient(node).get('blockEndpoint', { params: { id: 'orders' } })
+  const check = { check: 'tunnel', detail: /takes no tunnel.*blocked/, advice: /^the node/ }
+  expect(await failureOf(['--connect.url', url])).toEqual(failure(check))
 })

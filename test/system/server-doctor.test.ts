@@ -64,6 +64,11 @@ test.each([
     found: { check: 'secret', status: 'warning', detail: /set cluster\.secret/ },
   },
   {
+    fault: 'tokens over plain HTTP',
+    flags: ['--proxy.bind-addr', '0.0.0.0:0', '--proxy.auth.hmac-secret-key', 'k'.repeat(32)],
+    found: { check: 'tokens', status: 'warning', detail: /proxy port takes tokens over plain/ },
+  },
+  {
     fault: 'a short HMAC key',
     flags: ['--upstream.auth.hmac-secret-key', 'my-short-key'],
     found: { check: 'keys', status: 'error', detail: /upstream\.auth has 12 bytes/ },
@@ -125,7 +130,7 @@ test('piko server doctor skips what nodes of older versions do not report', asyn
   onTestFinished(() => void older.close())
   const { port } = older.address() as AddressInfo
   const { code, found } = await findings({ addresses: { admin: { port } } })
-  expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 7 }, () => 'skipped'))
+  expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 8 }, () => 'skipped'))
   expect(code).toBe(0)
 })
 

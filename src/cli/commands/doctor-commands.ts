@@ -80,9 +80,9 @@ export const serverDoctorCommand = defineCommand({
   summary: 'Find faults in the nodes of a cluster and in their protection',
   description:
     'Asks a node, and through it every other node: whether all see each other, their versions, ' +
-    'clocks, cluster secret, ports without keys, short HMAC keys, expiring certificates and ' +
-    'lasting storage. Each finding says what to do. The exit code is 1 when there is an error, ' +
-    'and 0 with warnings.',
+    'clocks, cluster secret, ports without keys, tokens without TLS, short HMAC keys, expiring ' +
+    'certificates and lasting storage. Each finding says what to do. The exit code is 1 when ' +
+    'there is an error, and 0 with warnings.',
   examples: [
     'piko server doctor',
     'piko server doctor --server.url http://10.0.0.1:8002 --output json',

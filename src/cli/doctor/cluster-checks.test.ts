@@ -7,6 +7,7 @@ const REPORT: ClockedReport = {
   time: '2026-01-01T00:00:00Z',
   aheadMs: 0,
   open_ports: [],
+  plain_token_ports: [],
   hmac_keys: [],
   certificates: [],
   durable: true,

@@ -8,6 +8,11 @@ import { EXPIRES_SOON_MS, SKEW_MAX_MS } from './piko-checks.ts'
 type Finding = Omit<Check, 'check'>
 type Report = ClockedReport & { readonly id: string }
 
+const NOT_REPORTED: Finding = {
+  status: 'skipped',
+  detail: 'runs an older version, which does not report it',
+}
+
 /** The checks of a cluster, with the text for a cluster without a fault. */
 const CHECKS: readonly {
   readonly check: string
@@ -31,6 +36,7 @@ const CHECKS: readonly {
     ok: 'each one that other hosts reach requires keys',
     find: (reports) => openPorts(reports, (port) => port !== 'gossip'),
   },
+  { check: 'tokens', ok: 'no port takes them from other hosts without TLS', find: plainTokens },
   { check: 'keys', ok: `no HMAC key has fewer than ${HMAC_BYTES_MIN} bytes`, find: shortKeys },
   {
     check: 'certificates',
@@ -117,6 +123,17 @@ function openPorts(
   )
 }
 
+function plainTokens(reports: readonly Report[]): readonly Finding[] {
+  return merged(reports, ({ plain_token_ports: ports }): Finding[] => {
+    if (ports === undefined) return [NOT_REPORTED]
+    return ports.map((port) => ({
+      status: 'warning',
+      detail: `the ${port} port takes tokens over plain HTTP: hosts on the way can copy them`,
+      advice: `set ${port}.tls, unless a load balancer ends TLS in a network that you trust`,
+    }))
+  })
+}
+
 function shortKeys(reports: readonly Report[]): readonly Finding[] {
   return merged(reports, ({ hmac_keys: keys }) =>
     keys
@@ -146,9 +163,7 @@ function expiringCertificates(reports: readonly Report[], nowMs: number): readon
 
 function missingStorage(reports: readonly Report[]): readonly Finding[] {
   return merged(reports, ({ durable }): Finding[] => {
-    if (durable === undefined) {
-      return [{ status: 'skipped', detail: 'runs an older version, which does not report it' }]
-    }
+    if (durable === undefined) return [NOT_REPORTED]
     if (durable) return []
     return [
       {

@@ -158,6 +158,10 @@ function checkPort(answer: DialError, target: PikoTarget): string {
 
 function checkToken(answer: DialError, target: PikoTarget): string {
   const { status, message } = answer
+  if (status === 503) {
+    const advice = 'try again; if it lasts, the log of the node has the reason'
+    throw new CheckError(`the node cannot check it now: ${message}`, advice)
+  }
   if (status !== 401 && status !== 403) {
     return target.token === '' ? 'none is required' : 'accepted for the endpoint'
   }

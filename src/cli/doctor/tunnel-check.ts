@@ -1,5 +1,6 @@
-import { CLIENT_FIELD } from '../../announcement/header-fields.ts'
+import { CLIENT_FIELD, NODE_FIELD, PROBE_FIELD } from '../../announcement/header-fields.ts'
 import { connect } from '../../client/connect/connect.ts'
+import { PikoError } from '../../client/connect/piko-error.ts'
 import { listenerUrl } from '../../client/connect/piko-url.ts'
 import { MuxConnection, MuxShared } from '../../mux/mux-connection.ts'
 import type { Transport, TransportHandler } from '../../mux/transport.ts'
@@ -27,8 +28,8 @@ const PINGS = 250
 const PACKET_BYTES = PINGS * HEADER_BYTES
 
 /**
- * Opens a tunnel and exchanges messages that need full packets. Requests that the node sends
- * meanwhile are declined, so that it hands them to another upstream.
+ * Opens a tunnel and exchanges messages that need full packets. An older node takes it for a
+ * listener: its requests are declined, so that it hands them to another upstream.
  */
 export async function checkTunnel(target: PikoTarget): Promise<string> {
   const { token, tenantId, tls, proxyUrl, timeoutMs } = target
@@ -41,10 +42,19 @@ export async function checkTunnel(target: PikoTarget): Promise<string> {
     connectTimeoutMs: timeoutMs,
   }
   let transport: Transport
+  let isFromNode = false as boolean
+  const refused = (fields: object): void => void (isFromNode = NODE_FIELD in fields)
   try {
     const signal = AbortSignal.timeout(timeoutMs)
-    transport = await connect(url, options, { signal, fields: { [CLIENT_FIELD]: 'js' } })
+    transport = await connect(url, options, {
+      signal,
+      fields: { [CLIENT_FIELD]: 'js', [PROBE_FIELD]: '1' },
+      refused,
+    })
   } catch (error) {
+    if (isFromNode && error instanceof PikoError && error.status !== 426) {
+      throw new CheckError(`the node takes no tunnel: ${error.message}`)
+    }
     throw new CheckError(
       `the port responds to HTTP, but no WebSocket opens: ${describeError(error)}`,
       'let the proxy or load balancer in front of Piko pass on upgrades to WebSocket',

@@ -24,6 +24,8 @@ export interface NodeReport {
   readonly time: string
   /** Ports that ask other hosts for no key, with what to do about each. */
   readonly open_ports: readonly { readonly port: string; readonly text: string }[]
+  /** Ports that take tokens from other hosts without TLS. Nodes of 0.2.0 do not report them. */
+  readonly plain_token_ports?: readonly string[] | undefined
   /** The lengths of the HMAC keys, by the setting that has them. */
   readonly hmac_keys: readonly { readonly auth: string; readonly bytes: number }[]
   /** `file` is the path of a certificate for certain host names. */

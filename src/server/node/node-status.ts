@@ -7,7 +7,7 @@ import type { ServerConfig } from '../settings.ts'
 import { shownName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Foundation } from './foundation.ts'
-import { type PortSettings, openPortWarnings } from './port-exposure.ts'
+import { type PortSettings, openPortWarnings, plainTokenPorts } from './port-exposure.ts'
 
 /** The values of the status pages that describe this node. */
 
@@ -20,6 +20,7 @@ export function nodeReport(
     version: VERSION,
     time: new Date().toISOString(),
     open_ports: Array.from(openPortWarnings(settings), ({ port, text }) => ({ port, text })),
+    plain_token_ports: plainTokenPorts(settings),
     hmac_keys: authentication.hmacKeyLengths(),
     certificates: tls.expiries().map(({ port, file, expiresMs }) => ({
       port,

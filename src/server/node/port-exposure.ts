@@ -21,7 +21,7 @@ interface PortKeys {
   readonly bindAddr: HostPort
   readonly allowedOrigins?: readonly string[]
   readonly auth: AuthConfig
-  readonly tls: { readonly clientCas: string }
+  readonly tls: { readonly cert: string; readonly clientCas: string }
 }
 
 const PORTS = ['proxy', 'upstream', 'admin'] as const
@@ -84,6 +84,14 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
     yield { text, port, address }
   }
   yield* gossipWarning(settings)
+}
+
+/** The ports that take tokens from other hosts without TLS (RFC 6750 §5.3). */
+export function plainTokenPorts(settings: PortSettings): string[] {
+  return PORTS.filter((port) => {
+    const { bindAddr, tls } = settings[port]
+    return !isLoopback(bindAddr.host) && tls.cert === '' && portKeys(settings, port).length > 0
+  })
 }
 
 /** The harm that web pages can do at a port that takes every origin. */

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { RENEW_IN_FIELD, TENANT_FIELD } from '../../announcement/header-fields.ts'
+import { PROBE_FIELD, RENEW_IN_FIELD, TENANT_FIELD } from '../../announcement/header-fields.ts'
 import { whenKnown, type PortGate } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -21,6 +21,7 @@ import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { AgentAnnouncements, noticeTo } from './agent-announcements.ts'
+import { answerProbe } from './answer-probe.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
 import { DialShedding, SHED } from './dial-shedding.ts'
 import { EndpointNameAdvice, type CaseVariants } from './endpoint-name-advice.ts'
@@ -230,6 +231,7 @@ export class UpstreamPort {
     if ('error' in registration) return this.refuse(request, registration)
     const { agent, routeKey, endpointId, hosts, release } = registration
     socket.once('close', release)
+    if (request.headers[PROBE_FIELD] === '1') return this.probed(request)
     if (hosts.length > 0) socket.once('close', this.claimedHosts.open(hosts, routeKey))
     const advice = [
       this.nameAdvice.adviceOnVariants(routeKey, endpointId),
@@ -249,6 +251,17 @@ export class UpstreamPort {
     const { messageBytesMax } = this
     acceptWebSocket(request, { socket, head, fields, messageBytesMax }, (transport) =>
       this.host.open(transport, registration),
+    )
+  }
+
+  private probed(request: LocalRequest): void {
+    const { socket } = request
+    const { runtime, sessionConfig } = this.host.options
+    const head = this.server.handOver(request)
+    const { messageBytesMax } = this
+    const fields = this.placement.fields()
+    acceptWebSocket(request, { socket, head, fields, messageBytesMax }, (transport) =>
+      answerProbe(transport, runtime, sessionConfig.foreign),
     )
   }
 
