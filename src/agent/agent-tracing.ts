@@ -4,6 +4,7 @@ import { collectorOf, sampleRateOf } from '../tracing/environment.ts'
 import { Sampler, type SamplerOptions } from '../tracing/sampler.ts'
 import type { TracingConfig } from '../tracing/settings.ts'
 import { SpanExport } from '../tracing/span-export.ts'
+import { warnOfUnsupportedVariables } from '../tracing/unsupported-variables.ts'
 import type { AgentCollector } from './service/service-trace.ts'
 
 /** The tracing of an agent that has a collector of its own. */
@@ -26,6 +27,7 @@ export class AgentTracing implements AgentCollector {
     { metrics, logger }: { readonly metrics: Metrics; readonly logger: Logger },
   ): AgentTracing | undefined {
     if (config === undefined) return undefined
+    warnOfUnsupportedVariables(config, logger.child('tracing'))
     const collector = collectorOf(config)
     if (collector === undefined) return undefined
     metrics.withExemplars()

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { SecretText } from '../config/schema/secret-text.ts'
 import { collectorOf, queueLimitsOf, sampleRateOf } from './environment.ts'
 import { parseHeaders } from './settings.ts'
+import { warnOfUnsupportedVariables } from './unsupported-variables.ts'
 
 const config = (endpoint: string, headers = '') => ({
   endpoint,
@@ -18,7 +19,7 @@ test.each(['http://collector:4318', 'http://collector:4318/', 'http://collector:
   'tracing: the collector may be named as %s',
   (endpoint) => {
     const collector = collectorOf(config(endpoint, 'a=1, b=x%20y=z'), {})
-    expect(collector).toEqual({
+    expect(collector).toMatchObject({
       url: 'http://collector:4318/v1/traces',
       headers: { a: '1', b: 'x y=z' },
     })
@@ -28,10 +29,9 @@ test.each(['http://collector:4318', 'http://collector:4318/', 'http://collector:
 test('tracing: the environment turns it on and off by the standard names', () => {
   const OTEL_EXPORTER_OTLP_ENDPOINT = 'http://collector:4318'
   const none = config('')
-  expect(collectorOf(none, { OTEL_EXPORTER_OTLP_ENDPOINT })).toEqual({
-    url: undefined,
-    headers: {},
-  })
+  expect(collectorOf(none, { OTEL_EXPORTER_OTLP_ENDPOINT })?.url).toBe(
+    'http://collector:4318/v1/traces',
+  )
   const off = { OTEL_EXPORTER_OTLP_ENDPOINT, OTEL_TRACES_EXPORTER: 'none' }
   expect(collectorOf(none, off)).toBeUndefined()
   expect(collectorOf(config('http://a'), { OTEL_SDK_DISABLED: 'true' })).toBeUndefined()
@@ -63,3 +63,53 @@ test.each(['a', '=1', 'a b=1', 'a=%', 'a=%0A', 'a=b\nc=d'])(
     expect(parseHeaders(headers)).toBeUndefined()
   },
 )
+
+test('tracing: settings go before the variables for traces, and those before the others', () => {
+  const env = {
+    OTEL_EXPORTER_OTLP_ENDPOINT: 'http://all',
+    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: 'http://traces/in',
+    OTEL_EXPORTER_OTLP_HEADERS: 'a=1,b=1,c=1,broken',
+    OTEL_EXPORTER_OTLP_TRACES_HEADERS: 'B=2,c=2',
+    OTEL_EXPORTER_OTLP_COMPRESSION: 'GZIP',
+    OTEL_EXPORTER_OTLP_TRACES_COMPRESSION: '',
+    OTEL_EXPORTER_OTLP_CERTIFICATE: 'ca.pem',
+  }
+  expect(collectorOf(config('', 'C=3'), env)).toEqual({
+    url: 'http://traces/in',
+    headers: { a: '1', b: '2', c: '3' },
+    isCompressed: true,
+    tls: { rootCas: 'ca.pem', cert: '', key: '' },
+  })
+})
+
+function warned(endpoint: string, env: Record<string, string>): unknown[] {
+  const variables: unknown[] = []
+  const warn = (_text, fields) => void variables.push(fields.variable)
+  warnOfUnsupportedVariables({ endpoint }, { warn }, env)
+  return variables
+}
+
+test.each([
+  ['OTEL_EXPORTER_OTLP_PROTOCOL', 'grpc', 'HTTP/protobuf'],
+  ['OTEL_EXPORTER_OTLP_TRACES_PROTOCOL', 'http/json', 'http/protobuf'],
+  ['OTEL_EXPORTER_OTLP_ENDPOINT', 'collector:4317', 'http://collector:4318'],
+  ['OTEL_EXPORTER_OTLP_COMPRESSION', 'zstd', 'gzip'],
+  ['OTEL_EXPORTER_OTLP_HEADERS', 'Authorization: Bearer a', 'Authorization=Bearer%20a'],
+  ['OTEL_EXPORTER_OTLP_TIMEOUT', '10s', '10000'],
+  ['OTEL_TRACES_EXPORTER', 'zipkin', 'otlp'],
+  ['OTEL_TRACES_SAMPLER', 'jaeger_remote', 'ParentBased_Always_On'],
+  ['OTEL_TRACES_SAMPLER_ARG', '10%', '0.1'],
+  ['OTEL_PROPAGATORS', 'tracecontext,b3', 'tracecontext, baggage'],
+  ['OTEL_SDK_DISABLED', '1', 'false'],
+  ['OTEL_BSP_SCHEDULE_DELAY', '9999999999', '100'],
+  ['OTEL_CONFIG_FILE', 'otel.yaml', ''],
+])('tracing: %s=%s gets a warning, and %j none', (name, bad, good) => {
+  expect(warned('http://a', { [name]: bad })).toEqual([name])
+  expect(warned('http://a', { [name]: good })).toEqual([])
+})
+
+test('tracing: variables get no warning when they are not meant for its spans', () => {
+  expect(warned('', { OTEL_TRACES_EXPORTER: 'zipkin' })).toEqual([])
+  expect(warned('http://a', { OTEL_METRICS_EXPORTER: 'prometheus' })).toEqual([])
+  expect(warned('', { OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4317' })).toHaveLength(1)
+})

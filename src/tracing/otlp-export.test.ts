@@ -27,7 +27,7 @@ test('OtlpExport: the timeout includes the dial of the collector', async () => {
   const url = `http://127.0.0.1:${await silentPort()}/v1/traces`
   const error = await new Promise((resolve) => {
     const spans = new OtlpExport({
-      collector: { url, headers: {} },
+      collector: { url, headers: {}, isCompressed: false },
       limits: { spansMax: 1, batchMax: 1, delayMs: 1, timeoutMs: 50 },
       resource: {},
       agentResource: {},

@@ -1,17 +1,16 @@
-import type { Agent, AgentOptions } from 'node:http'
-import type { IOtlpExportDelegate } from '@opentelemetry/otlp-exporter-base'
-import {
-  convertLegacyHttpOptions,
-  createOtlpHttpExportDelegate,
-} from '@opentelemetry/otlp-exporter-base/node-http'
 import { detectResources, envDetector } from '@opentelemetry/resources'
+import type { ClientTls } from '../net/tls/client-tls.ts'
+import { toError } from '../std/errors.ts'
+import { CollectorClient } from './collector-client.ts'
 import type { Collector, QueueLimits } from './environment.ts'
 import { OtlpSpans } from './otlp-spans.ts'
+import type { PartialSuccess } from './partial-success.ts'
 import { ProtobufWriter } from './protobuf-writer.ts'
 import type { Span, SpanAttributes } from './span.ts'
 
 export interface OtlpExportOptions {
   readonly collector: Collector
+  readonly tls?: ClientTls | undefined
   readonly limits: QueueLimits
   /** Describe the program; OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES go before them. */
   readonly resource: SpanAttributes
@@ -19,28 +18,23 @@ export interface OtlpExportOptions {
   readonly agentResource: SpanAttributes
   readonly version: string
   /** A batch has left the queue and reached the collector, or not. */
-  readonly sent: (spanCount: number, error: Error | undefined) => void
-}
-
-/** A request for the collector. */
-interface Batch {
-  readonly bytes: Uint8Array
-  readonly spanCount: number
+  readonly sent: (spanCount: number, outcome: PartialSuccess | Error) => void
 }
 
 /**
  * Sends spans in batches:
  *
- *     add ──▶ OtlpSpans, encoded ──full, or after a delay──▶ exporter ──▶ collector
+ *     add ──▶ OtlpSpans, encoded ──full, or after a delay──▶ CollectorClient
  *
- * OpenTelemetry's exporter sends and retries, and reads the variables for that. Only this file
- * loads it: import it when tracing is on.
+ * Only this file loads a package of OpenTelemetry: import it when tracing is on.
  */
 export class OtlpExport {
   private readonly options: OtlpExportOptions
   private readonly own: OtlpSpans
   private readonly agents: OtlpSpans
-  private readonly exporter: IOtlpExportDelegate<Batch>
+  private readonly client: CollectorClient
+  /** The batches on their way; the queue of spans bounds them. */
+  private readonly sending = new Set<Promise<void>>()
   private spanCount = 0
   private delay: NodeJS.Timeout | undefined
 
@@ -49,7 +43,7 @@ export class OtlpExport {
     this.options = options
     this.own = new OtlpSpans({ resource: { ...resource, ...inheritedResource() }, version })
     this.agents = new OtlpSpans({ resource: agentResource, version })
-    this.exporter = createExporter(options)
+    this.client = new CollectorClient(options.collector, options.tls)
   }
 
   add(span: Span, isOfAgent: boolean): void {
@@ -64,7 +58,8 @@ export class OtlpExport {
   /** Sends what is left. */
   async close(): Promise<void> {
     this.send()
-    await this.exporter.shutdown()
+    await Promise.all(this.sending)
+    this.client.close()
   }
 
   private send(): void {
@@ -76,40 +71,16 @@ export class OtlpExport {
     const request = new ProtobufWriter(this.own.byteLength + this.agents.byteLength)
     this.own.moveTo(request)
     this.agents.moveTo(request)
-    this.exporter.export({ bytes: request.bytes, spanCount }, ({ error }) =>
-      this.options.sent(spanCount, error),
-    )
+    const sending = this.deliver(request.bytes, spanCount).finally(() => {
+      this.sending.delete(sending)
+    })
+    this.sending.add(sending)
   }
-}
 
-function createExporter({ collector, limits }: OtlpExportOptions): IOtlpExportDelegate<Batch> {
-  const { url, headers } = collector
-  const given = { headers: { ...headers }, ...(url !== undefined && { url }) }
-  const options = convertLegacyHttpOptions(given, 'TRACES', 'v1/traces', {
-    'Content-Type': 'application/x-protobuf',
-  })
-  const timeoutMillis = Math.min(options.timeoutMillis, limits.timeoutMs)
-  return createOtlpHttpExportDelegate(
-    {
-      ...options,
-      timeoutMillis,
-      agentFactory: async (protocol) =>
-        limitDials(await options.agentFactory(protocol), timeoutMillis),
-      // The queue bounds what is being sent.
-      concurrencyLimit: limits.spansMax,
-    },
-    { serializeRequest: ({ bytes }) => bytes, deserializeResponse: () => ({}) },
-    'otlp_http_span_exporter',
-    { name: 'span', countItems: ({ spanCount }) => spanCount },
-    undefined,
-  )
-}
-
-/** The exporter's timeout begins once it is connected; that of its agent includes the dial. */
-function limitDials(agent: Agent, timeoutMs: number): Agent {
-  const { options } = agent as Agent & { readonly options: AgentOptions }
-  options.timeout = timeoutMs
-  return agent
+  private async deliver(request: Uint8Array, spanCount: number): Promise<void> {
+    const { limits, sent } = this.options
+    sent(spanCount, await this.client.send(request, limits.timeoutMs).catch(toError))
+  }
 }
 
 /** OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES, whose values are texts. */

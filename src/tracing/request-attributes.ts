@@ -1,4 +1,5 @@
 import { detached } from '../log/detached.ts'
+import { knownMethodsOf } from './environment.ts'
 import type { SpanAttributes } from './span.ts'
 
 /** Clients choose methods, so that the memory of what was asked for has a bound. */
@@ -23,6 +24,7 @@ interface KnownRequest extends DescribedRequest {
 export class RequestAttributes {
   /** The attributes of all spans. */
   private readonly program: SpanAttributes
+  private readonly methods = knownMethodsOf()
   private readonly known = new Map<string, KnownRequest>()
   /** Several spans of a request ask for the same. */
   private last: KnownRequest | undefined
@@ -36,6 +38,16 @@ export class RequestAttributes {
     return this.last.attributes
   }
 
+  /** The name of a request's span. Clients must not choose it: backends index names. */
+  nameOf(method: string): string {
+    return this.methods.has(method) ? method : 'HTTP'
+  }
+
+  private methodAttributes(method: string): SpanAttributes {
+    if (this.methods.has(method)) return { 'http.request.method': method }
+    return { 'http.request.method': '_OTHER', 'http.request.method_original': method }
+  }
+
   private find(request: DescribedRequest): KnownRequest {
     const { status } = request
     const key = `${status} ${request.method} ${request.endpointId}`
@@ -46,7 +58,7 @@ export class RequestAttributes {
     const attributes: SpanAttributes = {
       ...this.program,
       'piko.endpoint': endpointId,
-      'http.request.method': method,
+      ...this.methodAttributes(method),
       ...(status !== 0 && { 'http.response.status_code': status }),
     }
     const found = { endpointId, method, status, attributes }

@@ -12,7 +12,7 @@ const fields = {
     basic: true,
     help:
       'Collector that spans are sent to, by OTLP over HTTP: http://collector:4318. Empty: no ' +
-      'tracing, unless OTEL_EXPORTER_OTLP_ENDPOINT is set; all variables of that standard count.',
+      'tracing, unless OTEL_EXPORTER_OTLP_ENDPOINT is set.',
   }),
   ...orFile(
     'headers',

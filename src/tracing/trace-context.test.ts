@@ -43,3 +43,16 @@ test('traceparent: a head gets another one, and keeps the state of the same trac
   expect(withTraceparent(head, context, true)).toBe(`${line}Tracestate: a=1\r\n\r\n`)
   expect(withTraceparent(head, context, false)).toBe(`${line}\r\n`)
 })
+
+test.each([
+  [`00-${TRACE}-${SPAN}-00`, '01'],
+  [`00-${TRACE}-${SPAN}-02`, '03'],
+  [`00-${TRACE}-${SPAN}-83`, '83'],
+  [`01-${TRACE}-${SPAN}-fe-more`, '03'],
+  [`00-${'a'.repeat(32)}-${SPAN}-03`, '01'],
+  [`00-${TRACE}-${SPAN}-03-more`, '01'],
+])('traceparent: the one that replaces %s has the flags %s', (replaced, flags) => {
+  const head = `GET / HTTP/1.1\r\nTraceparent: ${replaced}\r\n\r\n`
+  const written = withTraceparent(head, { traceId: TRACE, spanId: SPAN }, true)
+  expect(written).toContain(`-${SPAN}-${flags}\r\n`)
+})

@@ -17,6 +17,9 @@ export interface TraceParent extends SpanContext {
 
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-[0-9a-f]{2}/
 const VERSION_0_LENGTH = 55
+const FLAGS_AT = 53
+const SAMPLED = 1
+const RANDOM = 2
 const FIRST_LETTER = 0x61
 
 /** Reads a `traceparent`; undefined if it is malformed. Later versions may be longer. */
@@ -38,9 +41,16 @@ export function isMarkedSampled(value: string): boolean {
   return (code & 1) === (code < FIRST_LETTER ? 1 : 0)
 }
 
-/** The `traceparent` for requests that a recorded span causes. */
-export function formatTraceparent({ traceId, spanId }: SpanContext): string {
-  return `00-${traceId}-${spanId}-01`
+/**
+ * The `traceparent` for requests that a recorded span causes. It keeps the flags of the one that it
+ * replaces in the same trace: `random` describes the trace id (Trace Context Level 2).
+ */
+export function formatTraceparent({ traceId, spanId }: SpanContext, replaced = ''): string {
+  const isSameTrace = replaced !== '' && parseTraceparent(replaced)?.traceId === traceId
+  const given = isSameTrace ? Number.parseInt(replaced.slice(FLAGS_AT, VERSION_0_LENGTH), 16) : 0
+  // Further flags of a later version would mean nothing in version 00.
+  const flags = (replaced.startsWith('00') ? given : given & RANDOM) | SAMPLED
+  return `00-${traceId}-${spanId}-${flags.toString(16).padStart(2, '0')}`
 }
 
 /** The span that a request names as its cause. Two of them count as none. */
@@ -56,7 +66,8 @@ export function traceParentOf(fields: Readonly<Fields>): TraceParent | undefined
  */
 export function withTraceparent(head: string, context: SpanContext, isSameTrace: boolean): string {
   const stale = isSameTrace ? /\r\ntraceparent:[^\r]*/gi : /\r\ntrace(?:parent|state):[^\r]*/gi
-  return withField(head.replace(stale, ''), 'traceparent', formatTraceparent(context))
+  const replaced = /\r\ntraceparent:[ \t]*(\S*)/i.exec(head)?.[1]
+  return withField(head.replace(stale, ''), 'traceparent', formatTraceparent(context, replaced))
 }
 
 /** A request head, or its beginning, with one more field behind the request line. */

@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { type ClusterMember, knowsEndpoint, startCluster } from '../support/cluster.ts'
 import { HttpService } from '../support/http-service.ts'
 import { type CollectedSpan, OtlpCollector } from '../support/otlp-collector.ts'
@@ -158,4 +158,42 @@ test('tracing: a collector that is down costs no request, and its spans are coun
   await expect
     .poll(async () => piko.metric('piko_tracing_spans_dropped_total{reason="queue"}'))
     .toBe(30)
+})
+
+test.each([
+  ['PATCH', 'PATCH', { 'http.request.method': 'PATCH' }],
+  ['PURGE', 'HTTP', { 'http.request.method': '_OTHER', 'http.request.method_original': 'PURGE' }],
+])('tracing: %s has the span %s, and its flags reach the service', async (method, name, named) => {
+  const collector = await OtlpCollector.start()
+  const { piko } = await pikoWithHttpService(
+    (request, response) => void response.end(request.headers['traceparent']),
+    { serverFlags: recorded(collector) },
+  )
+  const traceparent = `00-${CLIENT_TRACE}-${CLIENT_SPAN}-02`
+  const headers = { 'x-piko-endpoint': ENDPOINT, traceparent }
+  const response = await fetch(`http://127.0.0.1:${piko.proxy.port}/`, { method, headers })
+  expect(await response.text()).toMatch(/-03$/)
+  await piko.node.stop()
+  expect(collector.named(name)).toHaveLength(1)
+  for (const { attributes } of collector.spans) expect(attributes).toMatchObject(named)
+})
+
+test('tracing: spans that the collector rejects are counted, with its reason', async () => {
+  const partialSuccess = Buffer.from('0a06080112026e6f', 'hex')
+  const collector = await HttpService.start((_request, response) => response.end(partialSuccess))
+  onTestFinished(async () => collector.close())
+  onTestFinished(() => void vi.unstubAllEnvs())
+  vi.stubEnv('OTEL_BSP_MAX_EXPORT_BATCH_SIZE', '4').stubEnv('OTEL_EXPORTER_OTLP_PROTOCOL', 'grpc')
+  const { piko } = await pikoWithHttpService((_request, response) => void response.end('ok'), {
+    serverFlags: recorded({ url: `http://127.0.0.1:${collector.port}` }),
+  })
+  await fetch(`http://127.0.0.1:${piko.proxy.port}/`, { headers: { 'x-piko-endpoint': ENDPOINT } })
+  const { log } = piko.node
+  const logged = await log.entry('the collector rejects spans', () => true)
+  expect(logged).toEqual({ reason: 'no', dropped: 1 })
+  expect(await piko.metric('piko_tracing_spans_dropped_total{reason="rejected"}')).toBe(1)
+  expect(await piko.metric('piko_tracing_spans_exported_total')).toBe(3)
+  expect(log.fieldsOf('unsupported value is ignored')).toEqual([
+    { variable: 'OTEL_EXPORTER_OTLP_PROTOCOL', supported: 'http/protobuf' },
+  ])
 })

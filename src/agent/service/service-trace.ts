@@ -137,14 +137,15 @@ export class ServiceTrace {
 
 /** The fields with `context` as the cause. `tracestate` belongs to a trace, and ends with it. */
 function withCause(fields: Readonly<Fields>, context: SpanContext): Fields {
-  const isContinued = fieldValue(fields, 'traceparent')?.includes(context.traceId) === true
+  const replaced = fieldValue(fields, 'traceparent')
+  const isContinued = replaced?.includes(context.traceId) === true
   const kept: Fields = []
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string
     const isStale = isField(name, 'traceparent') || (!isContinued && isField(name, 'tracestate'))
     if (!isStale) kept.push(name, fields[i + 1] as string)
   }
-  kept.push('traceparent', formatTraceparent(context))
+  kept.push('traceparent', formatTraceparent(context, replaced))
   return kept
 }
 

@@ -3,6 +3,7 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import { collectorOf, sampleRateOf } from '../../tracing/environment.ts'
 import { Sampler, type SamplerOptions } from '../../tracing/sampler.ts'
 import { SpanExport } from '../../tracing/span-export.ts'
+import { warnOfUnsupportedVariables } from '../../tracing/unsupported-variables.ts'
 import { RelayTracer } from '../relay/relay-span.ts'
 import { RequestTracer } from '../routing/request-trace.ts'
 import type { ServerConfig } from '../settings.ts'
@@ -32,6 +33,7 @@ export class NodeTracing {
       ...program
     }: { readonly nodeId: string; readonly metrics: Metrics; readonly logger: Logger },
   ): NodeTracing | undefined {
+    warnOfUnsupportedVariables(config.tracing, program.logger)
     const collector = collectorOf(config.tracing)
     if (collector === undefined) return undefined
     program.metrics.withExemplars()

@@ -155,7 +155,7 @@ export class RequestTrace {
   ended(outcome: Outcome): void {
     if (this.isOver) return
     this.isOver = true
-    const { parent, startedMs, spans } = this.options
+    const { request, attributes, parent, startedMs, spans } = this.options
     const { status, reason } = outcome
     const error = status >= 500 ? (reason ?? `status ${status}`) : reason
     this.endAttempt(status, error)
@@ -163,7 +163,7 @@ export class RequestTrace {
       traceId: this.context.traceId,
       spanId: this.context.spanId,
       parentId: parent?.spanId ?? '',
-      name: this.options.request.method,
+      name: request.protocol === 'TLS' ? 'TLS' : attributes.node.nameOf(request.method),
       kind: 'server',
       startMs: startedMs + this.offsetMs,
       endMs: this.nowMs(),

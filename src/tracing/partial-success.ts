@@ -1,0 +1,55 @@
+/** The spans of a request that a collector has rejected although it responded with success. */
+export interface PartialSuccess {
+  readonly rejected: number
+  /** The reason; without rejected spans, a warning. */
+  readonly message: string
+}
+
+const VARINT = 0
+const BYTES = 2
+/** The lengths of the wire types 1 and 5. */
+const FIXED_BYTES = new Map([
+  [1, 8],
+  [5, 4],
+])
+
+/**
+ * Reads an `ExportTraceServiceResponse` of OTLP. Any other body counts as full success.
+ *
+ *     1: partial_success { 1: rejected_spans, 2: error_message }
+ */
+export function readPartialSuccess(body: Buffer): PartialSuccess {
+  const partial = fieldsOf(body).get(1)
+  const fields = typeof partial === 'object' ? fieldsOf(partial) : undefined
+  const [rejected, message] = [fields?.get(1), fields?.get(2)]
+  return {
+    // Negative numbers are written as 2⁶³ and above.
+    rejected: typeof rejected === 'number' && rejected < 2 ** 63 ? rejected : 0,
+    message: typeof message === 'object' ? message.toString('utf8') : '',
+  }
+}
+
+/** The numbers and byte strings of a protobuf message, up to its first malformed field. */
+function fieldsOf(message: Buffer): ReadonlyMap<number, number | Buffer> {
+  const fields = new Map<number, number | Buffer>()
+  let at = 0
+  const varint = (): number => {
+    let value = 0
+    for (let shift = 0; shift < 70 && at < message.length; shift += 7) {
+      const byte = message[at++] as number
+      value += (byte & 0x7f) * 2 ** shift
+      if (byte < 0x80) return value
+    }
+    return Number.NaN
+  }
+  while (at < message.length) {
+    const tag = varint()
+    const [field, type] = [Math.floor(tag / 8), tag % 8]
+    const value = type === VARINT || type === BYTES ? varint() : (FIXED_BYTES.get(type) ?? NaN)
+    if (Number.isNaN(value) || (type !== VARINT && at + value > message.length)) break
+    if (type === VARINT) fields.set(field, value)
+    if (type === BYTES) fields.set(field, message.subarray(at, at + value))
+    if (type !== VARINT) at += value
+  }
+  return fields
+}

@@ -1,0 +1,74 @@
+import type { Logger } from '../log/logger.ts'
+import {
+  countOf,
+  type Environment,
+  exporterValue,
+  isHttpUrl,
+  isTurnedOff,
+  wordOf,
+} from './environment.ts'
+import { parseHeaders, type TracingConfig } from './settings.ts'
+
+/** The values that Piko supports for a variable, as a test and in words. */
+type Rule = readonly [isSupported: (value: string) => boolean, supported: string]
+
+const ANY: Rule = [() => true, '']
+const COUNT: Rule = [(value) => countOf(value) !== undefined, 'a whole number above 0']
+const SAMPLERS = ['always_on', 'always_off', 'traceidratio']
+
+/** By the name behind `OTEL_`; the exporter's variables also exist with `TRACES_`. */
+const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
+  ['SDK_DISABLED', oneOf('true', 'false')],
+  ['SERVICE_NAME', ANY],
+  ['RESOURCE_ATTRIBUTES', ANY],
+  ['INSTRUMENTATION_HTTP_KNOWN_METHODS', ANY],
+  ['PROPAGATORS', listOf('tracecontext', 'baggage')],
+  ['TRACES_EXPORTER', oneOf('otlp', 'none')],
+  ['TRACES_SAMPLER', oneOf(...SAMPLERS, ...SAMPLERS.map((name) => `parentbased_${name}`))],
+  ['TRACES_SAMPLER_ARG', [(value) => Number(value) >= 0 && Number(value) <= 1, '0 to 1']],
+  ['BSP_MAX_QUEUE_SIZE', COUNT],
+  ['BSP_MAX_EXPORT_BATCH_SIZE', COUNT],
+  ['BSP_SCHEDULE_DELAY', COUNT],
+  ['BSP_EXPORT_TIMEOUT', COUNT],
+  ['EXPORTER_OTLP_ENDPOINT', [isHttpUrl, 'a URL with http:// or https://']],
+  ['EXPORTER_OTLP_PROTOCOL', oneOf('http/protobuf')],
+  ['EXPORTER_OTLP_COMPRESSION', oneOf('gzip', 'none')],
+  ['EXPORTER_OTLP_HEADERS', [(value) => parseHeaders(value) !== undefined, 'name=value,…']],
+  ['EXPORTER_OTLP_TIMEOUT', COUNT],
+  ['EXPORTER_OTLP_CERTIFICATE', ANY],
+  ['EXPORTER_OTLP_CLIENT_CERTIFICATE', ANY],
+  ['EXPORTER_OTLP_CLIENT_KEY', ANY],
+])
+
+const UNKNOWN: Rule = [() => false, 'none: Piko does not read it']
+
+/** Variables for signals that Piko does not send, and for programs in other languages. */
+const FOR_OTHERS = /_(?:METRICS?|LOGS|LOGRECORD|BLRP|DOTNET|GO|JAVA|JAVAAGENT|PHP|PYTHON|RUBY)_/
+
+/**
+ * Warns of each `OTEL_*` variable whose value Piko ignores, if the program is meant to send spans.
+ * No value is logged: some hold secrets.
+ */
+export function warnOfUnsupportedVariables(
+  config: Pick<TracingConfig, 'endpoint'>,
+  logger: Pick<Logger, 'warn'>,
+  env: Environment = process.env,
+): void {
+  const isWanted = config.endpoint !== '' || exporterValue(env, 'ENDPOINT') !== ''
+  if (!isWanted || isTurnedOff(config, env)) return
+  for (const [variable, value = ''] of Object.entries(env)) {
+    if (!variable.startsWith('OTEL_') || value === '' || FOR_OTHERS.test(variable)) continue
+    const name = variable.slice('OTEL_'.length).replace('_OTLP_TRACES_', '_OTLP_')
+    const [isSupported, supported] = RULES.get(name) ?? UNKNOWN
+    if (!isSupported(value)) logger.warn('unsupported value is ignored', { variable, supported })
+  }
+}
+
+function oneOf(...words: readonly string[]): Rule {
+  return [(value) => words.includes(wordOf(value)), words.join(', ')]
+}
+
+function listOf(...words: readonly string[]): Rule {
+  const [isWord, supported] = oneOf(...words)
+  return [(value) => value.split(',').every(isWord), supported]
+}
