@@ -12,8 +12,9 @@ import { startAgent } from '../support/piko.ts'
 /** Without the access log. A feature that is off adds no file. */
 const ENTERED_MAX = 84
 
-/** So many requests make a round. A function of theirs runs as often, and no timer does. */
-const REQUESTS = 500
+/** A function of a request runs so often in each round. No timer does, even on a busy machine. */
+const REQUESTS = 20
+const ROUNDS = 20
 
 /** At each SIGUSR2, prints where the functions begin that ran once a request since the last one. */
 const REPORTER = `{
@@ -71,9 +72,13 @@ test('a plain GET enters the files that ARCHITECTURE.md lists, and not many more
   onTestFinished(() => agent.destroy())
   await send(node.proxy, { agent })
   await node.entered()
-  // One more: the node may finish a request after its client has the response.
-  for (let i = 0; i <= REQUESTS; i++) expect((await send(node.proxy, { agent })).status).toBe(200)
-  const entered = await node.entered()
+  const rounds: string[][] = []
+  while (rounds.length < ROUNDS) {
+    // One more: the node may finish a request after its client has the response.
+    for (let i = 0; i <= REQUESTS; i++) expect((await send(node.proxy, { agent })).status).toBe(200)
+    rounds.push(await node.entered())
+  }
+  const entered = rounds.reduce((all, round) => all.filter((file) => round.includes(file)))
   const files = listedFiles()
   expect(files.length).toBeGreaterThan(10)
   expect(files.length).toBeLessThanOrEqual(20)
