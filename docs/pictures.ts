@@ -3,9 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { chromium, type Browser } from 'playwright-core'
-import { Demo, type DemoPorts } from '../examples/demo/demo.ts'
-import { DemoTraffic } from '../examples/demo/demo-traffic.ts'
-import { forward } from '../src/client/index.ts'
+import { Demo } from '../examples/demo/demo.ts'
 
 // Takes the pictures of the dashboard for the documentation, from the cluster of the demo:
 //
@@ -25,14 +23,6 @@ const PAGES = {
   requests: 'requests',
 } as const
 
-/** Agents beside those of the demo, by their endpoints. */
-const AGENTS = [
-  { endpointId: 'shop', name: 'shop-fra-1', region: 'eu-central' },
-  { endpointId: 'shop', name: 'shop-iad-1', region: 'us-east' },
-  { endpointId: 'billing', name: 'billing-fra-1', region: 'eu-central' },
-  { endpointId: 'warehouse', name: 'plant-7', region: 'on-site' },
-] as const
-
 /** Chromium takes the font of the system, which differs between machines. */
 const FONTS = `<?xml version="1.0"?><!DOCTYPE fontconfig SYSTEM "fonts.dtd"><fontconfig>
 <include>/etc/fonts/fonts.conf</include>
@@ -49,15 +39,9 @@ async function main(): Promise<void> {
   const anyPorts = { proxyPort: 0, upstreamPort: 0, adminPort: 0, servicePort: 0 }
   const demo = new Demo({ ...options, ...anyPorts }, () => {})
   const folder = mkdtempSync(join(tmpdir(), 'piko-pictures-'))
-  const clients: DemoTraffic[] = []
   try {
     const ports = await demo.start()
-    await startAgents(ports)
-    for (const endpointId of ['my-demo', 'shop', 'billing']) {
-      const traffic = new DemoTraffic(ports.proxy, endpointId)
-      clients.push(traffic)
-      traffic.start()
-    }
+    demo.startTraffic(ports)
     await setTimeout(TRAFFIC_MS)
     const fonts = join(folder, 'fonts.conf')
     writeFileSync(fonts, FONTS)
@@ -71,16 +55,8 @@ async function main(): Promise<void> {
     }
     await browser.close()
   } finally {
-    for (const traffic of clients) traffic.stop()
     await demo.stop()
     rmSync(folder, { recursive: true, force: true })
-  }
-}
-
-async function startAgents({ upstream, service }: DemoPorts): Promise<void> {
-  const url = `http://127.0.0.1:${upstream}`
-  for (const { endpointId, name, region } of AGENTS) {
-    await forward(endpointId, service, { url, name, labels: { region } })
   }
 }
 

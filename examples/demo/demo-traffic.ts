@@ -12,8 +12,6 @@ interface Kind {
   readonly everyMs: number
   readonly path: string
   readonly body?: Buffer
-  /** Instead of the endpoint of the demo. */
-  readonly endpointId?: string
 }
 
 const KINDS: readonly Kind[] = [
@@ -21,8 +19,7 @@ const KINDS: readonly Kind[] = [
   { everyMs: 700, path: '/products/42' },
   { everyMs: 2_500, path: '/reports' },
   { everyMs: 5_000, path: '/uploads', body: UPLOAD },
-  { everyMs: 9_000, path: '/broken' },
-  { everyMs: 20_000, path: '/', endpointId: 'forgotten' },
+  { everyMs: 9_000, path: '/missing' },
 ]
 
 /** Clients that send a little traffic of several kinds, so that the dashboard has some to show. */
@@ -58,9 +55,9 @@ export class DemoTraffic {
   }
 
   /** A node that the operator killed costs a request; the next one goes to another node. */
-  private send({ path, body, endpointId = this.endpointId }: Kind): void {
+  private send({ path, body }: Kind): void {
     const method = body === undefined ? 'GET' : 'POST'
-    const headers = { 'x-piko-endpoint': endpointId, 'user-agent': 'demo-client' }
+    const headers = { 'x-piko-endpoint': this.endpointId, 'user-agent': 'demo-client' }
     const sent = request({ host: HOST, port: this.port, path, method, headers, agent: this.agent })
     sent.on('response', (response) => response.on('error', () => {}).resume())
     sent.on('error', () => {})

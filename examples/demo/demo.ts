@@ -5,6 +5,7 @@ import type { IncomingMessage, Server } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { forward } from '../../src/client/index.ts'
 import { listen } from '../../src/net/socket/listen.ts'
 import { DemoTraffic } from './demo-traffic.ts'
 import type { DemoOptions } from './options.ts'
@@ -30,13 +31,22 @@ const HOST = '127.0.0.1'
 
 const GRACE_PERIOD = '2s'
 
+/** Further endpoints of the same service, which this program registers with the SDK. */
+const LISTENERS = [
+  { endpointId: 'shop', name: 'shop-fra-1', region: 'eu-central' },
+  { endpointId: 'shop', name: 'shop-iad-1', region: 'us-east' },
+  { endpointId: 'billing', name: 'billing-fra-1', region: 'eu-central' },
+  { endpointId: 'warehouse', name: 'plant-7', region: 'on-site' },
+] as const
+
 /** A service without a public port, two agents beside it, and a cluster that leads to it. */
 export class Demo {
   private readonly options: DemoOptions
   private readonly print: (line: string) => void
   private readonly processes: PikoProcess[] = []
   private readonly service: Server
-  private traffic: DemoTraffic | undefined
+  private readonly listeners: Awaited<ReturnType<typeof forward>>[] = []
+  private traffic: readonly DemoTraffic[] | undefined
   private stopping = false
   private muted = false
 
@@ -53,6 +63,10 @@ export class Demo {
     // The balancer sends the agents to different nodes.
     await this.startAgent('agent-1', ports)
     await this.startAgent('agent-2', ports)
+    const url = `http://${HOST}:${ports.upstream}`
+    for (const { endpointId, name, region } of LISTENERS) {
+      this.listeners.push(await forward(endpointId, service, { url, name, labels: { region } }))
+    }
     await this.untilEveryNodeServes(ports)
     return ports
   }
@@ -60,8 +74,9 @@ export class Demo {
   /** Begins to send a little traffic of several kinds. */
   startTraffic({ proxy }: DemoPorts): void {
     if (this.stopping) return
-    this.traffic = new DemoTraffic(proxy, this.options.endpointId)
-    this.traffic.start()
+    const endpointIds = new Set([this.options.endpointId, 'shop', 'billing'])
+    this.traffic = Array.from(endpointIds, (endpointId) => new DemoTraffic(proxy, endpointId))
+    for (const clients of this.traffic) clients.start()
   }
 
   /** Sends one request through Piko, on a new connection. */
@@ -91,7 +106,8 @@ export class Demo {
   /** Stops the processes in the reverse order of their start. */
   async stop(): Promise<void> {
     this.stopping = true
-    this.traffic?.stop()
+    for (const clients of this.traffic ?? []) clients.stop()
+    await Promise.all(this.listeners.map(async (listener) => listener.shutdown()))
     for (const running of this.processes.toReversed()) await running.stop()
     if (this.service.listening) await once(this.service.close(), 'close')
   }

@@ -31,6 +31,7 @@ export function invitation(endpointId: string, ports: DemoPorts): string {
     `  bin/piko status upstream endpoints --forward n1${flags.join('')}`,
     `  http://localhost:${ports.admin}/metrics`,
     '',
+    'Ask for the path /broken a few times: the dashboard shows the 500s of the service.',
     'Kill a node by its pid above (kill -9) and send more requests: the other nodes serve them.',
     '',
     'Ctrl-C ends the demo. The logs of the cluster and the agents follow, without their requests.',

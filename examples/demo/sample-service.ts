@@ -17,6 +17,10 @@ const PATHS: Readonly<Record<string, (response: ServerResponse) => void>> = {
     const timer = setTimeout(() => response.end('the report\n'), Math.random() * REPORT_MS)
     response.on('close', () => clearTimeout(timer))
   },
+  '/missing': (response) => {
+    response.statusCode = 404
+    response.end('no such page\n')
+  },
   '/broken': (response) => {
     response.statusCode = 500
     response.end('the database is gone\n')

@@ -32,7 +32,7 @@ test('the nodes are shown, and can be asked for by the printed commands', async 
     /^ {2}bin\/piko (status upstream endpoints --forward n1.*)$/,
   )
   const { code, stdout } = await new RunningProgram([BUNDLE, ...line.split(' ')]).ended
-  expect([code, stdout]).toEqual([0, expect.stringMatching(/^(my-demo: \d|\{\})\n$/)])
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/^(([\w-]+: \d|\{\})\n)+$/)])
 })
 
 test('a port that is taken is named, once, and nothing is left running', async () => {
