@@ -72,7 +72,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
         <div class="columns">
           <section>
             <h2>Why requests failed in 15 min</h2>
-            {traffic !== undefined && <FailureCauses errors={traffic.errors} />}
+            {traffic !== undefined && <FailureCauses of={traffic} />}
             <p>
               <a href={hrefOf(['requests'], { endpoint: id, tenant: tenantId })}>
                 Watch its requests

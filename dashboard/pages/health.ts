@@ -1,6 +1,7 @@
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 import type { LimitsDocument } from '../../src/server/features/limits/limit-documents.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
+import { causesOf, serviceErrorsOf } from '../parts/outcomes.ts'
 import { countOf, countText, shareText, spanText } from '../parts/quantities.ts'
 import type { Tone } from '../parts/state.tsx'
 import { certificatesOf } from './limit-totals.ts'
@@ -42,7 +43,7 @@ const NO_FAILURES: ReadonlySet<string> = new Set(['client_closed', 'client_timeo
 /** Whether the cluster works, in words. */
 export function healthOf({ cluster, traffic, limits, nowMs }: HealthFacts): Health {
   const requests = traffic?.points.reduce((sum, point) => sum + point.requests, 0) ?? 0
-  const failed = traffic === undefined ? 0 : failedOf(traffic)
+  const failed = traffic === undefined ? 0 : failedOf(causesOf(traffic))
   const problems = [
     ...nodeProblems(cluster),
     ...(traffic === undefined ? [] : failureProblems(traffic)),
@@ -56,7 +57,7 @@ export function healthOf({ cluster, traffic, limits, nowMs }: HealthFacts): Heal
   return { summary: summary.join(' '), problems }
 }
 
-function failedOf({ errors }: TrafficDocument): number {
+function failedOf(errors: Readonly<Record<string, number>>): number {
   return Object.entries(errors)
     .filter(([cause]) => !NO_FAILURES.has(cause))
     .reduce((sum, [, count]) => sum + count, 0)
@@ -75,9 +76,9 @@ export interface FailingEndpoint {
 
 /** The endpoints where at least FAILED_SHARE failed in the last minute, most failures first. */
 export function failingEndpoints({ failing }: TrafficDocument): readonly FailingEndpoint[] {
-  return failing.flatMap(({ endpoint_id: id, tenant_id: tenantId, requests, errors }) => {
-    const causes = Object.entries(errors)
-      .filter(([cause]) => !NO_FAILURES.has(cause))
+  return failing.flatMap(({ endpoint_id: id, tenant_id: tenantId, requests, ...outcomes }) => {
+    const causes = Object.entries(causesOf(outcomes))
+      .filter(([cause, count]) => count > 0 && !NO_FAILURES.has(cause))
       .toSorted(([, a], [, b]) => b - a)
     const [most] = causes
     const failed = causes.reduce((sum, [, count]) => sum + count, 0)
@@ -109,7 +110,7 @@ function nodeProblems({ nodes, agreeing_nodes: agreeing }: ClusterDocument): Pro
 function failureProblems(traffic: TrafficDocument): Problem[] {
   const share = recentFailures(traffic)
   if (share === 0) return []
-  const text = `${shareText(share)} of the requests of the last minute failed.`
+  const text = `${shareText(share)} of the requests of the last minute failed or got a 5xx.`
   return [{ tone: 'warning', text, page: 'requests', query: { status: '5xx' } }]
 }
 
@@ -119,7 +120,10 @@ export function recentFailures(traffic: TrafficDocument): number {
   const requests = recent.reduce((sum, point) => sum + point.requests, 0)
   const errors = recent.reduce((sum, point) => sum + point.errors, 0)
   // Among the errors of the last minute may be clients that left.
-  const share = requests === 0 ? 0 : Math.min(errors, failedOf(traffic)) / requests
+  const failed =
+    Math.min(errors, failedOf(traffic.errors)) +
+    recent.reduce((sum, point) => sum + serviceErrorsOf(point), 0)
+  const share = requests === 0 ? 0 : failed / requests
   return share < FAILED_SHARE ? 0 : share
 }
 

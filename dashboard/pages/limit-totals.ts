@@ -4,6 +4,7 @@ import type {
 } from '../../src/server/features/limits/limit-documents.ts'
 
 type Certificate = NodeLimitsDocument['certificates'][number]
+type Port = NonNullable<NodeLimitsDocument['ports']>[number]
 type Ban = NodeLimitsDocument['bans'][number]
 
 /** Something that several nodes report, once. */
@@ -19,6 +20,13 @@ export interface Total {
 export function certificatesOf(limits: LimitsDocument): OnNodes<Certificate>[] {
   return onNodes(limits, ({ certificates }) => certificates).toSorted((a, b) =>
     a.expires_at.localeCompare(b.expires_at),
+  )
+}
+
+/** Who may use the ports; those that take anyone come first. */
+export function portsOf(limits: LimitsDocument): OnNodes<Port>[] {
+  return onNodes(limits, ({ ports = [] }) => ports).toSorted(
+    (a, b) => Number(b.open) - Number(a.open),
   )
 }
 

@@ -35,7 +35,7 @@ export function OverviewPage(): JSX.Element {
             <FailingEndpoints traffic={traffic.value} />
             <section>
               <h2>Why requests failed in 15 min</h2>
-              <FailureCauses errors={traffic.value.errors} />
+              <FailureCauses of={traffic.value} />
               <p>
                 <a href={hrefOf(['requests'], { status: '5xx' })}>Watch requests that fail</a>
               </p>

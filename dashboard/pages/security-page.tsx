@@ -17,6 +17,7 @@ import {
   certificatesOf,
   exceededLimitsOf,
   keySetsOf,
+  portsOf,
   refusalsOf,
   type Total,
 } from './limit-totals.ts'
@@ -32,6 +33,7 @@ export function SecurityPage(): JSX.Element {
         <>
           <MissingNodes nodes={limits.missing_nodes} />
           <div class="columns">
+            <Ports limits={limits} />
             <Certificates limits={limits} />
             <KeySets limits={limits} />
             <Bans limits={limits} changed={refresh} />
@@ -48,6 +50,27 @@ export function SecurityPage(): JSX.Element {
 
 interface LimitsProps {
   readonly limits: LimitsDocument
+}
+
+function Ports({ limits }: LimitsProps): JSX.Element {
+  const older = limits.nodes.filter(({ ports }) => ports === undefined).map((node) => node.node_id)
+  return (
+    <section>
+      <h2>Who may use the ports</h2>
+      <ul class="rows">
+        {portsOf(limits).map(({ port, access, open, nodes }) => (
+          <li key={`${port} ${access}`}>
+            <span>
+              <State tone={open ? 'warning' : 'good'}>{port} port</State>
+              <span class="detail">{nodes.join(', ')}</span>
+            </span>
+            <span>{open ? 'anyone who reaches it' : access}</span>
+          </li>
+        ))}
+      </ul>
+      {older.length > 0 && <p class="label">Not known of {older.join(', ')}: an older release.</p>}
+    </section>
+  )
 }
 
 function Certificates({ limits }: LimitsProps): JSX.Element {

@@ -5,8 +5,8 @@ import type { JSX, TargetedPointerEvent } from 'preact'
 export interface ChartLine {
   readonly name: string
   readonly values: readonly (number | undefined)[]
-  /** `error` has the colour of errors; `quiet` stays behind the first line. */
-  readonly tone?: 'error' | 'quiet'
+  /** `quiet` stays behind the first line. */
+  readonly tone?: 'error' | 'warning' | 'quiet'
 }
 
 export interface ChartProps {
@@ -22,44 +22,67 @@ export interface ChartProps {
 const HEIGHT = 40
 
 /**
- * A number with its last 15 minutes. It shows the newest value, and the value below the pointer
- * with its time while there is one.
+ * A number with its last 15 minutes. It shows the newest value, and beside the pointer the values
+ * of that time.
  */
 export function Chart({ title, lines, times, format, summary }: ChartProps): JSX.Element {
   const pointed = useSignal<number | undefined>(undefined)
   const at = pointed.value
-  const shown = at ?? times.length - 1
-  const top = Math.max(0, ...lines.flatMap(({ values }) => values.map((value) => value ?? 0)))
+  const top = axisTop(
+    Math.max(0, ...lines.flatMap(({ values }) => values.map((value) => value ?? 0))),
+  )
   const point = ({ currentTarget, clientX }: TargetedPointerEvent<HTMLElement>): void => {
     const { left, width } = currentTarget.getBoundingClientRect()
     const share = Math.min(Math.max((clientX - left) / width, 0), 1)
     pointed.value = Math.round(share * (times.length - 1))
   }
-  const texts = lines.map(({ values }) => {
-    const value = values[shown]
+  const textAt = ({ values }: ChartLine, index: number): string => {
+    const value = values[index]
     return value === undefined ? '–' : format(value)
-  })
+  }
+  const last = times.length - 1
   return (
     <figure class="chart">
       <figcaption class="label">{title}</figcaption>
-      <p class="figure">
-        {at === undefined && summary !== undefined ? summary : texts.join(' / ')}
-      </p>
-      <div class="plot" onPointerMove={point} onPointerLeave={() => (pointed.value = undefined)}>
-        <Plot lines={lines} at={at} top={top} />
+      <p class="figure">{summary ?? lines.map((line) => textAt(line, last)).join(' / ')}</p>
+      <div class="axes">
+        <p class="label scale">
+          <span>{top > 0 && format(top)}</span>
+          <span>0</span>
+        </p>
+        <div class="plot" onPointerMove={point} onPointerLeave={() => (pointed.value = undefined)}>
+          <Plot lines={lines} at={at} top={top} />
+          {at !== undefined && (
+            <p class={`label pointed ${2 * at > last ? 'left' : 'right'}`}>
+              <span>{clockText(times[at] ?? '')}</span>
+              {lines.map((line) => (
+                <span key={line.name} class={line.tone}>
+                  {line.name} {textAt(line, at)}
+                </span>
+              ))}
+            </p>
+          )}
+        </div>
+        <p class="label axis">
+          {[0, Math.round(last / 2), last].map((index) => (
+            <span key={index}>{clockText(times[index] ?? '').slice(0, 5)}</span>
+          ))}
+        </p>
       </div>
-      <p class="label axis">
-        <span>{at === undefined ? `${minutesOf(times)} min ago` : clockText(times[at] ?? '')}</span>
-        <span>{top > 0 && `peak ${format(top)}`}</span>
-      </p>
     </figure>
   )
+}
+
+/** The next round number: 1, 2 or 5 times a power of ten. */
+function axisTop(peak: number): number {
+  const unit = 10 ** Math.floor(Math.log10(peak))
+  return unit * ([1, 2, 5].find((factor) => factor * unit >= peak) ?? 10)
 }
 
 interface PlotProps extends Pick<ChartProps, 'lines'> {
   /** The index below the pointer. */
   readonly at: number | undefined
-  /** The highest value of all lines. */
+  /** The value at the upper edge. */
   readonly top: number
 }
 
@@ -67,7 +90,10 @@ function Plot({ lines, at, top }: PlotProps): JSX.Element {
   const width = Math.max(...lines.map(({ values }) => values.length), 2) - 1
   return (
     <svg viewBox={`0 0 ${width} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
-      <path class="base" d={`M0 ${HEIGHT - 0.5}H${width}`} />
+      <path
+        class="base"
+        d={[2, HEIGHT / 2 + 0.5, HEIGHT - 1].map((y) => `M0 ${y}H${width}`).join('')}
+      />
       {top > 0 &&
         lines
           .toReversed()
@@ -91,11 +117,6 @@ export function linePath(values: readonly (number | undefined)[], top: number): 
     isOpen = value !== undefined
   }
   return path
-}
-
-/** How many minutes the values cover. */
-function minutesOf(times: readonly string[]): number {
-  return Math.ceil((Date.parse(times.at(-1) ?? '') - Date.parse(times[0] ?? '')) / 60_000)
 }
 
 /** `14:02:10`, in the time zone of the operator. */

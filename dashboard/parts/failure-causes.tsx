@@ -1,9 +1,11 @@
 import type { JSX } from 'preact'
 import type { ErrorCause } from '../../src/net/http/error-response.ts'
+import { causesOf, type Outcomes } from './outcomes.ts'
 import { countText } from './quantities.ts'
 
 /** Each cause in words, for operators who do not know its name. */
-const CAUSES: Readonly<Record<ErrorCause, string>> = {
+const CAUSES: Readonly<Record<ErrorCause | 'service_5xx', string>> = {
+  service_5xx: 'The service responded with a 5xx',
   no_upstreams: 'No agent served the endpoint',
   service_unreachable: 'The agent could not connect to its service',
   service_failed: 'The service sent no whole response',
@@ -19,13 +21,9 @@ export function causeText(cause: string): string {
   return CAUSES[cause as ErrorCause] ?? cause
 }
 
-/** Why requests did not get the whole response of a service, most frequent first. */
-export function FailureCauses({
-  errors,
-}: {
-  readonly errors: Readonly<Record<string, number>>
-}): JSX.Element {
-  const found = Object.entries(errors).filter(([, count]) => count > 0)
+/** Why requests failed, most frequent first. */
+export function FailureCauses({ of }: { readonly of: Outcomes }): JSX.Element {
+  const found = Object.entries(causesOf(of)).filter(([, count]) => count > 0)
   if (found.length === 0) return <p class="label">No request failed in the last 15 minutes.</p>
   return (
     <ul class="rows">

@@ -1,7 +1,9 @@
 import type { JSX } from 'preact'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { Chart } from './chart.tsx'
-import { countText, latencyText, numberText } from './quantities.ts'
+import { Figures } from './figures.tsx'
+import { type Outcomes, serviceErrorsOf } from './outcomes.ts'
+import { countOf, countText, latencyText, numberText, shareText } from './quantities.ts'
 
 const POINT_S = 10
 
@@ -19,32 +21,56 @@ export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
   const points = traffic.points.slice(from)
   const times = points.map(({ time }) => time)
   const errors = points.map((point) => point.errors)
+  const serviceErrors = points.map(serviceErrorsOf)
   return (
-    <div class="charts">
-      <Chart
-        title="Requests per second"
-        times={times}
-        format={numberText}
-        lines={[{ name: 'requests', values: points.map(({ requests }) => requests / POINT_S) }]}
-      />
-      <Chart
-        title="Failed requests in 15 min"
-        times={times}
-        format={countText}
-        summary={countText(sumOf(errors))}
-        lines={[{ name: 'errors', values: errors, tone: 'error' }]}
-      />
-      <Chart
-        title="Duration, p50 / p99"
-        times={times}
-        format={latencyText}
-        lines={[
-          { name: 'p50', values: points.map(({ p50_ms: p50 }) => p50) },
-          { name: 'p99', values: points.map(({ p99_ms: p99 }) => p99), tone: 'quiet' },
-        ]}
-      />
-    </div>
+    <>
+      <div class="charts">
+        <Chart
+          title="Requests per second"
+          times={times}
+          format={numberText}
+          lines={[{ name: 'requests', values: points.map(({ requests }) => requests / POINT_S) }]}
+        />
+        <Chart
+          title="Failed in 15 min, in Piko / 5xx of services"
+          times={times}
+          format={countText}
+          summary={`${countText(sumOf(errors))} / ${countText(sumOf(serviceErrors))}`}
+          lines={[
+            { name: 'in Piko', values: errors, tone: 'error' },
+            { name: '5xx', values: serviceErrors, tone: 'warning' },
+          ]}
+        />
+        <Chart
+          title="Duration, p50 / p99"
+          times={times}
+          format={latencyText}
+          lines={[
+            { name: 'p50', values: points.map(({ p50_ms: p50 }) => p50) },
+            { name: 'p99', values: points.map(({ p99_ms: p99 }) => p99), tone: 'quiet' },
+          ]}
+        />
+      </div>
+      <StatusClasses {...traffic} />
+    </>
   )
+}
+
+function StatusClasses({ errors, statuses = {} }: Outcomes): JSX.Element {
+  const counts = [
+    ...['2xx', '3xx', '4xx', '5xx'].map(
+      (name) => [`${name} of services`, statuses[name] ?? 0] as const,
+    ),
+    ['Upgraded connections', statuses['1xx'] ?? 0],
+    ['Failed in Piko', sumOf(Object.values(errors))],
+  ] as const
+  const total = sumOf(counts.map(([, count]) => count))
+  const figures = counts.map(([name, count]) => ({
+    name,
+    value: shareText(total === 0 ? 0 : count / total),
+    title: `${countOf(count, 'request')} in 15 min`,
+  }))
+  return <Figures figures={figures} />
 }
 
 export function sumOf(values: readonly number[]): number {

@@ -54,6 +54,14 @@ export interface NodeServices {
   readonly endRefusedTunnels: () => void
 }
 
+/** Who may use a port of the node. */
+export interface PortAccess {
+  readonly port: 'proxy' | 'upstream' | 'admin' | 'gossip'
+  /** In words: `every host with a token`. */
+  readonly access: string
+  readonly open: boolean
+}
+
 /** The parts that a node has once, in its primary process. */
 export interface PrimaryServices {
   readonly order: NodeOrder
@@ -69,6 +77,7 @@ export interface PrimaryServices {
     readonly loadedAtMs: number
     rows(): Iterable<SettingRow>
   }
+  portAccess(): readonly PortAccess[]
   /** Takes the node out of traffic while it runs. The returned call takes it back. */
   drain(): () => void
 }

@@ -24,6 +24,8 @@ Piko 1.2.3, node n1
   admin     127.0.0.1:8002  operators  this machine
   gossip    :8003           nodes      every host
 
+Dashboard: http://127.0.0.1:8002/ui/
+
 `)
 })
 

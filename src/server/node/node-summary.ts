@@ -1,4 +1,5 @@
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
+import type { PortAccess } from '../features/feature.ts'
 import { bypassesKeys, portKeys, type PortSettings } from './port-exposure.ts'
 
 /** The ports of a node, with the programs that connect to them. */
@@ -9,7 +10,14 @@ const PORTS = [
   ['gossip', 'nodes'],
 ] as const
 
+const EVERY_ADDRESS = /^(::|0\.0\.0\.0)$/
+const EVERY_HOST = 'every host'
+
 type PortName = (typeof PORTS)[number][0]
+
+type SummarySettings = PortSettings & {
+  readonly admin: { readonly ui: boolean; readonly tls: { readonly cert: string } }
+}
 
 export interface NodeIdentity {
   readonly nodeId: string
@@ -28,13 +36,13 @@ export interface NodeIdentity {
  */
 export function nodeSummary(
   { nodeId, version, addresses }: NodeIdentity,
-  settings: PortSettings,
+  settings: SummarySettings,
 ): string {
   const rows = PORTS.map(([port, users]) => {
     // Without a host, all addresses of the machine are bound.
     const { host, port: number } = addresses[port]
     const address = formatHostPort({
-      host: /^(::|0\.0\.0\.0)$/.test(host) ? '' : host,
+      host: EVERY_ADDRESS.test(host) ? '' : host,
       port: number,
     })
     return { port, address, users, access: accessTo(port, addresses[port].host, settings) }
@@ -43,12 +51,29 @@ export function nodeSummary(
   const lines = rows.map(({ port, address, users, access }) =>
     ['', port.padEnd(8), address.padEnd(width), users.padEnd(9), access].join('  '),
   )
-  return ['', `Piko ${version}, node ${nodeId}`, '', ...lines, '', ''].join('\n')
+  const dashboard = settings.admin.ui
+    ? [`Dashboard: ${dashboardUrl(addresses.admin, settings)}`, '']
+    : []
+  return ['', `Piko ${version}, node ${nodeId}`, '', ...lines, '', ...dashboard, ''].join('\n')
+}
+
+function dashboardUrl({ host, port }: HostPort, { admin }: SummarySettings): string {
+  const address = formatHostPort({ host: EVERY_ADDRESS.test(host) ? 'localhost' : host, port })
+  return `${admin.tls.cert === '' ? 'http' : 'https'}://${address}/ui/`
+}
+
+/** Who may use each port; `open` where that is anyone who reaches the machine. */
+export function portAccess(settings: PortSettings): PortAccess[] {
+  return PORTS.map(([port]) => {
+    const { bindAddr } = port === 'gossip' ? settings.cluster.gossip : settings[port]
+    const access = accessTo(port, bindAddr.host, settings)
+    return { port, access, open: access === EVERY_HOST }
+  })
 }
 
 /** Which hosts may use a port, and what they need. */
 function accessTo(port: PortName, host: string, settings: PortSettings): string {
-  const hosts = isLoopback(host) ? 'this machine' : 'every host'
+  const hosts = isLoopback(host) ? 'this machine' : EVERY_HOST
   if (port === 'gossip') {
     if (settings.cluster.secret.isSet) return `${hosts} with cluster.secret`
     return bypassesKeys(settings) ? 'closed: cluster.secret is not set' : hosts

@@ -7,7 +7,7 @@ import { isLoopback } from '../../std/host-port.ts'
 import { READ_MS } from '../../workers/worker-channel.ts'
 import { AdminServer } from '../admin/admin-server.ts'
 import { NodeOrder } from '../calls/node-order.ts'
-import type { PrimaryServices } from '../features/feature.ts'
+import type { PortAccess, PrimaryServices } from '../features/feature.ts'
 import { measureCluster } from '../peers/cluster-metrics.ts'
 import { ClusterStatus } from '../peers/cluster-status.ts'
 import { StreamKind } from '../peers/gossip-port.ts'
@@ -23,6 +23,7 @@ import { nodeReport, endpointCounts, upstreamDetails } from './node-status.ts'
 import { type Traffic, NodeTraffic } from './node-traffic.ts'
 import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
 import { ProcessParts } from './process-parts.ts'
+import { portAccess } from './node-summary.ts'
 
 /**
  * The parts of the primary process, with nothing open yet. With a `pool`, its workers serve clients
@@ -92,6 +93,10 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     })
     this.features = new Features(this, this)
     this.admin = this.buildAdminPort()
+  }
+
+  portAccess(): readonly PortAccess[] {
+    return portAccess(this.configuration.inForce)
   }
 
   drain(): () => void {

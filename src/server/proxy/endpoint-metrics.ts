@@ -18,7 +18,7 @@ const REPLACED_SHARE = 0.1
 /** How many endpoints without series are counted between two rankings, for each place. */
 const CANDIDATES_PER_PLACE = 10
 
-const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const
+export const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const
 
 /** The values of a finished request that are counted. */
 export interface EndpointRequest {
@@ -37,6 +37,22 @@ export interface TrafficTotals {
   readonly latency: readonly number[]
   /** Errors in the order of ERROR_CAUSES. */
   readonly errors: readonly number[]
+  /** The other requests, which got the whole response of a service, by STATUS_CLASSES. */
+  readonly statuses: readonly number[]
+}
+
+/** Counts the whole responses of services. A status above 599 counts as 5xx (RFC 9110 §15). */
+export class StatusCounts {
+  private readonly counts = STATUS_CLASSES.map(() => 0)
+
+  add(status: number): void {
+    const at = Math.min(Math.max(Math.floor(status / 100), 1), STATUS_CLASSES.length) - 1
+    this.counts[at] = (this.counts[at] as number) + 1
+  }
+
+  totals(): number[] {
+    return [...this.counts]
+  }
 }
 
 interface Families {
@@ -144,6 +160,7 @@ class EndpointSeries {
   /** By the first digit of the status. */
   private readonly requests: (Counter | undefined)[] = []
   private readonly errors = new Map<ErrorCause, number>()
+  private readonly statuses = new StatusCounts()
   /** Requests of late. */
   recent = 0
 
@@ -162,7 +179,7 @@ class EndpointSeries {
     ))
     requests.inc()
     this.latency.observe(durationMs / 1_000)
-    if (cause === undefined) return
+    if (cause === undefined) return this.statuses.add(status)
     this.families.errors.with(this.label, cause).inc()
     this.errors.set(cause, (this.errors.get(cause) ?? 0) + 1)
   }
@@ -171,6 +188,7 @@ class EndpointSeries {
     return {
       latency: Array.from(this.latency.counts),
       errors: ERROR_CAUSES.map((cause) => this.errors.get(cause) ?? 0),
+      statuses: this.statuses.totals(),
     }
   }
 

@@ -8,7 +8,7 @@ import { type RequestCounters, RequestMetrics } from '../../metrics/request-metr
 import type { ClientProtocol } from '../../net/edge/client-request.ts'
 import { ERROR_CAUSES, type ErrorCause } from '../../net/http/error-response.ts'
 import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-exchange.ts'
-import { EndpointMetrics, type TrafficTotals } from './endpoint-metrics.ts'
+import { EndpointMetrics, StatusCounts, type TrafficTotals } from './endpoint-metrics.ts'
 
 /** The bytes and the time that a request has used so far, as the access log counts them. */
 export interface RequestUse {
@@ -42,6 +42,7 @@ export class RequestTelemetry implements RequestObserver {
   private readonly counters: RequestCounters
   private readonly errors: ReadonlyMap<ErrorCause, Counter>
   private readonly protocols: Readonly<Record<ClientProtocol, Counter>>
+  private readonly statuses = new StatusCounts()
   private readonly endpoints: EndpointMetrics
   private readonly accessLog: AccessLog
   private readonly watchers: RequestWatcher[] = []
@@ -86,6 +87,7 @@ export class RequestTelemetry implements RequestObserver {
     return {
       latency: Array.from({ length: LATENCY_BUCKETS.length + 1 }, (_, i) => sumAt(i)),
       errors: ERROR_CAUSES.map((cause) => this.errors.get(cause)?.value ?? 0),
+      statuses: this.statuses.totals(),
     }
   }
 
@@ -129,7 +131,8 @@ export class RequestTelemetry implements RequestObserver {
     this.protocols[request.protocol].inc()
     const hadUpstream = attempts > 0
     this.endpoints.finished({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
-    if (cause !== undefined) this.errors.get(cause)?.inc()
+    if (cause === undefined) this.statuses.add(status)
+    else this.errors.get(cause)?.inc()
     for (const watcher of this.watchers) {
       if (watcher.isActive) watcher.finished(outcome, use, nowMs)
     }

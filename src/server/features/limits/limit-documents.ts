@@ -21,6 +21,16 @@ const quota = (what: string) =>
 
 const nodeLimits = object('NodeLimits', 'What a node refuses, and what it has left.', {
   node_id: text('The node.'),
+  ports: optional(
+    list(
+      'Who may use each port. Missing for nodes of 0.2.0.',
+      object('', '', {
+        port: word('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
+        access: text('In words, as `every host with a token`.'),
+        open: flag('Whether it takes anyone who reaches the machine.'),
+      }),
+    ),
+  ),
   exceeded: list(
     'Limits that were exceeded since the node started.',
     object('', '', {

@@ -48,11 +48,11 @@ const liftBan = operation({
 /** Shows what all nodes refuse, and lifts bans. */
 export const limits = defineFeature({
   operations: [getLimits, liftBan],
-  build: (node) => ({
+  build: (node, primary) => ({
     table: node.table,
     calls: node.calls,
     handlers: [
-      handler(LIMITS_CALL, () => limitReport(node)),
+      handler(LIMITS_CALL, () => ({ ...limitReport(node), ports: primary?.portAccess() })),
       handler(UNBAN_CALL, (address) => (node.limits.unban(address) ? [node.nodeId] : [])),
     ],
   }),

@@ -12,10 +12,16 @@ import {
   type ValueOf,
 } from '../../admin/api/schema.ts'
 
+const statuses = table(
+  'Whole responses of services by class of the status, as `5xx`. Nodes of 0.2.0 count none.',
+  integer(''),
+)
+
 const point = object('TrafficPoint', 'Ten seconds of traffic.', {
   time: time('When they began.'),
   requests: integer('Requests that ended.'),
   errors: integer('Those that did not get the whole response of a service.'),
+  statuses,
   p50_ms: optional(number('Half of the requests were faster; missing without requests.')),
   p99_ms: optional(number('All but one of a hundred were faster.')),
   retries: integer('Requests that were sent to another upstream. Not counted by endpoint.'),
@@ -27,13 +33,15 @@ const failing = object('FailingEndpoint', 'An endpoint with failed requests.', {
   tenant_id: text('Its tenant; empty outside of tenants.'),
   requests: integer('Its requests of the last minute, on the nodes where some failed.'),
   errors: table('Errors among them by reason.', integer('')),
+  statuses,
 })
 
 const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
   points: list('Ten seconds each, oldest first, without gaps.', point),
   errors: table('Errors of these 15 minutes by reason, as in the metrics.', integer('')),
+  statuses,
   failing: list(
-    'The 20 endpoints with most errors in the last minute. Empty for a single endpoint.',
+    'The 20 endpoints with most errors and 5xx in the last minute. Empty for a single endpoint.',
     failing,
   ),
   missing_nodes: list('Nodes that did not respond: their traffic is missing.', missingNode),
@@ -57,7 +65,7 @@ const getTraffic = operation({
   method: 'GET',
   path: '/traffic',
   scope: 'read',
-  summary: 'Requests, errors and latency of the last 15 minutes.',
+  summary: 'Requests, errors, statuses and latency of the last 15 minutes.',
   description:
     'A point has what ended within its ten seconds, and appears a second after them. For a ' +
     'single endpoint there are points while it is among those with metrics of their own ' +

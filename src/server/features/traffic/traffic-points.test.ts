@@ -4,16 +4,18 @@ import { columnsOf, errorsOf, pointsOf, quantile, reportOf } from './traffic-poi
 
 const latency = [8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]
 const errors = [1, 0, 0, 0, 0, 0, 0, 3, 0]
+const statuses = [0, 4, 0, 0, 2]
 
 test('pointsOf: a point adds up what all nodes counted in its step', () => {
-  const one = reportOf({ step: 200, counts: columnsOf({ latency, errors }, [5, 6]) })
-  const two = { ...one, errors: { invented_later: 1 } }
+  const one = reportOf({ step: 200, counts: columnsOf({ latency, errors, statuses }, [5, 6]) })
+  const two = { ...one, errors: { invented_later: 1 }, statuses: undefined }
   const points = pointsOf([one, two], 201)
   expect(points).toHaveLength(STEPS)
   expect(points.at(-2)).toEqual({
     time: new Date(200 * STEP_MS).toISOString(),
     requests: 20,
     errors: 5,
+    statuses: { '2xx': 4, '5xx': 2 },
     p50_ms: 3.1,
     p99_ms: 10_000,
     retries: 10,
@@ -24,7 +26,7 @@ test('pointsOf: a point adds up what all nodes counted in its step', () => {
 })
 
 test('reportOf: endpoints have no retries and limits of their own', () => {
-  const report = reportOf({ step: 1, counts: columnsOf({ latency, errors }, []) })
+  const report = reportOf({ step: 1, counts: columnsOf({ latency, errors, statuses }, []) })
   expect(report).toMatchObject({ retries: 0, limited: 0, errors: { client_closed: 3 } })
 })
 

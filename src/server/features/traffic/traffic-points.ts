@@ -2,7 +2,7 @@ import type { RouteKey } from '../../../cluster/route-key.ts'
 import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
 import { ERROR_CAUSES } from '../../../net/http/error-response.ts'
 import type { TrafficPointDocument } from './traffic-operations.ts'
-import type { TrafficTotals } from '../../proxy/endpoint-metrics.ts'
+import { STATUS_CLASSES, type TrafficTotals } from '../../proxy/endpoint-metrics.ts'
 import { STEP_MS, STEPS, type TrafficStep } from './traffic-history.ts'
 
 /** The counts of a node in a step. Errors have names: another version may know other causes. */
@@ -11,37 +11,46 @@ export interface StepReport {
   /** Requests by bucket of their latency (LATENCY_BUCKETS). */
   readonly latency: readonly number[]
   readonly errors: Readonly<Record<string, number>>
+  /** Whole responses of services by class. Nodes of 0.2.0 send none. */
+  readonly statuses?: Readonly<Record<string, number>>
   readonly retries: number
   readonly limited: number
 }
 
-/** Requests of an endpoint, and their errors by cause. */
-export interface EndpointErrors {
+/** Requests of an endpoint, and how they ended. */
+export interface EndpointErrors extends Pick<StepReport, 'errors' | 'statuses'> {
   readonly routeKey: RouteKey
   readonly requests: number
-  readonly errors: Readonly<Record<string, number>>
 }
 
 const ERRORS_AT = LATENCY_BUCKETS.length + 1
-const OTHERS_AT = ERRORS_AT + ERROR_CAUSES.length
+const STATUSES_AT = ERRORS_AT + ERROR_CAUSES.length
+const OTHERS_AT = STATUSES_AT + STATUS_CLASSES.length
 
-/** The columns of a history: latency by bucket, errors by cause, then retries and limits. */
-export function columnsOf({ latency, errors }: TrafficTotals, others: readonly number[]): number[] {
-  return [...latency, ...errors, ...others]
+/** The columns of a history: latency, errors, statuses, then retries and limits. */
+export function columnsOf(
+  { latency, errors, statuses }: TrafficTotals,
+  others: readonly number[],
+): number[] {
+  return [...latency, ...errors, ...statuses, ...others]
 }
 
 export function endpointErrorsOf(routeKey: RouteKey, counts: readonly number[]): EndpointErrors {
-  const { latency, errors } = reportOf({ step: 0, counts })
-  return { routeKey, requests: sum(latency), errors }
+  const { latency, errors, statuses = {} } = reportOf({ step: 0, counts })
+  return { routeKey, requests: sum(latency), errors, statuses }
 }
 
 export function reportOf({ step, counts }: TrafficStep): StepReport {
-  const errors = ERROR_CAUSES.map((cause, i) => [cause, counts[ERRORS_AT + i] ?? 0] as const)
+  const named = (names: readonly string[], at: number) =>
+    Object.fromEntries(
+      names.map((name, i) => [name, counts[at + i] ?? 0] as const).filter(([, count]) => count > 0),
+    )
   const [retries = 0, limited = 0] = counts.slice(OTHERS_AT)
   return {
     step,
     latency: counts.slice(0, ERRORS_AT),
-    errors: Object.fromEntries(errors.filter(([, count]) => count > 0)),
+    errors: named(ERROR_CAUSES, ERRORS_AT),
+    statuses: named(STATUS_CLASSES, STATUSES_AT),
     retries,
     limited,
   }
@@ -63,25 +72,41 @@ export function pointsOf(reports: readonly StepReport[], last: number): TrafficP
 
 /** All errors of these reports by cause. */
 export function errorsOf(reports: readonly Pick<StepReport, 'errors'>[]): Record<string, number> {
+  return sumByName(reports.map(({ errors }) => errors))
+}
+
+/** All whole responses of these reports by class. */
+export function statusesOf(
+  reports: readonly Pick<StepReport, 'statuses'>[],
+): Record<string, number> {
+  return sumByName(reports.map(({ statuses = {} }) => statuses))
+}
+
+function sumByName(tables: readonly Readonly<Record<string, number>>[]): Record<string, number> {
   const totals: Record<string, number> = {}
-  for (const { errors } of reports) {
-    for (const [cause, count] of Object.entries(errors)) {
-      totals[cause] = (totals[cause] ?? 0) + count
-    }
+  for (const [name, count] of tables.flatMap((counts) => Object.entries(counts))) {
+    totals[name] = (totals[name] ?? 0) + count
   }
   return totals
 }
 
-/** The endpoints with most errors, each once. */
+/** The endpoints with most errors and 5xx, each once. */
 export function mostErrors(reports: readonly EndpointErrors[], max: number): EndpointErrors[] {
   const byEndpoint = new Map<RouteKey, EndpointErrors>()
   for (const report of reports) {
     const { routeKey } = report
-    const others = byEndpoint.get(routeKey) ?? { requests: 0, errors: {} }
+    const others = byEndpoint.get(routeKey) ?? { routeKey, requests: 0, errors: {} }
     const requests = others.requests + report.requests
-    byEndpoint.set(routeKey, { routeKey, requests, errors: errorsOf([others, report]) })
+    const both = [others, report]
+    byEndpoint.set(routeKey, {
+      routeKey,
+      requests,
+      errors: errorsOf(both),
+      statuses: statusesOf(both),
+    })
   }
-  const countOf = ({ errors }: EndpointErrors): number => sum(Object.values(errors))
+  const countOf = ({ errors, statuses }: EndpointErrors): number =>
+    sum(Object.values(errors)) + (statuses?.['5xx'] ?? 0)
   return [...byEndpoint.values()]
     .filter((endpoint) => countOf(endpoint) > 0)
     .toSorted((a, b) => countOf(b) - countOf(a))
@@ -96,6 +121,7 @@ function pointOf(step: number, reports: readonly StepReport[]): TrafficPointDocu
     time: new Date(step * STEP_MS).toISOString(),
     requests: sum(latency),
     errors: sum(Object.values(errorsOf(reports))),
+    statuses: statusesOf(reports),
     p50_ms: inMs(quantile(LATENCY_BUCKETS, latency, 0.5)),
     p99_ms: inMs(quantile(LATENCY_BUCKETS, latency, 0.99)),
     retries: sum(reports.map(({ retries }) => retries)),

@@ -50,7 +50,12 @@ function startNode() {
   return { view, telemetry, counts }
 }
 
-function request(telemetry: RequestTelemetry, endpointId: string, cause?: ErrorCause): void {
+function request(
+  telemetry: RequestTelemetry,
+  endpointId: string,
+  end: ErrorCause | number = 200,
+): void {
+  const cause = typeof end === 'string' ? end : undefined
   telemetry.finished(telemetry.started(), {
     request: {
       endpointId,
@@ -61,7 +66,7 @@ function request(telemetry: RequestTelemetry, endpointId: string, cause?: ErrorC
       fields: [],
     } as unknown as EdgeRequest,
     routeKey: routeKeyOf('', endpointId),
-    status: cause === undefined ? 200 : 502,
+    status: typeof end === 'string' ? 502 : end,
     responseFields: [],
     requestBytes: 0,
     responseBytes: 0,
@@ -116,6 +121,20 @@ test('TrafficView: endpoints that fail are named for a minute', async () => {
   expect(await view.read({ tenant: '', endpoint: 'shop' })).toMatchObject({ failing: [] })
   vi.advanceTimersByTime(60_000)
   expect(await view.read({ tenant: '' })).toMatchObject({ failing: [] })
+})
+
+test("TrafficView: a service's own statuses stand beside Piko's failures", async () => {
+  const { view, telemetry } = startNode()
+  for (const end of [200, 404, 500, 503, 999, 'timeout'] as const) request(telemetry, 'shop', end)
+  request(telemetry, 'broken', 500)
+  request(telemetry, 'fine', 404)
+  vi.advanceTimersByTime(STEP_MS + 1_000)
+  const shop = { errors: { timeout: 1 }, statuses: { '2xx': 1, '4xx': 1, '5xx': 3 } }
+  expect(await view.read({ tenant: '', endpoint: 'shop' })).toMatchObject(shop)
+  expect(await view.read({ tenant: '' })).toMatchObject({
+    statuses: { '2xx': 1, '4xx': 2, '5xx': 4 },
+    failing: [{ endpoint_id: 'shop', ...shop }, { endpoint_id: 'broken' }],
+  })
 })
 
 test('TrafficView: a node that gives no response is named', async () => {

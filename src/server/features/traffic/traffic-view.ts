@@ -17,6 +17,7 @@ import {
   mostErrors,
   pointsOf,
   reportOf,
+  statusesOf,
   type EndpointErrors,
   type StepReport,
 } from './traffic-points.ts'
@@ -38,7 +39,7 @@ const FAILING_CALL = defineCall<null, readonly EndpointErrors[]>({
 const FAILING_STEPS = 6
 const FAILING_MAX = 20
 
-/** Endpoints with a history: each takes 8 KB. */
+/** Endpoints with a history: each takes 10 KB. */
 const ENDPOINTS_MAX = 1_000
 
 /** A step is sampled so long after its end: timers may be early by a millisecond. */
@@ -80,6 +81,7 @@ export class TrafficView implements TrafficSource {
     return {
       points: pointsOf(shown, last),
       errors: errorsOf(shown),
+      statuses: statusesOf(shown),
       failing,
       missing_nodes: missing,
     }
@@ -88,10 +90,12 @@ export class TrafficView implements TrafficSource {
   /** Nodes of earlier versions do not name theirs. */
   private async failingAt(nodeIds: readonly string[]): Promise<TrafficDocument['failing']> {
     const { results } = await gather(this.options.calls, nodeIds, FAILING_CALL, null)
-    return mostErrors(results.flat(), FAILING_MAX).map(({ routeKey, requests, errors }) => {
-      const { tenantId, endpointId } = splitRouteKey(routeKey)
-      return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors }
-    })
+    return mostErrors(results.flat(), FAILING_MAX).map(
+      ({ routeKey, requests, errors, statuses = {} }) => {
+        const { tenantId, endpointId } = splitRouteKey(routeKey)
+        return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors, statuses }
+      },
+    )
   }
 
   private failingHere(): readonly EndpointErrors[] {
