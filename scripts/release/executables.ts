@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { writeTarGz, writeZip } from './archive.ts'
 import { allLicences, LICENCES } from './licences.ts'
+import { withoutSignature } from './mach-o-signature.ts'
 import { hostBuild, nodeBinary, type NodeBuild, type Target, TARGETS } from './node-builds.ts'
 import { hasTool, need, outputOf, run } from './tools.ts'
 
@@ -77,6 +78,8 @@ async function pack(
   copyFileSync(nodeBinary(target), executable)
   chmodSync(executable, 0o755)
   if (os === 'linux') run(stripOf(arch), [executable])
+  // Node's instructions: remove the signature, inject, and sign on a Mac.
+  if (os === 'darwin') writeFileSync(executable, withoutSignature(readFileSync(executable)))
   await inject(executable, blob, os)
   for (const file of PACK_WITH) copyFileSync(file, join(folder, file))
   writeFileSync(join(folder, LICENCES), licences)
