@@ -5,6 +5,7 @@ import { agentConfig } from '../src/agent/settings.ts'
 import { jsonSchema } from '../src/config/describe/json-schema.ts'
 import type { Section } from '../src/config/schema/section.ts'
 import { serverConfig } from '../src/server/settings.ts'
+import { withFileForms } from './file-forms.ts'
 
 /** A Helm chart of this project, and the settings that its `config` takes. */
 interface Chart {
@@ -50,13 +51,18 @@ function valuesSchema({ config }: Chart, values: Json): string {
   // The chart sets some of the required settings.
   delete (settings as { required?: unknown }).required
   const schema = schemaOf('', values) as { properties: Record<string, unknown> }
-  const properties = { ...schema.properties, config: settings, global: { type: 'object' } }
+  const properties = {
+    ...schema.properties,
+    config: withFileForms(settings),
+    global: { type: 'object' },
+  }
   const $schema = 'http://json-schema.org/draft-07/schema#'
   return `${JSON.stringify({ $schema, ...schema, properties }, null, 2)}\n`
 }
 
 function schemaOf(name: string, value: unknown): Json {
   if (value === null) return { type: ['integer', 'null'], minimum: 1 }
+  if (name === 'maxUnavailable') return { type: ['integer', 'string'], minimum: 0, pattern: '%$' }
   if (Array.isArray(value)) return { type: 'array' }
   if (typeof value === 'object') return objectSchema(name, value as Json)
   if (typeof value === 'number') return { type: 'integer', minimum: 0 }

@@ -68,7 +68,7 @@ const programFields = {
     default: 1,
     help:
       'Processes that carry requests, each with tunnels of its own, for more traffic than one ' +
-      'core can carry. auto: as many as the machine, or the limit of the container, gives cores.',
+      'core can carry. auto: one for each core, within the limits of the container.',
   }),
   gracePeriodMs: duration({
     default: '1m',

@@ -3,6 +3,7 @@ import type { Reloadable, ReloadOutcome } from '../config/reload/config-reload.t
 import type { ValueSources } from '../config/schema/settled-values.ts'
 import type { Logger } from '../log/logger.ts'
 import { DrainProgress } from '../log/drain-progress.ts'
+import { SYSTEM_TIMERS } from '../net/loop/timers.ts'
 import { assert } from '../std/assert.ts'
 import { formatDuration } from '../std/duration.ts'
 import type { Metrics } from '../metrics/metrics.ts'
@@ -11,7 +12,8 @@ import { VERSION } from '../std/version.ts'
 import { waitForBalancers } from './node/balancer-wait.ts'
 import { PrimaryParts } from './node/primary-parts.ts'
 import { nodeSummary } from './node/node-summary.ts'
-import { advertisedAddress } from './peers/node-address.ts'
+import { AdvertisedAddresses } from './peers/advertised-addresses.ts'
+import { SYSTEM_NETWORK } from './peers/host-network.ts'
 import { exposureWarnings } from './node/port-exposure.ts'
 import type { ServerConfig } from './settings.ts'
 import { stayingPeers } from './tunnels/rebalancer.ts'
@@ -81,9 +83,11 @@ export class Server implements Reloadable<ServerConfig> {
     // Admin first: operators can see the node start, and that it is not ready yet.
     const admin = await parts.admin.listen(config.admin.bindAddr)
     await parts.traffic.start?.()
+    // Before the gossip port opens: membership has to run when the first node calls.
+    const own = await this.findAddresses()
     // The cluster before listeners and clients: a node that cannot join should not take any.
     const gossip = await parts.gossipPort.listen(config.cluster.gossip.bindAddr)
-    const advertised = config.cluster.gossip.advertiseAddr ?? advertisedAddress(gossip)
+    const advertised = own.gossip(gossip, config.cluster.gossip.advertiseAddr)
     parts.membership.start({ bound: gossip, advertised })
     parts.records.start()
     // Endpoints, tenants, blocks and revocations of the others, before anything depends on them.
@@ -97,7 +101,7 @@ export class Server implements Reloadable<ServerConfig> {
     // Listeners before clients, so that a request finds upstreams when it can be sent.
     const upstream = await parts.upstream.listen(config.upstream.bindAddr)
     const proxy = await parts.proxy.listen(config.proxy.bindAddr)
-    this.advertisePorts({ proxy, admin })
+    this.advertisePorts(own, { proxy, admin })
     // Ready last: everything that a request needs is there.
     parts.admin.ready()
     parts.rebalancer.start()
@@ -106,6 +110,7 @@ export class Server implements Reloadable<ServerConfig> {
       'node-id': this.nodeId,
       version: VERSION,
       ...portsOf(addresses),
+      advertised: formatHostPort(advertised),
     })
     this.addresses = addresses
     return addresses
@@ -182,12 +187,25 @@ export class Server implements Reloadable<ServerConfig> {
     this.logger.info('node stopped', { 'node-id': this.nodeId })
   }
 
+  private async findAddresses(): Promise<AdvertisedAddresses> {
+    return AdvertisedAddresses.find({
+      config: this.config.cluster,
+      network: SYSTEM_NETWORK,
+      timers: SYSTEM_TIMERS,
+      waiting: (name, reason) =>
+        this.logger.warn('waiting for the advertised name to resolve', { name, reason }),
+    })
+  }
+
   /** Tells the other nodes where to reach the proxy and admin ports. */
-  private advertisePorts({ proxy, admin }: Pick<ServerAddresses, 'proxy' | 'admin'>): void {
+  private advertisePorts(
+    own: AdvertisedAddresses,
+    { proxy, admin }: Pick<ServerAddresses, 'proxy' | 'admin'>,
+  ): void {
     const { config } = this
     const { membership } = this.parts
-    const proxyAddress = config.proxy.advertiseAddr ?? advertisedAddress(proxy)
-    const adminAddress = config.admin.advertiseAddr ?? advertisedAddress(admin)
+    const proxyAddress = own.of(proxy, config.proxy.advertiseAddr)
+    const adminAddress = own.of(admin, config.admin.advertiseAddr)
     // Before the address: a node that knows the address must not connect in the clear.
     if (config.admin.tls.cert !== '') membership.advertise(ADMIN_TLS_KEY, 'true')
     membership.advertise(PROXY_ADDRESS_KEY, formatHostPort(proxyAddress))

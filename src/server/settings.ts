@@ -1,12 +1,13 @@
 import { eventsSection } from './features/event-feed/settings.ts'
 import { clusterSection } from './peers/settings.ts'
-import { bytes, duration } from '../config/schema/number-fields.ts'
+import { duration } from '../config/schema/number-fields.ts'
 import { section, type ConfigOf } from '../config/schema/section.ts'
 import { logSection } from '../log/settings.ts'
 import { streamSection } from '../mux/settings.ts'
 import { serverTracingSection } from '../tracing/settings.ts'
 import { adminSection } from './admin/settings.ts'
 import { stateFields } from './database/settings.ts'
+import { limitsSection } from './limits/settings.ts'
 import { clusterMistakes } from './node/port-exposure.ts'
 import { foreignTenants } from './policy/host-settings.ts'
 import { proxySection } from './proxy/settings.ts'
@@ -29,20 +30,6 @@ const shutdownSection = section(
   { help: 'How a node leaves.' },
 )
 
-const limitsSection = section(
-  {
-    maxBufferedBytes: bytes({
-      default: '512MiB',
-      min: 1_048_576,
-      reload: 'workers',
-      help:
-        'Bytes of responses that the whole node may hold while clients do not read them. Near ' +
-        'the limit, streams that hold more than 64 KiB are reset first.',
-    }),
-  },
-  { help: 'Limits of the whole node.' },
-)
-
 /** All settings of `piko server`. */
 export const serverConfig = section(
   {
@@ -60,7 +47,7 @@ export const serverConfig = section(
       default: 1,
       help:
         'Processes that serve clients and agents. One uses one core, which the node itself does ' +
-        'with 1. auto: as many as the machine, or the limit of the container, gives cores.',
+        'with 1. auto: one for each core, within the CPU and memory limits of the container.',
     }),
     ...stateFields,
     shutdown: shutdownSection,

@@ -1,7 +1,13 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { loadConfig } from '../config/read/load-config.ts'
 import { section } from '../config/schema/section.ts'
-import { parseCpuMax, usableCores, workerCount, workerCountField } from './worker-count.ts'
+import {
+  parseCpuMax,
+  usableCores,
+  workerCount,
+  workerCountField,
+  workersWithin,
+} from './worker-count.ts'
 
 const root = section({ workers: workerCountField({ default: 1, help: 'Processes.' }) })
 const settingOf = (...argv: string[]) => loadConfig(root, { argv }).workers
@@ -32,4 +38,21 @@ test('parseCpuMax: no limit is none', () => {
     undefined,
     undefined,
   ])
+})
+
+test.each([
+  [64, 1],
+  [256, 1],
+  [512, 2],
+  [1_024, 5],
+  [Infinity, Infinity],
+])('workersWithin: %d MiB are enough for %d', (mib, count) => {
+  expect(workersWithin(mib * 2 ** 20)).toBe(count)
+})
+
+test('workers: auto is one in a small container, and a number stays', () => {
+  const memory = vi.spyOn(process, 'constrainedMemory').mockReturnValue(256 * 2 ** 20)
+  onTestFinished(() => memory.mockRestore())
+  expect(workerCount(settingOf('--workers=auto'))).toBe(1)
+  expect(workerCount(settingOf('--workers=3'))).toBe(3)
 })

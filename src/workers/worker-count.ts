@@ -1,8 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { defineField, type Field, type FieldOptions, type Kind } from '../config/schema/field.ts'
+import { BUFFER_SHARE, containerMemory } from './container-memory.ts'
 
 const COUNT_MAX = 256
+
+/** The memory of a process under load (docs/manage/sizing.md). */
+const PROCESS_BYTES = 130_000_000
 
 /** The value of `auto`. */
 const AUTO = 0
@@ -29,9 +33,16 @@ export function workerCountField(
   return defineField(kind, options)
 }
 
-/** The number of workers for the setting: `auto` takes as many as the machine gives cores. */
+/** The number of workers for the setting: `auto` takes as many as have a core and memory. */
 export function workerCount(setting: number): number {
-  return setting === AUTO ? usableCores(availableParallelism(), cpuQuota()) : setting
+  if (setting !== AUTO) return setting
+  const cores = usableCores(availableParallelism(), cpuQuota())
+  return Math.min(cores, workersWithin(containerMemory()))
+}
+
+/** How many workers fit into the memory, beside the buffers and the process that starts them. */
+export function workersWithin(memoryBytes: number): number {
+  return Math.max(1, Math.floor((memoryBytes * (1 - BUFFER_SHARE)) / PROCESS_BYTES) - 1)
 }
 
 /** `quota`: the cores whose time the control group may use; undefined without a limit. */

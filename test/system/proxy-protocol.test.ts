@@ -99,6 +99,35 @@ test('a PROXY header of an untrusted client is a malformed request', async () =>
   expect(await ask(node.addresses, Buffer.from('PROXY UNKNOWN\r\n'))).toBe('400')
 })
 
+const UNTRUSTED = ['--proxy.proxy-protocol=true', '--proxy.trusted-proxies', '127.0.0.9']
+
+test.each([
+  ['a header of version 2', ON, headerOf('192.0.2.1'), 200],
+  ['a header without a client', ON, UNKNOWN_CLIENT, 200],
+  ['a header of version 1', ON, Buffer.from('PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n'), 200],
+  ['no header', ON, Buffer.alloc(0), 200],
+  ['a broken header', ON, Buffer.from('PROXY TCP4 a b c d\r\n'), 400],
+  ['a header of an untrusted client', UNTRUSTED, headerOf('192.0.2.1'), 400],
+  ['a header while the protocol is off', ON.slice(1), headerOf('192.0.2.1'), 400],
+])('the admin port responds to a health check with %s', async (_name, flags, first, status) => {
+  const { addresses } = await startServer(flags)
+  const client = await dialPort(addresses.admin)
+  client.send(Buffer.concat([first, Buffer.from('GET /ready HTTP/1.0\r\n\r\n')]))
+  expect(await client.rest()).toContain(`HTTP/1.1 ${status} `)
+})
+
+test('the admin port takes a header before TLS', async () => {
+  const { cert, key } = authority.issue({ names: [`DNS:${HOST}`] })
+  const { addresses } = await startServer([...ON, '--admin.tls.cert', cert, '--admin.tls.key', key])
+  for (const first of [headerOf('192.0.2.1'), Buffer.alloc(0)]) {
+    const socket = connect(addresses.admin)
+    await new Promise((resolve) => socket.write(first, resolve))
+    const client = new Wire(connectTls({ socket, servername: HOST, ca: authority.pem }))
+    client.send('GET /ready HTTP/1.0\r\n\r\n')
+    expect(await client.rest()).toContain('HTTP/1.1 200 ')
+  }
+})
+
 test('limits per address count the clients, not the balancer', async () => {
   const node = await startNode([...ON, '--proxy.limits.max-connections-per-address=1'])
   const first = await dialPort(node.addresses.proxy)

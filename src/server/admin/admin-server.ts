@@ -1,4 +1,4 @@
-import type { Socket } from 'node:net'
+import type { Server, Socket } from 'node:net'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
@@ -11,12 +11,14 @@ import type { PortSecurity } from '../../net/edge/socket-server.ts'
 import { localReply, requestError } from '../../net/http/error-response.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { PAGES_PATH, TO_PAGES, type StaticPages } from '../../net/http/static-pages.ts'
+import type { Introduction } from '../../net/limits/connection-limits.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { forwardToNode } from './admin-forward.ts'
 import { Api } from './api/api.ts'
 import type { BoundOperation } from './api/operation.ts'
+import { balancerHeaders, type Balancers } from './balancer-headers.ts'
 import { statusJson, statusPage, type StatusSource } from './status-source.ts'
 
 export interface AdminServerOptions {
@@ -41,9 +43,12 @@ export interface AdminServerOptions {
   readonly dashboard: StaticPages | undefined
   /** Applies the limits of the port to its connections. */
   readonly guard: Guard
+  /** The load balancers of the proxy port, as they are now. */
+  readonly balancers: () => Balancers
 }
 
 interface Guard extends ConnectionGuard {
+  attach(server: Server, silenceMs: () => number, introduce?: Introduction): void
   /** Closes the connection if its address has sent too many bad tokens; whether it did. */
   cutsOff(socket: Socket, errorResponse: object): boolean
 }
@@ -83,7 +88,11 @@ export class AdminServer {
       name: 'admin',
       timeoutMs: REQUEST_MS,
       security,
-      guard,
+      guard: {
+        attach: (server, silenceMs) =>
+          guard.attach(server, silenceMs, balancerHeaders(options.balancers, REQUEST_MS)),
+        close: () => guard.close(),
+      },
       handler: { respond: async (request) => this.respond(request) },
     })
     metrics.gauge('piko_node_ready', 'Whether the node takes requests: 1, else 0.', () =>

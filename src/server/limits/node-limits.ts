@@ -10,6 +10,7 @@ import { ExceededLimits, type LimitReport } from './exceeded-limits.ts'
 import { portGuard } from './port-guard.ts'
 import type { PortGuard, PortLimits } from './port-guard.ts'
 import { noteSessionLimit } from './session-limit.ts'
+import { bufferedBytesMax } from './settings.ts'
 
 /** The limits of a port, and the counters of what exceeds them. */
 export interface PortBounds {
@@ -63,7 +64,7 @@ export class NodeLimits {
     this.config = config
     this.youngGc = youngGc
     this.exceeded = new ExceededLimits(metrics, logger, report)
-    this.budget = new BufferBudget(config.limits.maxBufferedBytes)
+    this.budget = new BufferBudget(bufferedBytesMax(config.limits.maxBufferedBytes))
     metrics.gauge(
       'piko_buffered_bytes',
       'Bytes of responses that wait for clients, on all tunnels and relay sessions.',

@@ -130,6 +130,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       },
       metrics,
       guard: limits.forPort('admin').guard,
+      balancers: () => this.configuration.inForce.proxy,
       logger: this.logger.child('admin'),
       security: tls.security('admin'),
       forwardTls: () => tls.forward,

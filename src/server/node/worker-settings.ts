@@ -1,4 +1,5 @@
 import { SecretText } from '../../config/schema/secret-text.ts'
+import { bufferedBytesMax } from '../limits/settings.ts'
 import type { ServerConfig } from '../settings.ts'
 
 /**
@@ -23,7 +24,7 @@ export function workerSettings(config: ServerConfig, count: number, isText: bool
       ...cluster,
       gossip: { ...cluster.gossip, maxConnections: share(cluster.gossip.maxConnections) },
     },
-    limits: { ...limits, maxBufferedBytes: share(limits.maxBufferedBytes) },
+    limits: { ...limits, maxBufferedBytes: share(bufferedBytesMax(limits.maxBufferedBytes)) },
     log: { ...log, format: isText ? 'text' : 'json' },
     // The primary process has the state of the node.
     stateDir: '',

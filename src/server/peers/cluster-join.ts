@@ -1,8 +1,8 @@
-import { lookup } from 'node:dns/promises'
 import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
-import { formatHostPort, isIpAddress, parseHostPort } from '../../std/host-port.ts'
+import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Timers } from '../../net/loop/timers.ts'
+import { resolveJoinAddress } from './join-address.ts'
 import { JoinWait } from './join-wait.ts'
 import { OwnAddresses, type GossipPlace } from './own-addresses.ts'
 import { Readiness, type Finding } from './readiness.ts'
@@ -107,11 +107,12 @@ export class ClusterJoin {
     )
   }
 
-  private found(joinAddress: string, addresses: readonly string[]): void {
+  private found(joinAddress: string, addresses: readonly HostPort[]): void {
     const { own, readiness } = this
     const nowMs = this.options.timers.nowMs()
-    const found = addresses
-      .filter((address) => own.canSendTo(address))
+    const found = own
+      .usable(addresses)
+      .map(formatHostPort)
       .map((address) => ({ address, isOwn: own.includes(address) }))
     readiness.found(joinAddress, found, nowMs)
     const others = found.filter(({ isOwn }) => !isOwn).map(({ address }) => address)
@@ -146,15 +147,4 @@ export class ClusterJoin {
     }
     this.options.timers.after(finding === 'silent' ? SILENT_PAUSE_MS : PENDING_PAUSE_MS, again)
   }
-}
-
-/**
- * The addresses behind a join address: `10.0.0.1`, `10.0.0.1:8003`, or a domain, which gives all
- * addresses that it resolves to. Rejects when a domain cannot be resolved.
- */
-async function resolveJoinAddress(written: string, defaultPort: number): Promise<string[]> {
-  const { host, port } = parseHostPort(written) ?? { host: written, port: defaultPort }
-  if (isIpAddress(host)) return [formatHostPort({ host, port })]
-  const found = await lookup(host, { all: true })
-  return found.map(({ address }) => formatHostPort({ host: address, port }))
 }

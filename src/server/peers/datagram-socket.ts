@@ -1,9 +1,10 @@
 import { createSocket, type Socket } from 'node:dgram'
+import { once } from 'node:events'
 import { isIPv6 } from 'node:net'
 import { ListenError } from '../../net/socket/listen.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
-import { parseNodeAddress } from './node-address.ts'
+import { isAnyAddress, parseNodeAddress, takesFamilyOf } from './node-address.ts'
 
 export interface DatagramSocketHandler {
   packet(from: string, bytes: Buffer): void
@@ -12,6 +13,8 @@ export interface DatagramSocketHandler {
   /** The addresses of known nodes: their datagrams are received even in a flood. */
   nodeAddresses(): Iterable<string>
 }
+
+type Family = 'udp4' | 'udp6'
 
 /** Connected sockets at once: the system searches the sockets of a port one by one. */
 const LANES_MAX = 256
@@ -30,6 +33,9 @@ const CALM_MS = 10_000
  *               node B ──────▶ [ lane to B ]
  *               strangers ───▶ dropped by the system
  *
+ * A port on `::` has an open socket for each family: whether one socket takes both depends on the
+ * system's settings.
+ *
  * Sockets can share the port only because each allows that (SO_REUSEADDR). A second node on the
  * port fails at the TCP port of the same number.
  */
@@ -38,7 +44,8 @@ export class DatagramSocket {
   private readonly gate: DatagramGate
   private readonly lanes = new Map<string, Socket>()
   private address: HostPort = { host: '', port: 0 }
-  private open: Socket | undefined
+  /** The open sockets; none while the port rests. */
+  private open: ReadonlyMap<Family, Socket> = new Map()
   private isResting = false
   private isClosed = false
   private next: NodeJS.Timeout | undefined
@@ -54,7 +61,7 @@ export class DatagramSocket {
   async bind(address: HostPort): Promise<void> {
     this.address = address
     try {
-      this.open = await this.bound()
+      this.open = await this.openSockets()
     } catch (cause) {
       const place = `${formatHostPort(address)} (UDP)`
       throw new ListenError('listen', `gossip port: listen on ${place}: failed`, { cause })
@@ -63,9 +70,9 @@ export class DatagramSocket {
 
   /** Sends a datagram; it may be lost. */
   send(address: string, bytes: Uint8Array): void {
-    if (this.open !== undefined) {
+    if (this.open.size > 0) {
       const { host, port } = parseNodeAddress(address)
-      this.open.send(bytes, port, host)
+      this.open.get(familyOf(host))?.send(bytes, port, host)
     } else {
       void this.sendByLane(address, bytes)
     }
@@ -76,12 +83,12 @@ export class DatagramSocket {
     clearTimeout(this.next)
     clearTimeout(this.calm)
     this.closeLanes()
-    const { open } = this
-    this.open = undefined
-    await new Promise<void>((resolve) => (open ? open.close(resolve) : resolve()))
+    await this.closeOpen()
   }
 
   private received(bytes: Buffer, from: { address: string; port: number }): void {
+    // No node has a link-local address, which comes with its zone, and no reply reaches port 0.
+    if (from.address.includes('%') || from.port === 0) return
     const address = formatHostPort({ host: from.address, port: from.port })
     if (this.gate.admits(address, performance.now())) return this.handler.packet(address, bytes)
     this.handler.refused(from.address)
@@ -96,8 +103,7 @@ export class DatagramSocket {
     clearTimeout(this.calm)
     await this.openLanes(nodes)
     if (this.isClosed) return
-    this.open?.close()
-    this.open = undefined
+    void this.closeOpen()
     this.wakeAfter(this.gate.window.endsMs - performance.now())
   }
 
@@ -106,8 +112,8 @@ export class DatagramSocket {
   }
 
   private async wake(): Promise<void> {
-    const open = await this.bound().catch(() => undefined)
-    if (this.isClosed) return void open?.close()
+    const open = await this.openSockets().catch(() => undefined)
+    if (this.isClosed) return open?.forEach((socket) => void socket.close())
     // Another program may have taken the port meanwhile, and may give it back.
     if (open === undefined) return this.wakeAfter(CALM_MS)
     this.open = open
@@ -134,13 +140,14 @@ export class DatagramSocket {
 
   private async openLane(address: string): Promise<void> {
     const { host, port } = parseNodeAddress(address)
-    const lane = await this.bound().catch(() => undefined)
+    if (!takesFamilyOf(this.address.host, host)) return
+    const lane = await this.bound(familyOf(host)).catch(() => undefined)
     if (lane === undefined) return
     const failure = await new Promise<Error | undefined>((resolve) => {
       const connected: (error?: Error) => void = resolve
       lane.connect(port, host, connected)
     })
-    // The connect fails for an address of the other family.
+    // The connect fails for an address without a route.
     if (failure !== undefined || this.isClosed || this.lanes.has(address)) lane.close()
     else this.lanes.set(address, lane)
   }
@@ -150,18 +157,42 @@ export class DatagramSocket {
     this.lanes.clear()
   }
 
-  private async bound(): Promise<Socket> {
+  private async closeOpen(): Promise<void> {
+    const sockets = [...this.open.values()]
+    this.open = new Map()
+    await Promise.all(sockets.map(async (socket) => once(socket.close(), 'close')))
+  }
+
+  private async openSockets(): Promise<ReadonlyMap<Family, Socket>> {
+    const { host } = this.address
+    const first = await this.bound(familyOf(host))
+    const open = new Map([[familyOf(host), first]])
+    try {
+      return host === '::' ? open.set('udp4', await this.bound('udp4')) : open
+    } catch (error) {
+      first.close()
+      throw error
+    }
+  }
+
+  private async bound(type: Family): Promise<Socket> {
     const { host, port } = this.address
-    const socket = createSocket({ type: isIPv6(host) ? 'udp6' : 'udp4', reuseAddr: true })
+    const socket = createSocket({ type, reuseAddr: true, ipv6Only: type === 'udp6' })
     socket.on('message', (bytes, from) => this.received(bytes, from))
-    await new Promise<void>((resolve, reject) => {
-      socket.once('error', reject)
-      socket.bind({ port, ...(host !== '' && { address: host }) }, resolve)
-    })
+    try {
+      await once(socket.bind({ port, ...(!isAnyAddress(host) && { address: host }) }), 'listening')
+    } catch (error) {
+      socket.close()
+      throw error
+    }
     // An unreachable peer is reported as an error of the socket; gossip finds that out by itself.
     socket.on('error', () => {})
     return socket
   }
+}
+
+function familyOf(host: string): Family {
+  return isIPv6(host) ? 'udp6' : 'udp4'
 }
 
 /**

@@ -1,4 +1,4 @@
-import { createServer as createTcpServer, Socket, type Server } from 'node:net'
+import { createServer as createTcpServer, Socket, type AddressInfo, type Server } from 'node:net'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import type { HostPort } from '../../std/host-port.ts'
 import type { KeyRing } from './key-ring.ts'
@@ -133,8 +133,10 @@ export class GossipPort {
   /** Opens both sides on one port. Rejects with a ListenError. */
   async listen(address: HostPort): Promise<HostPort> {
     const bound = await listen(this.server, address, 'gossip')
-    await this.packets.bind(bound)
-    return bound
+    // The system has chosen: one address of a name, and for every address `::` where it has IPv6.
+    const { address: host } = this.server.address() as AddressInfo
+    await this.packets.bind({ ...bound, host })
+    return address.host === '' ? bound : { ...bound, host }
   }
 
   /** Takes a connection that another process has accepted, in place of `listen`. */

@@ -27,9 +27,16 @@ test('OwnAddresses: of a node that listens on one address, only that one is its 
   expect(asked.map((address) => own.includes(address))).toEqual([true, false, false])
 })
 
-test('OwnAddresses: a port of one family sends nothing to the other', () => {
-  const v6 = { host: '::1', port: 8003 }
-  expect(everyAddress.canSendTo('[::1]:8003')).toBe(false)
-  expect(everyAddress.canSendTo('10.0.0.2:8003')).toBe(true)
-  expect(new OwnAddresses({ bound: v6, advertised: v6 }).canSendTo('10.0.0.2:8003')).toBe(false)
+test.each([
+  ['', '10.0.0.1', ['10.0.0.2', 'fd00::2'], ['10.0.0.2']],
+  ['', 'fd00::1', ['10.0.0.2', 'fd00::2'], ['fd00::2']],
+  ['', '10.0.0.1', ['fd00::2'], ['fd00::2']],
+  ['::', 'fd00::1', ['10.0.0.2'], ['10.0.0.2']],
+  ['0.0.0.0', '10.0.0.1', ['fd00::2'], []],
+  ['::1', '::1', ['10.0.0.2'], []],
+])('OwnAddresses: bound to "%s" and known as %s, of %j it contacts %j', (...row) => {
+  const [bound, advertised, found, usable] = row
+  const at = (host: string) => ({ host, port: 8003 })
+  const own = new OwnAddresses({ bound: at(bound), advertised: at(advertised) })
+  expect(own.usable(found.map(at))).toEqual(usable.map(at))
 })

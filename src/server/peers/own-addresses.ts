@@ -1,8 +1,8 @@
 import { isIPv6 } from 'node:net'
-import { networkInterfaces } from 'node:os'
 import { NetworkSet } from '../../net/limits/network-set.ts'
 import { formatHostPort, parseHostPort, type HostPort } from '../../std/host-port.ts'
-import { isAnyAddress } from './node-address.ts'
+import { SYSTEM_NETWORK } from './host-network.ts'
+import { isAnyAddress, takesFamilyOf } from './node-address.ts'
 
 /** Loopback addresses, and those that mean "this host" (RFC 6890 §2.2.2). */
 const LOOPBACK = ['127.0.0.0/8', '0.0.0.0', '::1', '::']
@@ -23,7 +23,7 @@ export class OwnAddresses {
   private readonly place: GossipPlace
   private readonly hosts: NetworkSet
 
-  constructor(place: GossipPlace, hosts = addressesOfHost()) {
+  constructor(place: GossipPlace, hosts = SYSTEM_NETWORK.interfaces()) {
     this.place = place
     const { host } = place.bound
     this.hosts = new NetworkSet(isAnyAddress(host) ? [...LOOPBACK, ...hosts] : [host])
@@ -37,14 +37,14 @@ export class OwnAddresses {
     return parsed?.port === bound.port && this.hosts.includes(parsed.host)
   }
 
-  /** Whether the gossip port can send to addresses of this family. */
-  canSendTo(address: string): boolean {
-    const host = parseHostPort(address)?.host ?? ''
-    return isIPv6(host) === isIPv6(this.place.bound.host)
+  /**
+   * Those addresses of one join address that are worth contacting. A name with both families lists
+   * each node twice, and a firewall may drop the family that the nodes do not advertise.
+   */
+  usable(found: readonly HostPort[]): readonly HostPort[] {
+    const { bound, advertised } = this.place
+    const taken = found.filter(({ host }) => takesFamilyOf(bound.host, host))
+    const alike = taken.filter(({ host }) => isIPv6(host) === isIPv6(advertised.host))
+    return alike.length > 0 ? alike : taken
   }
-}
-
-function addressesOfHost(): string[] {
-  const interfaces = Object.values(networkInterfaces()).flatMap((found) => found ?? [])
-  return interfaces.map(({ address }) => address)
 }

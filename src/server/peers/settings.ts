@@ -62,7 +62,9 @@ export const clusterSection = section(
     gossip: section({
       bindAddr: address({ default: ':8003', help: 'Address that nodes connect to, UDP and TCP.' }),
       advertiseAddr: address({
-        help: 'Address that other nodes are told to use. Inferred when empty.',
+        help:
+          'Address that other nodes are told to use. A name is resolved once, at the start. ' +
+          'Without a host: the address from which this machine reaches the nodes to join.',
       }),
       intervalMs: duration({ default: '100ms', min: '10ms', help: 'How often the node gossips.' }),
       maxPacketSize: bytes({

@@ -58,7 +58,8 @@ export const proxySection = section(
       help:
         'Whether the load balancers in trusted_proxies begin each connection with a header of ' +
         'the PROXY protocol (version 1 or 2), from which Piko learns the client. Connections of ' +
-        'theirs without one are closed; from other addresses a header is a malformed request.',
+        'theirs without one are closed; from other addresses a header is a malformed request. ' +
+        'The admin port takes their connections with or without one, for health checks.',
     }),
     forwarded: choice(['replace', 'append', 'trust'], {
       reload: true,

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { once } from 'node:events'
+import { rm } from 'node:fs/promises'
 import { createServer, type Server, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
@@ -16,6 +16,7 @@ import { ConnectionDispatch, type ConnectionTaker } from './connection-dispatch.
 import { MergedKeys } from './merged-keys.ts'
 import { PeerFacts } from './peer-facts.ts'
 import { QuotaUse } from './quota-use.ts'
+import { makeSocketFolder } from './socket-folder.ts'
 import type { KeyChange, PrimaryMethods, TableChange, WorkerMethods } from './worker-messages.ts'
 import { NO_LOAD, WorkerGroup, type Worker } from './worker-group.ts'
 import { WorkerProcess, type WorkerEnd, type WorkerProgram } from '../../workers/worker-process.ts'
@@ -105,8 +106,8 @@ export class WorkerPool {
   async start(node: PoolNode): Promise<void> {
     this.node = node
     this.keys = new MergedKeys(node.announcer)
-    this.folder = await mkdtemp(join(tmpdir(), 'piko-'))
-    await new Promise<void>((resolve) => this.gossipStreams.listen(this.gossipPath, resolve))
+    this.folder = await makeSocketFolder()
+    await once(this.gossipStreams.listen(this.gossipPath), 'listening')
     await Promise.all(Array.from({ length: this.options.count }, async () => this.launch()))
   }
 

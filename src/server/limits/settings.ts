@@ -1,0 +1,45 @@
+import type { Field } from '../../config/schema/field.ts'
+import { bytes } from '../../config/schema/number-fields.ts'
+import { section } from '../../config/schema/section.ts'
+import { BUFFER_SHARE, containerMemory } from '../../workers/container-memory.ts'
+
+const MIB = 1_048_576
+
+/** The value of `auto`. */
+const AUTO = 0
+const AUTO_BYTES_MAX = 512 * MIB
+
+export const limitsSection = section(
+  {
+    maxBufferedBytes: autoByDefault(
+      bytes({
+        default: AUTO_BYTES_MAX,
+        min: MIB,
+        reload: 'workers',
+        help:
+          'Bytes of responses that the whole node may hold while clients do not read them. Near ' +
+          'the limit, streams that hold more than 64 KiB are reset first. auto: 512MiB, or a ' +
+          'quarter of the memory limit of the container if that is less.',
+      }),
+    ),
+  },
+  { help: 'Limits of the whole node.' },
+)
+
+/** The bytes that `limits.max_buffered_bytes` stands for. */
+export function bufferedBytesMax(setting: number, memoryBytes = containerMemory()): number {
+  if (setting !== AUTO) return setting
+  return Math.min(AUTO_BYTES_MAX, Math.floor(memoryBytes * BUFFER_SHARE))
+}
+
+function autoByDefault(field: Field<number>): Field<number> {
+  return {
+    ...field,
+    initial: AUTO,
+    allowed: `${field.allowed}; or auto`,
+    json: { anyOf: [field.json, { const: 'auto' }] },
+    isEmpty: () => false,
+    parse: (text, name) => (text === 'auto' ? { value: AUTO } : field.parse(text, name)),
+    format: (value) => (value === AUTO ? 'auto' : field.format(value)),
+  }
+}

@@ -1,0 +1,166 @@
+import { isIPv6 } from 'node:net'
+import { NetworkSet } from '../../net/limits/network-set.ts'
+import type { Timers } from '../../net/loop/timers.ts'
+import { ListenError } from '../../net/socket/listen.ts'
+import { describeError } from '../../std/errors.ts'
+import { isIpAddress, isLoopback, parseHostPort, type HostPort } from '../../std/host-port.ts'
+import type { HostNetwork } from './host-network.ts'
+import { isAnyAddress, takesFamilyOf } from './node-address.ts'
+
+export interface AdvertisingOptions {
+  readonly config: {
+    readonly join: readonly string[]
+    readonly joinTimeoutMs: number
+    readonly gossip: { readonly bindAddr: HostPort; readonly advertiseAddr: HostPort | undefined }
+  }
+  readonly network: HostNetwork
+  readonly timers: Pick<Timers, 'nowMs' | 'wait'>
+  /** Hears why the advertised name is not resolved yet. */
+  readonly waiting: (name: string, reason: string) => void
+}
+
+const SETTING = 'cluster.gossip.advertise_addr'
+const LOOPBACK = '127.0.0.1'
+
+/** How long the names to join may take to be looked up. Without them the interfaces decide. */
+const LOOKUP_MS = 2_000
+const RETRY_MS = 1_000
+
+/** Routes that are looked up, of a name with many addresses. */
+const ROUTES_MAX = 16
+
+/** Addresses that lead to no other network (RFC 6890 §2.2). */
+const LOCAL = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10']
+
+/** Networks of interfaces, best first: private (RFC 1918), shared (RFC 6598), and so on. */
+const PREFERRED = [
+  ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'],
+  ['100.64.0.0/10'],
+  ['0.0.0.0/0'],
+  ['fc00::/7'],
+  ['::/0'],
+]
+
+/**
+ * The addresses at which other nodes reach the ports of this one. For each port the first of:
+ *
+ *     its `advertise_addr`; a name is resolved once for gossip, which carries IP addresses only
+ *     the one address that it is bound to
+ *     the advertised address of gossip, if the machine has it
+ *     the address from which the machine reaches the nodes to join
+ *     the best address of an interface
+ *     loopback, but not to other machines
+ */
+export class AdvertisedAddresses {
+  private readonly gossipHost: string
+  /** Addresses of this machine, best first. */
+  private readonly hosts: readonly string[]
+
+  private constructor(gossipHost: string, hosts: readonly string[]) {
+    this.gossipHost = gossipHost
+    this.hosts = hosts.includes(gossipHost) ? [gossipHost, ...hosts] : hosts
+  }
+
+  /** Rejects with a ListenError when the nodes to join could not reach this one. */
+  static async find(options: AdvertisingOptions): Promise<AdvertisedAddresses> {
+    const { config, network } = options
+    const { bindAddr, advertiseAddr } = config.gossip
+    const own = network.interfaces()
+    // A port on loopback reaches no other machine, so it tells none of itself.
+    const targets = isLoopback(bindAddr.host) ? [] : await joinTargets(options)
+    const hosts = bestHosts(await routeSources(targets, network), own)
+    const named = [advertiseAddr?.host ?? '', bindAddr.host].find((host) => !isAnyAddress(host))
+    const found = named === undefined ? hosts : await resolved(named, options)
+    const host = chooseHost(bindAddr.host, found, hosts)
+    const other = targets.find((target) => !isLoopback(target) && !own.includes(target))
+    if (other !== undefined && isLoopback(host)) throw unreachable(other, named)
+    return new AdvertisedAddresses(host, hosts)
+  }
+
+  gossip(bound: HostPort, configured: HostPort | undefined): HostPort {
+    return { host: this.gossipHost, port: portOf(bound, configured) }
+  }
+
+  /** The address of the proxy port or the admin port. */
+  of(bound: HostPort, configured: HostPort | undefined): HostPort {
+    const named = [configured?.host ?? '', bound.host].find((host) => !isAnyAddress(host))
+    const host = named ?? this.hosts.find((own) => takesFamilyOf(bound.host, own)) ?? LOOPBACK
+    return { host, port: portOf(bound, configured) }
+  }
+}
+
+function portOf(bound: HostPort, configured: HostPort | undefined): number {
+  return configured === undefined || configured.port === 0 ? bound.port : configured.port
+}
+
+/** The addresses of the nodes to join; the name of those that are not resolved. */
+async function joinTargets({ config, network, timers }: AdvertisingOptions): Promise<string[]> {
+  if (config.join.length === 0) return []
+  const late = timers.wait(LOOKUP_MS)
+  const lists = config.join.map(async (written) => {
+    const host = parseHostPort(written)?.host ?? written
+    return Promise.race([network.resolve(host).catch(() => [host]), late.then(() => [host])])
+  })
+  return (await Promise.all(lists)).flat().filter((target) => !isAnyAddress(target))
+}
+
+async function routeSources(targets: readonly string[], network: HostNetwork): Promise<string[]> {
+  // IPv4 first: nodes of 0.2.0 gossip over no other family by default.
+  const addresses = targets.filter(isIpAddress).toSorted(ipv4First).slice(0, ROUTES_MAX)
+  const sources = await Promise.all(addresses.map(async (target) => network.sourceFor(target)))
+  return sources.filter((source) => source !== undefined)
+}
+
+function ipv4First(a: string, b: string): number {
+  return Number(isIPv6(a)) - Number(isIPv6(b))
+}
+
+function bestHosts(sources: readonly string[], own: readonly string[]): string[] {
+  const local = new NetworkSet(LOCAL)
+  const ranked = PREFERRED.flatMap((networks) => {
+    const set = new NetworkSet(networks)
+    return own.filter((address) => set.includes(address) && !local.includes(address))
+  })
+  // Link-local IPv4 works between the machines of one link; IPv6 would need a zone.
+  const routed = sources.filter((source) => !isLoopback(source) && !source.includes('%'))
+  return [...routed, ...ranked]
+}
+
+/** Of the addresses that the port takes: one of this machine, else any that others can reach. */
+function chooseHost(bound: string, found: readonly string[], hosts: readonly string[]): string {
+  const usable = found.filter((host) => takesFamilyOf(bound, host)).toSorted(ipv4First)
+  const own = hosts.find((host) => usable.includes(host))
+  // An address of the other family may be translated on its way.
+  const translated = found === hosts ? undefined : found[0]
+  return own ?? usable.find((host) => !isLoopback(host)) ?? usable[0] ?? translated ?? LOOPBACK
+}
+
+/** The record of a pod or a machine may appear some time after its start. */
+async function resolved(name: string, options: AdvertisingOptions): Promise<readonly string[]> {
+  const { config, network, timers, waiting } = options
+  const deadlineMs = timers.nowMs() + config.joinTimeoutMs
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      // oxlint-disable-next-line no-await-in-loop -- one attempt after the other
+      return await network.resolve(name)
+    } catch (cause) {
+      const reason = describeError(cause)
+      if (name === config.gossip.bindAddr.host || timers.nowMs() >= deadlineMs) {
+        const text = `gossip port: ${name} is not resolved (${reason}); use an IP address`
+        throw new ListenError('listen', text)
+      }
+      if (isFirst) waiting(name, reason)
+    }
+    // oxlint-disable-next-line no-await-in-loop -- one attempt after the other
+    await timers.wait(RETRY_MS)
+  }
+}
+
+function unreachable(other: string, named: string | undefined): ListenError {
+  const cause =
+    named === undefined
+      ? 'this machine has no address but loopback that the port listens on'
+      : `${named} is a loopback address`
+  const remedy = `set ${SETTING} to an address that the other nodes reach`
+  return new ListenError('listen', `gossip port: ${other} cannot reach it: ${cause}; ${remedy}`)
+}

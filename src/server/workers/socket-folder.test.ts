@@ -1,0 +1,21 @@
+import { rmSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { makeSocketFolder } from './socket-folder.ts'
+
+const UNUSABLE = [
+  ['/no/such/folder', 'ENOENT'],
+  ['/dev/null', 'ENOTDIR'],
+  [`/tmp${'/.'.repeat(40)}`, 'too long for a socket'],
+]
+
+test.each(UNUSABLE)('makeSocketFolder: after %s it takes the next place', async (place) => {
+  const folder = await makeSocketFolder([place, '/tmp'])
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  expect(dirname(folder)).toBe('/tmp')
+  expect(statSync(folder).mode & 0o777).toBe(0o700)
+})
+
+test.each(UNUSABLE)('makeSocketFolder: with only %s it names the remedy', async (place, cause) => {
+  await expect(makeSocketFolder([place])).rejects.toThrow(`${place} (${cause}); set TMPDIR`)
+})
