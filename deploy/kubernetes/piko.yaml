@@ -281,11 +281,17 @@ spec:
             - server
             - --config.path=/etc/piko/config/server.yaml
             - --cluster.node-id-prefix=$(POD_NAME)-
+            # The brackets suit both families of addresses.
+            - --cluster.gossip.advertise-addr=[$(POD_IP)]:8003
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
           ports:
             - name: proxy
               containerPort: 8000

@@ -1,8 +1,11 @@
 import { execFileSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
 import { CHARTS } from '../../docs/chart-files.ts'
+import { loadConfig } from '../../src/config/read/load-config.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 skipTestsIf(whyNoHelm())
@@ -43,8 +46,119 @@ test.each([
   ['piko', 'config.grace_period=soon', 'grace_period'],
   ['piko', 'replicaCout=3', 'replicaCout'],
   ['piko', 'config.proxy.timeot=3s', 'timeot'],
+  ['piko', 'config.proxy.timeout=30', 'timeout'],
+  ['piko', 'config.log.level=loud', 'level'],
+  ['piko', 'config.admin.ui=maybe', 'ui'],
+  ['piko', 'config.workers=many', 'workers'],
+  ['piko', 'config.grace_period=$GRACE', 'set terminationGracePeriodSeconds'],
+  ['piko', 'service.proxy.appProtocol=kubernetes.io/h2c,tls.proxySecret=a', 'h2c has no TLS'],
 ])('chart %s refuses %s', (name, value, reason) => {
   expect(() => template(name, '--set', value)).toThrow(reason)
+})
+
+function scratchFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'piko-chart-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  return folder
+}
+
+/** The objects that a chart renders with values in YAML, and the parts that tests look at. */
+function render(name: string, values: string) {
+  const file = join(scratchFolder(), 'values.yaml')
+  writeFileSync(file, values)
+  const objects = parseAllDocuments(template(name, '--values', file)).map((one) => one.toJS())
+  const ofKind = (...kinds) => objects.filter((object) => kinds.includes(object?.kind))
+  const pod = ofKind('StatefulSet', 'Deployment')[0].spec.template.spec
+  const [settings] = Object.values(ofKind('ConfigMap')[0].data)
+  return { ofKind, pod, container: pod.containers[0], settings }
+}
+
+test.each([
+  ['piko', 'cluster: { join: "a,b" }', { cluster: { join: ['a', 'b'] } }],
+  ['piko', 'cluster: { node_id_prefix: 7 }', { cluster: { nodeIdPrefix: '7' } }],
+  ['piko', 'workers: "2"', { workers: 2 }],
+  ['piko', 'admin: { ui: "No" }', { admin: { ui: false } }],
+  ['piko', 'log: { level: WARN }', { log: { level: 'warn' } }],
+  ['piko', 'shutdown: { delay: 0 }', { shutdown: { delayMs: 0 } }],
+  ['piko', 'shutdown: null, grace_period: null', { gracePeriodMs: 60_000 }],
+  ['piko', 'limits: { max_buffered_bytes: 1073741824 }', { limits: { maxBufferedBytes: 2 ** 30 } }],
+  ['piko', 'proxy: { timeout: "${WAIT}" }', { proxy: { timeoutMs: 3_000 } }],
+  ['piko-agent', 'listeners: [{ endpoint_id: 1, addr: 80 }]', { listeners: [{ endpointId: '1' }] }],
+  ['piko-agent', 'grace_period: 1d', { gracePeriodMs: 86_400_000 }],
+])('chart %s takes { %s }, as the file does', (name, config, expected) => {
+  const open = name === 'piko' ? 'clusterSecret: { enabled: false }' : ''
+  const file = join(scratchFolder(), 'piko.yaml')
+  writeFileSync(file, render(name, `config: { ${config} }\n${open}`).settings)
+  const root = CHARTS.find((chart) => chart.name === name).config
+  const options = { file, expandEnv: true, env: { WAIT: '3s' } }
+  expect(loadConfig(root, options)).toMatchObject(expected)
+})
+
+test.each([
+  ['1d', 86_410],
+  ['30s1m', 100],
+  ['1.5h', 5_410],
+  ['20s500000us', 31],
+])('pods with a grace period of %s are killed after %i s', (period, seconds) => {
+  for (const { name } of CHARTS) {
+    const { pod } = render(name, `config: { grace_period: ${period} }`)
+    expect(pod.terminationGracePeriodSeconds).toBe(seconds)
+  }
+})
+
+test.each([
+  ['{}', ['--cluster.gossip.advertise-addr=[$(POD_IP)]:8003']],
+  ['server: { gossipPort: 9 }', ['--cluster.gossip.advertise-addr=[$(POD_IP)]:9']],
+  ['config: { cluster: { gossip: { advertise_addr: "a:1" } } }', []],
+  ['config: { cluster: { gossip: { bind_addr: "0.0.0.0:8003" } } }', []],
+  ['extraEnv: [{ name: POD_IP, value: a }]', ['--cluster.gossip.advertise-addr=[$(POD_IP)]:8003']],
+])('with %s a node gets %j', (values, flags) => {
+  const { args, env } = render('piko', values).container
+  expect(args.filter((flag) => flag.includes('advertise'))).toEqual(flags)
+  expect(env.filter(({ name }) => name === 'POD_IP')).toHaveLength(1)
+})
+
+test.each(CHARTS)('chart $name takes flags and security contexts', ({ name }) => {
+  const contexts = 'podSecurityContext: { runAsNonRoot: true }, securityContext: { runAsUser: 7 }'
+  const { pod, container } = render(name, `{ ${contexts}, extraArgs: [--workers, 2] }`)
+  expect(pod.securityContext).toEqual({ runAsNonRoot: true })
+  expect(container.securityContext).toEqual({ runAsUser: 7 })
+  expect(container.args.slice(-2)).toEqual(['--workers', '2'])
+})
+
+test('clients and agents have routes of their own, and gateways may speak h2c', () => {
+  const values = readFileSync('deploy/helm/piko/tests/values/agent-routes.yaml', 'utf8')
+  const { ofKind, settings } = render('piko', values)
+  const backends = ofKind('Ingress', 'HTTPRoute').map(({ metadata, spec: { rules } }) => [
+    metadata.name,
+    rules[0].backendRefs?.[0] ?? rules[0].http.paths[0].backend.service,
+  ])
+  expect(backends).toEqual([
+    ['release-piko', { name: 'release-piko-proxy', port: { name: 'proxy' } }],
+    ['release-piko-upstream', { name: 'release-piko-upstream', port: { name: 'upstream' } }],
+    ['release-piko', { name: 'release-piko-proxy', port: 8000 }],
+    ['release-piko-upstream', { name: 'release-piko-upstream', port: 8001 }],
+  ])
+  const proxy = ofKind('Service').find(({ metadata }) => metadata.name === 'release-piko-proxy')
+  expect(proxy.spec.ports[0].appProtocol).toBe('kubernetes.io/h2c')
+  expect(settings).toContain('websocket: true')
+})
+
+test('the secret of a cluster follows from no name or value', () => {
+  const secret = () => render('piko', '{}').ofKind('Secret')[0].data['cluster-secret']
+  expect(secret()).not.toBe(secret())
+  expect(render('piko', 'clusterSecret: { existingSecret: a }').ofKind('Secret')).toEqual([])
+})
+
+// `helm upgrade --reuse-values` puts the values of the old chart in place of the new defaults.
+test.each(CHARTS)('chart $name renders the same with the values of 0.2.0', ({ name }) => {
+  const chart = join(scratchFolder(), name)
+  cpSync(`deploy/helm/${name}`, chart, { recursive: true })
+  const old = execFileSync('git', ['show', `0fc9a1b:deploy/helm/${name}/values.yaml`])
+  writeFileSync(join(chart, 'values.yaml'), old)
+  const flags = name === 'piko' ? ['--set', 'clusterSecret.existingSecret=a'] : []
+  const rendered = helm('template', 'release', chart, '--kube-version', '1.31.0', ...flags)
+  expect(rendered).toBe(template(name, ...flags))
 })
 
 test('the URL of the database comes from a Secret, and needs no volume claim', () => {

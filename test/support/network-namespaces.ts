@@ -81,10 +81,7 @@ export class TwoSwitchNetwork {
   }
 
   remove(): void {
-    for (const { namespace } of this.hosts) {
-      quietly(() => ip('netns', 'del', namespace))
-      rmSync(etcOf(namespace), { recursive: true, force: true })
-    }
+    this.hosts.forEach(removeHost)
     quietly(() => ip('netns', 'del', this.switches))
   }
 
@@ -120,6 +117,51 @@ export class TwoSwitchNetwork {
   private inSwitches(...args: readonly string[]): void {
     ip('-n', this.switches, ...args)
   }
+}
+
+/** Two hosts at the ends of a cable, with addresses of any network. No other host is reached. */
+export class HostPair {
+  readonly hosts: readonly [Host, Host]
+
+  /**
+   * Each host gets all `addresses`, with its number in place of `#`. `name` resolves to the last
+   * address of both hosts, and `this-host` to that of the host itself.
+   */
+  constructor(addresses: readonly string[], name: string) {
+    const hostOf = (number: string): Host => ({
+      namespace: `piko${process.pid}p${number}`,
+      address: (addresses.at(-1) ?? '').replace('#', number).replace(/\/\d+$/, ''),
+    })
+    const [a, b] = [hostOf('1'), hostOf('2')]
+    this.hosts = [a, b]
+    for (const { namespace } of this.hosts) ip('netns', 'add', namespace)
+    const far = ['peer', 'name', 'eth0', 'netns', b.namespace]
+    ip('-n', a.namespace, 'link', 'add', 'eth0', 'type', 'veth', ...far)
+    for (const [index, { namespace, address }] of this.hosts.entries()) {
+      for (const network of addresses.map((one) => one.replace('#', String(index + 1)))) {
+        const atOnce = network.includes(':') ? ['nodad'] : []
+        ip('-n', namespace, 'address', 'add', network, 'dev', 'eth0', ...atOnce)
+      }
+      for (const link of ['lo', 'eth0']) ip('-n', namespace, 'link', 'set', link, 'up')
+      mkdirSync(etcOf(namespace), { recursive: true })
+      const names = `${address} this-host\n${a.address} ${name}\n${b.address} ${name}\n`
+      writeFileSync(`${etcOf(namespace)}/hosts`, `127.0.0.1 localhost\n${names}`)
+    }
+  }
+
+  /** The command prefix that runs a program on a host, with mounts of its own. */
+  runOn(host: Host): readonly [string, ...string[]] {
+    return ['ip', 'netns', 'exec', host.namespace]
+  }
+
+  remove(): void {
+    this.hosts.forEach(removeHost)
+  }
+}
+
+function removeHost({ namespace }: Host): void {
+  quietly(() => ip('netns', 'del', namespace))
+  rmSync(etcOf(namespace), { recursive: true, force: true })
 }
 
 const SLOW_CONNECTIONS = `table inet slow {

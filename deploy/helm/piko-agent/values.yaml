@@ -72,6 +72,11 @@ podAnnotations: {}
 podLabels: {}
 # -- Labels of everything.
 commonLabels: {}
+# -- Replaces the security context of the pods, which has user and group 65532. OpenShift assigns its own: `{runAsNonRoot: true}`.
+podSecurityContext: {}
+# -- Replaces the security context of the container: read-only, not root, without capabilities.
+securityContext: {}
+
 # -- Where pods may run.
 nodeSelector: {}
 # -- What they tolerate.
@@ -116,6 +121,8 @@ dashboards:
   # -- Annotations, such as the one that names the folder.
   annotations: {}
 
+# -- More flags, such as `--config.expand-env`.
+extraArgs: []
 # -- More environment variables.
 extraEnv: []
 # -- More volumes.

@@ -32,7 +32,7 @@ server:
 clusterSecret:
   # -- Encrypt everything between the nodes.
   enabled: true
-  # -- A Secret with the key `cluster-secret`; one is made, and kept, when empty.
+  # -- A Secret with the key `cluster-secret`; one is made, and kept, when empty. Argo CD and `helm template` need it: they would make a new one each time.
   existingSecret: ''
 
 # -- A Secret with keys and certificates, mounted at /etc/piko/secrets: for `config.proxy.auth.hmac_secret_key_file` and the like.
@@ -58,7 +58,7 @@ state:
 
 # -- Seconds until a pod that is told to stop is killed; `grace_period` and ten more when empty.
 terminationGracePeriodSeconds: null
-# -- Seconds that a new pod is ready before the next one is replaced.
+# -- Seconds that a new pod is ready before the next one is replaced. Kubernetes before 1.34 does not wait.
 minReadySeconds: 5
 
 # -- CPU and memory. The heap takes half of the memory limit.
@@ -99,6 +99,11 @@ podLabels: {}
 # -- Labels of everything.
 commonLabels: {}
 
+# -- Replaces the security context of the pods, which has user and group 65532. OpenShift assigns its own: `{runAsNonRoot: true}`.
+podSecurityContext: {}
+# -- Replaces the security context of the container: read-only, not root, without capabilities.
+securityContext: {}
+
 # -- Where pods may run.
 nodeSelector: {}
 # -- What they tolerate.
@@ -133,6 +138,8 @@ service:
   proxy:
     # -- Type of the Service for clients.
     type: ClusterIP
+    # -- The protocol that gateways speak to it: `kubernetes.io/h2c` for gRPC. When empty `http`, or `https` with `tls.proxySecret`.
+    appProtocol: ''
     # -- Its annotations.
     annotations: {}
   upstream:
@@ -163,6 +170,26 @@ httpRoute:
   parentRefs: []
   # -- Host names, wildcards included.
   hostnames: ['*.piko.example.com']
+
+upstreamIngress:
+  # -- Route agents through an Ingress. Set `config.upstream.auth` first.
+  enabled: false
+  # -- Class of the Ingress.
+  className: ''
+  # -- Its annotations: tunnels are WebSockets that stay open.
+  annotations: {}
+  # -- Host names.
+  hosts: [agents.example.com]
+  # -- TLS secret of these hosts.
+  tlsSecret: ''
+
+upstreamHttpRoute:
+  # -- Route agents through a Gateway. Set `config.upstream.auth` first.
+  enabled: false
+  # -- Gateways that the route belongs to.
+  parentRefs: []
+  # -- Host names.
+  hostnames: [agents.example.com]
 
 networkPolicy:
   # -- Let only the nodes reach the gossip port, and only `adminFrom` the admin port.
@@ -198,6 +225,8 @@ dashboards:
   # -- Annotations, such as the one that names the folder.
   annotations: {}
 
+# -- More flags, such as `--config.expand-env`.
+extraArgs: []
 # -- More environment variables.
 extraEnv: []
 # -- More volumes.

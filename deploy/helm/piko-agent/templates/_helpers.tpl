@@ -39,17 +39,30 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* Seconds of a duration such as 1m30s, rounded up. */}}
+{{/* Seconds of a duration such as 1m30s, rounded up; nothing where a variable gives it. */}}
 {{- define "piko.seconds" -}}
 {{- $text := toString . -}}
-{{- $form := "^(?:([0-9.]+)h)?(?:([0-9.]+)m)?(?:([0-9.]+)s)?(?:([0-9.]+)ms)?$" -}}
-{{- if eq $text "0" -}}0{{- else -}}
-{{- if not (regexMatch $form $text) }}{{ fail (printf "%s is no duration" $text) }}{{ end -}}
-{{- $hours := regexReplaceAll $form $text "${1}" | default "0" | float64 -}}
-{{- $minutes := regexReplaceAll $form $text "${2}" | default "0" | float64 -}}
-{{- $seconds := regexReplaceAll $form $text "${3}" | default "0" | float64 -}}
-{{- $milliseconds := regexReplaceAll $form $text "${4}" | default "0" | float64 -}}
-{{- addf (mulf $hours 3600) (mulf $minutes 60) $seconds (divf $milliseconds 1000) | ceil | int -}}
+{{- $part := "([0-9.]+)(ns|us|µs|ms|s|m|h|d)" -}}
+{{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 -}}
+{{- if not (contains "$" $text) -}}
+{{- if not (regexMatch (printf "^(0|(%s)+)$" $part) $text) }}{{ fail (printf "%s is no duration" $text) }}{{ end -}}
+{{- $seconds := 0.0 -}}
+{{- range regexFindAll $part $text -1 -}}
+{{- $count := regexReplaceAll $part . "${1}" | float64 -}}
+{{- $seconds = addf $seconds (mulf $count (get $units (regexReplaceAll $part . "${2}"))) -}}
+{{- end -}}
+{{- $seconds | ceil | int -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Removes empty values (null) from a map: they stand for the default, as in the file. */}}
+{{- define "piko.dropNulls" -}}
+{{- range $key, $value := . -}}
+{{- if kindIs "invalid" $value -}}
+{{- $_ := unset $ $key -}}
+{{- else if kindIs "map" $value -}}
+{{- include "piko.dropNulls" $value -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 
@@ -62,13 +75,19 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if .Values.token.existingSecret -}}
 {{- $_ := set $own "connect" (dict "token_file" "/etc/piko/token/token") -}}
 {{- end -}}
-{{- toYaml (mergeOverwrite $own (deepCopy .Values.config)) -}}
+{{- $given := deepCopy (.Values.config | default dict) -}}
+{{- include "piko.dropNulls" $given -}}
+{{- toYaml (mergeOverwrite $own $given) -}}
 {{- end -}}
 
 {{/* Seconds until a pod is killed; misuse does not render. */}}
 {{- define "piko.terminationGrace" -}}
 {{- $config := fromYaml (include "piko.config" .) -}}
-{{- $needed := add (include "piko.seconds" $config.grace_period | int) 10 -}}
+{{- $grace := include "piko.seconds" $config.grace_period -}}
+{{- if and (not $grace) (not .Values.terminationGracePeriodSeconds) -}}
+{{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to ten seconds more" -}}
+{{- end -}}
+{{- $needed := add (int $grace) 10 -}}
 {{- $given := .Values.terminationGracePeriodSeconds -}}
 {{- if kindIs "invalid" $given -}}
 {{- $needed -}}
@@ -81,6 +100,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* Restricted pods: https://kubernetes.io/docs/concepts/security/pod-security-standards/ */}}
 {{- define "piko.podSecurity" -}}
+{{- with .Values.podSecurityContext -}}
+{{ toYaml . }}
+{{- else -}}
 runAsNonRoot: true
 runAsUser: 65532
 runAsGroup: 65532
@@ -88,8 +110,12 @@ fsGroup: 65532
 seccompProfile:
   type: RuntimeDefault
 {{- end -}}
+{{- end -}}
 
 {{- define "piko.containerSecurity" -}}
+{{- with .Values.securityContext -}}
+{{ toYaml . }}
+{{- else -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
 runAsNonRoot: true
@@ -97,4 +123,5 @@ capabilities:
   drop: [ALL]
 seccompProfile:
   type: RuntimeDefault
+{{- end -}}
 {{- end -}}

@@ -82,6 +82,9 @@ spec:
             - agent
             - start
             - --config.path=/etc/piko/config/agent.yaml
+            {{- range .Values.extraArgs }}
+            - {{ toString . | quote }}
+            {{- end }}
           {{- with .Values.extraEnv }}
           env:
             {{- toYaml . | nindent 12 }}

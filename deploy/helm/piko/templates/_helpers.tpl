@@ -39,17 +39,30 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* Seconds of a duration such as 1m30s, rounded up. */}}
+{{/* Seconds of a duration such as 1m30s, rounded up; nothing where a variable gives it. */}}
 {{- define "piko.seconds" -}}
 {{- $text := toString . -}}
-{{- $form := "^(?:([0-9.]+)h)?(?:([0-9.]+)m)?(?:([0-9.]+)s)?(?:([0-9.]+)ms)?$" -}}
-{{- if eq $text "0" -}}0{{- else -}}
-{{- if not (regexMatch $form $text) }}{{ fail (printf "%s is no duration" $text) }}{{ end -}}
-{{- $hours := regexReplaceAll $form $text "${1}" | default "0" | float64 -}}
-{{- $minutes := regexReplaceAll $form $text "${2}" | default "0" | float64 -}}
-{{- $seconds := regexReplaceAll $form $text "${3}" | default "0" | float64 -}}
-{{- $milliseconds := regexReplaceAll $form $text "${4}" | default "0" | float64 -}}
-{{- addf (mulf $hours 3600) (mulf $minutes 60) $seconds (divf $milliseconds 1000) | ceil | int -}}
+{{- $part := "([0-9.]+)(ns|us|µs|ms|s|m|h|d)" -}}
+{{- $units := dict "ns" 1e-9 "us" 1e-6 "µs" 1e-6 "ms" 1e-3 "s" 1 "m" 60 "h" 3600 "d" 86400 -}}
+{{- if not (contains "$" $text) -}}
+{{- if not (regexMatch (printf "^(0|(%s)+)$" $part) $text) }}{{ fail (printf "%s is no duration" $text) }}{{ end -}}
+{{- $seconds := 0.0 -}}
+{{- range regexFindAll $part $text -1 -}}
+{{- $count := regexReplaceAll $part . "${1}" | float64 -}}
+{{- $seconds = addf $seconds (mulf $count (get $units (regexReplaceAll $part . "${2}"))) -}}
+{{- end -}}
+{{- $seconds | ceil | int -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Removes empty values (null) from a map: they stand for the default, as in the file. */}}
+{{- define "piko.dropNulls" -}}
+{{- range $key, $value := . -}}
+{{- if kindIs "invalid" $value -}}
+{{- $_ := unset $ $key -}}
+{{- else if kindIs "map" $value -}}
+{{- include "piko.dropNulls" $value -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 
@@ -74,24 +87,33 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if .Values.state.urlSecret -}}
 {{- $_ := set $own "state_url_file" "/etc/piko/database/url" -}}
 {{- end -}}
+{{- if eq (toString .Values.service.proxy.appProtocol) "kubernetes.io/h2c" -}}
+{{- if .Values.tls.proxySecret }}{{ fail "service.proxy.appProtocol: h2c has no TLS, but tls.proxySecret is set" }}{{ end -}}
+{{- $_ := set $own.proxy "http2" (dict "websocket" true) -}}
+{{- end -}}
 {{- range $port := list "proxy" "upstream" "admin" -}}
 {{- if index $.Values.tls (printf "%sSecret" $port) -}}
 {{- $folder := printf "/etc/piko/tls/%s" $port -}}
 {{- $_ := set (index $own $port) "tls" (dict "cert" (printf "%s/tls.crt" $folder) "key" (printf "%s/tls.key" $folder)) -}}
 {{- end -}}
 {{- end -}}
-{{- toYaml (mergeOverwrite $own (deepCopy .Values.config)) -}}
+{{- $given := deepCopy (.Values.config | default dict) -}}
+{{- include "piko.dropNulls" $given -}}
+{{- toYaml (mergeOverwrite $own $given) -}}
 {{- end -}}
 
 {{/* Seconds until a pod is killed; misuse does not render. */}}
 {{- define "piko.terminationGrace" -}}
 {{- $config := fromYaml (include "piko.config" .) -}}
-{{- $grace := include "piko.seconds" $config.grace_period | int -}}
+{{- $grace := include "piko.seconds" $config.grace_period -}}
+{{- if and (not $grace) (not .Values.terminationGracePeriodSeconds) -}}
+{{- fail "config.grace_period comes from a variable: set terminationGracePeriodSeconds to ten seconds more" -}}
+{{- end -}}
 {{- $delay := include "piko.seconds" $config.shutdown.delay | int -}}
-{{- if gt (mul 2 $delay) $grace -}}
+{{- if and $grace (gt (mul 2 $delay) (int $grace)) -}}
 {{- fail (printf "config.shutdown.delay (%s) is more than half of config.grace_period (%s)" $config.shutdown.delay $config.grace_period) -}}
 {{- end -}}
-{{- $needed := add $grace 10 -}}
+{{- $needed := add (int $grace) 10 -}}
 {{- $given := .Values.terminationGracePeriodSeconds -}}
 {{- if kindIs "invalid" $given -}}
 {{- $needed -}}
@@ -104,6 +126,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* Restricted pods: https://kubernetes.io/docs/concepts/security/pod-security-standards/ */}}
 {{- define "piko.podSecurity" -}}
+{{- with .Values.podSecurityContext -}}
+{{ toYaml . }}
+{{- else -}}
 runAsNonRoot: true
 runAsUser: 65532
 runAsGroup: 65532
@@ -111,8 +136,12 @@ fsGroup: 65532
 seccompProfile:
   type: RuntimeDefault
 {{- end -}}
+{{- end -}}
 
 {{- define "piko.containerSecurity" -}}
+{{- with .Values.securityContext -}}
+{{ toYaml . }}
+{{- else -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
 runAsNonRoot: true
@@ -120,4 +149,5 @@ capabilities:
   drop: [ALL]
 seccompProfile:
   type: RuntimeDefault
+{{- end -}}
 {{- end -}}

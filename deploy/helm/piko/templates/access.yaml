@@ -1,27 +1,34 @@
-{{- if .Values.ingress.enabled }}
+{{- /* The same routes for clients and for agents. With --reuse-values, newer values are missing. */}}
+{{- range $port := list "proxy" "upstream" }}
+{{- $isProxy := eq $port "proxy" }}
+{{- $suffix := ternary "" "-upstream" $isProxy }}
+{{- $ingress := get $.Values (ternary "ingress" "upstreamIngress" $isProxy) | default dict }}
+{{- $route := get $.Values (ternary "httpRoute" "upstreamHttpRoute" $isProxy) | default dict }}
+{{- if $ingress.enabled }}
+---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
-  name: {{ include "piko.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "piko.fullname" $ }}{{ $suffix }}
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "piko.labels" . | nindent 4 }}
-  {{- with .Values.ingress.annotations }}
+    {{- include "piko.labels" $ | nindent 4 }}
+  {{- with $ingress.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  {{- with .Values.ingress.className }}
+  {{- with $ingress.className }}
   ingressClassName: {{ . }}
   {{- end }}
-  {{- with .Values.ingress.tlsSecret }}
+  {{- with $ingress.tlsSecret }}
   tls:
     - secretName: {{ . }}
       hosts:
-        {{- toYaml $.Values.ingress.hosts | nindent 8 }}
+        {{- toYaml $ingress.hosts | nindent 8 }}
   {{- end }}
   rules:
-    {{- range .Values.ingress.hosts }}
+    {{- range required "an Ingress needs hosts" $ingress.hosts }}
     - host: {{ . | quote }}
       http:
         paths:
@@ -29,27 +36,27 @@ spec:
             pathType: Prefix
             backend:
               service:
-                name: {{ include "piko.fullname" $ }}-proxy
+                name: {{ include "piko.fullname" $ }}-{{ $port }}
                 port:
-                  name: proxy
+                  name: {{ $port }}
     {{- end }}
 {{- end }}
-{{- if .Values.httpRoute.enabled }}
+{{- if $route.enabled }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
-  name: {{ include "piko.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "piko.fullname" $ }}{{ $suffix }}
+  namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "piko.labels" . | nindent 4 }}
+    {{- include "piko.labels" $ | nindent 4 }}
 spec:
-  {{- with .Values.httpRoute.parentRefs }}
+  {{- with $route.parentRefs }}
   parentRefs:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   hostnames:
-    {{- toYaml .Values.httpRoute.hostnames | nindent 4 }}
+    {{- required "an HTTPRoute needs hostnames" $route.hostnames | toYaml | nindent 4 }}
   rules:
     - matches:
         - path:
@@ -59,6 +66,7 @@ spec:
       timeouts:
         request: 0s
       backendRefs:
-        - name: {{ include "piko.fullname" . }}-proxy
-          port: {{ .Values.server.proxyPort }}
+        - name: {{ include "piko.fullname" $ }}-{{ $port }}
+          port: {{ index $.Values.server (printf "%sPort" $port) }}
+{{- end }}
 {{- end }}

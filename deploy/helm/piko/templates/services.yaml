@@ -43,7 +43,7 @@ spec:
       port: {{ .Values.server.proxyPort }}
       targetPort: proxy
       protocol: TCP
-      appProtocol: {{ ternary "https" "http" (ne .Values.tls.proxySecret "") }}
+      appProtocol: {{ .Values.service.proxy.appProtocol | default (ternary "https" "http" (ne .Values.tls.proxySecret "")) }}
 ---
 # For agents: WebSockets that stay open.
 apiVersion: v1

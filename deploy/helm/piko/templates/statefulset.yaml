@@ -1,4 +1,7 @@
 {{- $scheme := ternary "HTTPS" "HTTP" (ne .Values.tls.adminSecret "") }}
+{{- $gossip := (fromYaml (include "piko.config" .)).cluster.gossip }}
+{{- $extraNames := list }}
+{{- range .Values.extraEnv }}{{ $extraNames = append $extraNames .name }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -84,14 +87,27 @@ spec:
             - server
             - --config.path=/etc/piko/config/server.yaml
             - --cluster.node-id-prefix=$(POD_NAME)-
+            {{- if and (not $gossip.advertise_addr) (regexMatch "^:[0-9]+$" $gossip.bind_addr) }}
+            # The brackets suit both families of addresses.
+            - --cluster.gossip.advertise-addr=[$(POD_IP)]{{ $gossip.bind_addr }}
+            {{- end }}
             {{- if .Values.state.enabled }}
             - --state-dir=/var/lib/piko
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ toString . | quote }}
             {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- if not (has "POD_IP" $extraNames) }}
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -1,0 +1,3 @@
+podSecurityContext: { runAsNonRoot: true }
+extraArgs: [--config.expand-env]
+podDisruptionBudget: { maxUnavailable: 34% }
