@@ -136,3 +136,15 @@ test('ten nodes make the tables at once, and then nobody needs to create any', a
   ])
   expect(await api(node, '/tokens/revoke', { jti: 'a' })).toMatchObject({ durable: true })
 })
+
+test('after a failure only the statements that may wait try the database again', async () => {
+  const postgres = await startPostgres()
+  const database = new Database(new SecretText(postgres.url))
+  onTestFinished(() => database.close())
+  await postgres.stop()
+  await expect(database.query('SELECT 1')).rejects.toThrow('ECONNREFUSED')
+  await postgres.start()
+  await expect(database.queryIfUp('SELECT 1')).rejects.toThrow('ECONNREFUSED')
+  await database.query('SELECT 1')
+  expect(await database.queryIfUp('SELECT 1 AS one')).toEqual([{ one: 1 }])
+})

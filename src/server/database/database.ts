@@ -26,6 +26,7 @@ export class Database {
   private readonly url: SecretText
   private client: Client | undefined
   private work: Promise<unknown> = Promise.resolve()
+  private failure: Error | undefined
   private isClosed = false
 
   constructor(url: SecretText) {
@@ -39,14 +40,42 @@ export class Database {
 
   /** Runs a statement, after those that came before it. */
   async query<Row extends object>(text: string, values: unknown[] = []): Promise<readonly Row[]> {
-    const result = this.work.then(async () => this.run<Row>(text, values))
-    this.work = result.catch(() => this.drop())
-    return result
+    return this.inTurn(async () => this.run<Row>(text, values))
+  }
+
+  /**
+   * The same, but fails at once after a failure, until a `query` succeeds: neither a caller nor the
+   * stop of the node should wait for a database that is known to be silent.
+   */
+  async queryIfUp<Row extends object>(
+    text: string,
+    values: unknown[] = [],
+  ): Promise<readonly Row[]> {
+    const check = (): void => {
+      if (this.failure !== undefined) throw this.failure
+    }
+    check()
+    return this.inTurn(async () => {
+      check()
+      return this.run<Row>(text, values)
+    })
   }
 
   close(): void {
     this.isClosed = true
     this.drop()
+  }
+
+  private async inTurn<Result>(run: () => Promise<Result>): Promise<Result> {
+    const result = this.work.then(run)
+    this.work = result.then(
+      () => (this.failure = undefined),
+      (error: unknown) => {
+        this.failure = toError(error)
+        this.drop()
+      },
+    )
+    return result
   }
 
   private async run<Row extends object>(text: string, values: unknown[]): Promise<readonly Row[]> {

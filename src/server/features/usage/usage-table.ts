@@ -49,10 +49,10 @@ export class UsageTable {
       if (bucket === undefined) continue
       const { nodeId, sinceMs, openAtMs } = bucket
       const values = [entry.id, nodeId, sinceMs, openAtMs, weightOf(bucket), JSON.stringify(bucket)]
-      await this.database.query(PUT, values)
+      await this.database.queryIfUp(PUT, values)
     }
     // By the clock of the database: a node whose own is ahead must not erase the counts of all.
-    await this.database.query(
+    await this.database.queryIfUp(
       'DELETE FROM piko_usage WHERE since_ms < extract(epoch FROM now()) * 1000 - $1',
       [KEPT_MS + HOUR_MS],
     )
@@ -60,8 +60,11 @@ export class UsageTable {
 
   async index({ fromMs, toMs }: Period): Promise<UsageIndex> {
     const { database } = this
-    const rows = await database.query<IndexRow>(INDEX, [hourOf(fromMs), hourOf(toMs + HOUR_MS - 1)])
-    const [first] = await database.query<{ readonly ms: string | null }>(
+    const rows = await database.queryIfUp<IndexRow>(INDEX, [
+      hourOf(fromMs),
+      hourOf(toMs + HOUR_MS - 1),
+    ])
+    const [first] = await database.queryIfUp<{ readonly ms: string | null }>(
       'SELECT min(since_ms) AS ms FROM piko_usage',
     )
     return {
@@ -74,7 +77,7 @@ export class UsageTable {
   /** Adds the buckets with these ids to a sum. */
   async addTo(sum: UsageSum, ids: readonly string[], filter: UsageFilter): Promise<void> {
     for (let next = 0; next < ids.length; next += BUCKETS_MAX) {
-      const rows = await this.database.query<{ readonly id: string; readonly bucket: string }>(
+      const rows = await this.database.queryIfUp<{ readonly id: string; readonly bucket: string }>(
         'SELECT id, bucket FROM piko_usage WHERE id = ANY($1)',
         [ids.slice(next, next + BUCKETS_MAX)],
       )
