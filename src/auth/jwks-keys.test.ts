@@ -271,3 +271,16 @@ test('a key set loads through the proxy of the environment', async () => {
   expect(await outcome(first, 'a')).toBe('in')
   expect(proxy.requests).toHaveLength(1)
 })
+
+test('the query of a key set is in no line of the log', async () => {
+  const server = await KeyServer.start()
+  server.serve({ a: first })
+  const logger = new RecordingLogger()
+  const { keys } = await verifierAt(server, { url: new URL('?key=hidden', server.url), logger })
+  server.say('', 500)
+  await keys.load()
+  expect(logger.entries.map(({ fields }) => fields['url'])).toEqual([
+    server.url.href,
+    server.url.href,
+  ])
+})

@@ -67,7 +67,8 @@ export class JwksKeys implements KeySource {
   async start(): Promise<void> {
     const { url } = this.options
     const isGood = await this.load()
-    if (!isGood && url.protocol === 'file:') throw new Error(`the key set ${url.href} is unusable`)
+    if (!isGood && url.protocol === 'file:')
+      throw new Error(`the key set ${this.shownUrl} is unusable`)
   }
 
   close(): void {
@@ -77,8 +78,7 @@ export class JwksKeys implements KeySource {
 
   /** Where the set comes from, how many of its keys are in use, and how the last load went. */
   status(): KeySetStatus {
-    const { url } = this.options
-    return { url: url.origin + url.pathname, keys: this.keys.length, loaded: this.lastIsGood }
+    return { url: this.shownUrl, keys: this.keys.length, loaded: this.lastIsGood }
   }
 
   candidates(id: string | undefined, algorithm: string): readonly VerificationKey[] {
@@ -106,6 +106,12 @@ export class JwksKeys implements KeySource {
       this.loading = undefined
     })
     return this.loading
+  }
+
+  /** Without user and query, which may hold secrets. */
+  private get shownUrl(): string {
+    const { protocol, host, pathname } = this.options.url
+    return `${protocol}//${host}${pathname}`
   }
 
   /** The map is in the order of the loads. */
@@ -137,7 +143,7 @@ export class JwksKeys implements KeySource {
     this.keys = this.longEnough(keys)
     this.text = text
     this.version += 1
-    const about = { url: this.options.url.href, keys: this.keys.length }
+    const about = { url: this.shownUrl, keys: this.keys.length }
     this.options.logger.info('key set loaded', about)
     if (keys.length === 0) this.options.logger.warn('key set is empty: no token is valid', about)
     if (unusable.length > 0) {
@@ -147,19 +153,19 @@ export class JwksKeys implements KeySource {
   }
 
   private longEnough(keys: readonly VerificationKey[]): readonly VerificationKey[] {
-    const { minKeyBytes = 0, url, logger } = this.options
+    const { minKeyBytes = 0, logger } = this.options
     const kept = keys.filter((key) => !isShorter(key, minKeyBytes))
     if (kept.length === 0 && keys.length > 0)
       throw new Error(`each of its keys ${fewerThan(minKeyBytes)}`)
     if (keys.some((key) => isShorter(key, HMAC_BYTES_MIN))) {
       const text = `an HMAC key of a key set ${fewerThan(HMAC_BYTES_MIN)}: it can be guessed`
-      logger.warn(text, { url: url.href, used: kept.length === keys.length })
+      logger.warn(text, { url: this.shownUrl, used: kept.length === keys.length })
     }
     return kept
   }
 
   private warn(reason: string): void {
-    const about = { url: this.options.url.href, reason, 'keys-kept': this.keys.length }
+    const about = { url: this.shownUrl, reason, 'keys-kept': this.keys.length }
     this.options.logger.warn('key set not loaded', about)
   }
 

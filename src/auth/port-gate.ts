@@ -127,7 +127,12 @@ export class PortGate {
 
 function shown(value: unknown): string {
   if (value === undefined) return '(none)'
-  return (typeof value === 'string' ? value : JSON.stringify(value)).slice(0, SHOWN_MAX)
+  try {
+    return (typeof value === 'string' ? value : JSON.stringify(value)).slice(0, SHOWN_MAX)
+  } catch {
+    // Tenants sign their own tokens, and can nest lists deeper than the stack.
+    return '(nested too deeply)'
+  }
 }
 
 /** The identity on a port without authentication. */

@@ -23,9 +23,8 @@ export async function connectThroughProxy(
 ): Promise<Socket> {
   const { url: proxyUrl } = proxy
   const authority = authorityOf(target)
-  const request = beginRequest(proxyUrl, {
-    // The credentials of the URL are for the proxy, so they belong in another field.
-    auth: undefined,
+  // The credentials of the URL are for the proxy, so they belong in another field.
+  const request = beginRequest(new URL(proxyUrl.origin), {
     method: 'CONNECT',
     path: authority,
     headers: { Host: authority, ...credentials(proxyUrl) },

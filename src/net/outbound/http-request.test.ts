@@ -73,3 +73,16 @@ test('readText: a byte order mark is no part of the text', async () => {
   const send = await serve((_request, response) => response.end('\uFEFF{}'))
   expect(await readText(await send(), 100)).toBe('{}')
 })
+
+test('sendRequest: the password of a proxy may have a percent sign of its own', async () => {
+  const proxy = createServer().listen(0, '127.0.0.1')
+  await once(proxy, 'listening')
+  onTestFinished(() => void proxy.close())
+  const proxyUrl = new URL(`http://me:100%@127.0.0.1:${(proxy.address() as AddressInfo).port}`)
+  const { signal } = new AbortController()
+  const sent = sendRequest({ url: new URL('http://piko.test'), proxyUrl, headers: {}, signal })
+  const [{ headers }, socket] = await once(proxy, 'connect')
+  socket.end('HTTP/1.1 403 No\r\n\r\n')
+  expect(headers['proxy-authorization']).toBe(`Basic ${btoa('me:100%')}`)
+  await expect(sent).rejects.toThrow('403')
+})

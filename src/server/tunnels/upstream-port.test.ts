@@ -67,6 +67,7 @@ class World {
       port: 'upstream',
       verifier: undefined,
       refusals,
+      logger,
       revoked: new RevokedTokens(),
     })
     this.port = new UpstreamPort({
