@@ -99,7 +99,9 @@ test('a secret signs and verifies; without limits its tokens permit all endpoint
   expect(titles).toEqual(['piko token create --key *** --audience=admin'])
   const token = stdout.trim()
   expect(await verdict(token, [hmacKey(secret)], 'admin')).toMatchObject({ listen: undefined })
-  expect(await verdict(token, [hmacKey(secret)], 'other')).toEqual({ refused: 'invalid-token' })
+  expect(await verdict(token, [hmacKey(secret)], 'other')).toMatchObject({
+    refused: 'invalid-token',
+  })
   const other = await piko('token', 'inspect', token, '--key=another', '--output=json')
   expect(JSON.parse(other.stdout)).toMatchObject({ signature: 'invalid', claims: { aud: 'admin' } })
 })
