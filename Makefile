@@ -32,7 +32,7 @@ test: bin/piko static ## The checks, and the tests with real processes and socke
 test-all: test test-rest ## Every test; CONTRIBUTING.md lists the programs that they need
 
 test-rest: bin/piko
-	$(VITEST) $(addprefix --project ,stress sim browser infrastructure consumers load)
+	$(VITEST) $(addprefix --project ,stress sim browser infrastructure manual consumers load)
 	PIKO_TEST_WORKERS=2 $(VITEST) $(MAIN_JOB)
 	nodes=$$(node --import tsx scripts/shipped-nodes.ts) && units='--project unit src/' && \
 	for node in $$nodes; do \

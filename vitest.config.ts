@@ -56,6 +56,7 @@ export default defineConfig({
       project('sim', ['test/campaigns/sim/*.test.ts']),
       project('browser', ['test/browser/*.test.ts']),
       project('infrastructure', ['test/infrastructure/*.test.ts']),
+      project('manual', ['test/manual/*.test.ts']),
       project('consumers', ['test/consumers/*.test.ts']),
       // Their clients send at a fixed rate and allow no failure: a service without processor time
       // accepts connections more slowly than they arrive.

@@ -1,5 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { CHARTS } from '../docs/chart-files.ts'
+import { CHARTS } from './docs/chart-files.ts'
 import { need, outputOf, runScript } from './release/tools.ts'
 
 /** Checks the charts and renders them into the plain manifests of deploy/kubernetes. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
-import { CHARTS, chartFiles } from '../docs/chart-files.ts'
+import { CHARTS, chartFiles } from '../scripts/docs/chart-files.ts'
 import { loadConfig } from '../src/config/read/load-config.ts'
 import { serverConfig } from '../src/server/settings.ts'
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import type { VariableModel } from '@grafana/grafana-foundation-sdk/dashboard'
 import { expect, test } from 'vitest'
-import { DASHBOARDS, monitoringFiles } from '../docs/monitoring-files.ts'
+import { DASHBOARDS, monitoringFiles } from '../scripts/docs/monitoring-files.ts'
 import { unknownMetrics } from './support/documented-metrics.ts'
 import { panelsOf, queriesOf } from './support/dashboard-panels.ts'
 import { selectorsOf } from './support/promql.ts'

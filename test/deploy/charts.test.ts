@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
-import { CHARTS } from '../../docs/chart-files.ts'
+import { CHARTS } from '../../scripts/docs/chart-files.ts'
 import { loadConfig } from '../../src/config/read/load-config.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
-import { ALERT_FILES } from '../../docs/monitoring-files.ts'
+import { ALERT_FILES } from '../../scripts/docs/monitoring-files.ts'
 
 /** An alert as Prometheus reads it. */
 export interface AlertRule {

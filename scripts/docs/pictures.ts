@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { chromium, type Browser } from 'playwright-core'
-import { Demo } from '../examples/demo/demo.ts'
+import { Demo } from '../../examples/demo/demo.ts'
 
 // Takes the pictures of the dashboard for the documentation, from the cluster of the demo:
 //

@@ -1,7 +1,7 @@
-import { API_PREFIX } from '../src/server/admin/api/api-routes.ts'
-import type { Scope, DescribedOperation } from '../src/server/admin/api/operation.ts'
-import { OPERATIONS } from '../src/server/node/features.ts'
-import type { JsonSchema, Members } from '../src/server/admin/api/schema.ts'
+import { API_PREFIX } from '../../src/server/admin/api/api-routes.ts'
+import type { Scope, DescribedOperation } from '../../src/server/admin/api/operation.ts'
+import { OPERATIONS } from '../../src/server/node/features.ts'
+import type { JsonSchema, Members } from '../../src/server/admin/api/schema.ts'
 
 const SCOPES: Readonly<Record<Scope, string>> = {
   read: 'read',

@@ -1,6 +1,6 @@
-import { COLUMNS, wrapped } from '../src/config/describe/wrap.ts'
-import { OPERATIONS } from '../src/server/node/features.ts'
-import type { JsonSchema } from '../src/server/admin/api/schema.ts'
+import { COLUMNS, wrapped } from '../../src/config/describe/wrap.ts'
+import { OPERATIONS } from '../../src/server/node/features.ts'
+import type { JsonSchema } from '../../src/server/admin/api/schema.ts'
 
 /** The operations that `piko/admin` calls. */
 const CALLED: ReadonlySet<string> = new Set(['followEvents', 'getEndpoint', 'listEndpoints'])

@@ -1,4 +1,4 @@
-import type { JsonSchema } from '../src/config/schema/field.ts'
+import type { JsonSchema } from '../../src/config/schema/field.ts'
 
 const VARIABLE = String.raw`\$[{A-Za-z_]`
 const NUMBER = String.raw`^[+-]?[0-9_.]+([eE][+-]?[0-9]+)?$`

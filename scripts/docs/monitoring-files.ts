@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
-import { agents } from '../deploy/monitoring/dashboards/agents.ts'
-import { nodes } from '../deploy/monitoring/dashboards/nodes.ts'
-import { overview } from '../deploy/monitoring/dashboards/overview.ts'
+import { agents } from '../../deploy/monitoring/dashboards/agents.ts'
+import { nodes } from '../../deploy/monitoring/dashboards/nodes.ts'
+import { overview } from '../../deploy/monitoring/dashboards/overview.ts'
 
 const FOLDER = 'deploy/monitoring'
 

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'yaml'
-import { agentConfig } from '../src/agent/settings.ts'
-import { jsonSchema } from '../src/config/describe/json-schema.ts'
-import type { Section } from '../src/config/schema/section.ts'
-import { serverConfig } from '../src/server/settings.ts'
+import { agentConfig } from '../../src/agent/settings.ts'
+import { jsonSchema } from '../../src/config/describe/json-schema.ts'
+import type { Section } from '../../src/config/schema/section.ts'
+import { serverConfig } from '../../src/server/settings.ts'
 import { withFileForms } from './file-forms.ts'
 
 /** A Helm chart of this project, and the settings that its `config` takes. */
