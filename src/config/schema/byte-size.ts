@@ -15,17 +15,22 @@ const BINARY_UNITS = [
   ['KiB', UNIT_BYTES.kib],
 ] as const
 
-const SIZE = /^(\d[\d_]*(?:\.\d+)?)\s*([kmg]?i?b)?$/i
+const SIZE = /^(\d[\d_]{0,30})(?:\.(\d{1,30}))?\s*([kmg]?i?b)?$/i
 
 /**
- * Reads `262144`, `256KiB` or `1.5 MB` into bytes; undefined when `text` is not a whole number of
- * bytes. KiB is 1024, KB is 1000; case does not matter.
+ * Reads `262144`, `256KiB` or `1.5 MB` into bytes; undefined when `text` is no size. KiB is 1024,
+ * KB is 1000; case does not matter. `4.1GiB` is rounded down to whole bytes.
  */
 export function parseByteSize(text: string): number | undefined {
-  const match = SIZE.exec(text)
-  if (match === null) return undefined
-  const unit = UNIT_BYTES[(match[2] ?? 'b').toLowerCase() as keyof typeof UNIT_BYTES]
-  const bytes = Number((match[1] as string).replaceAll('_', '')) * (unit ?? Number.NaN)
+  const [, whole, fraction = '', unit = 'b'] = SIZE.exec(text) ?? []
+  const unitBytes = (UNIT_BYTES as Partial<Record<string, number>>)[unit.toLowerCase()]
+  if (whole === undefined || unitBytes === undefined) return undefined
+  // In floating point, 4.1 × 10⁹ is not a whole number.
+  const scaled = BigInt(whole.replaceAll('_', '') + fraction) * BigInt(unitBytes)
+  const scale = 10n ** BigInt(fraction.length)
+  const bytes = Number(scaled / scale)
+  // Zero often means no limit, so nothing is rounded to it.
+  if (scaled % scale !== 0n && (unitBytes === 1 || bytes === 0)) return undefined
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }
 
