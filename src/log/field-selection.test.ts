@@ -46,3 +46,10 @@ test.each(['Referer', 'Location', 'X-Forwarded-Uri', 'X-Original-URL', 'X-Envoy-
     expect(shown(name, '/a?token=s3cret')).toBe('/a')
   },
 )
+
+test.each(['https://me:s3@cret@host/a', 'https://host/a#access_token=s3cret'])(
+  'FieldSelection: shows %s without its secret',
+  (url) => {
+    expect(shown('Location', url)).toBe('https://host/a')
+  },
+)

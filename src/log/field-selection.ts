@@ -132,7 +132,7 @@ export class FieldSelection {
       if (at > first) json.raw(COMMA)
       const value = fields[2 * at + 1] as string
       if (logged.kind === 'redacted') json.raw(REDACTION)
-      else json.string(logged.kind === 'url' ? withoutQuery(value) : value)
+      else json.string(logged.kind === 'url' ? withoutSecrets(value) : value)
     }
   }
 
@@ -166,6 +166,11 @@ function kindOf(lowerName: string): Logged['kind'] {
 /** `content-type` → `Content-Type`: the form that log queries for the Go Piko expect. */
 function canonicalName(lowerName: string): string {
   return lowerName.replace(/(^|-)[a-z]/g, (start) => start.toUpperCase())
+}
+
+/** A URL in a field, without its name and password, and the fragment that OAuth puts tokens in. */
+function withoutSecrets(url: string): string {
+  return url.replace(/[?#].*/s, '').replace(/(?<=\/\/)[^/]*@/, '')
 }
 
 /** The path of a URL or a target: queries may hold secrets. */
