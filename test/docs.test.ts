@@ -132,7 +132,9 @@ test('configuration files in the documents are valid', () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-docs-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const files = [...pages.values()].flatMap((page) => codeBlocks(page, 'yaml'))
-  const env = { WEBHOOK_SECRET: `whsec_${Buffer.alloc(32).toString('base64')}` }
+  const secret = `whsec_${Buffer.alloc(32).toString('base64')}`
+  const variables = files.join('').matchAll(/\$\{(\w*(?:SECRET|KEY|TOKEN|PASSWORD))\}/g)
+  const env = Object.fromEntries(Array.from(variables, ([, name]) => [name as string, secret]))
   const publicKey = join(folder, 'public.pem')
   const { publicKey: key } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   writeFileSync(publicKey, key.export({ type: 'spki', format: 'pem' }))

@@ -9,6 +9,7 @@ import { accessLogSection, connectionLogSection } from '../log/access-log-settin
 import { labelList } from '../net/label-settings.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
+import { endpointIdField } from '../net/connect-settings.ts'
 import { clientTlsSection } from '../net/tls/settings.ts'
 import { isHealthPath } from '../net/pool/health-check.ts'
 import { rewriteFields } from './rewrite-settings.ts'
@@ -16,6 +17,7 @@ import {
   isTcpServiceAddress,
   parseServiceAddress,
   SERVICE_ADDRESS_FORMS,
+  TCP_SERVICE_ADDRESS_FORMS,
 } from './service/service-address.ts'
 
 /** Connections to the service; common to the flags of `agent http` and to YAML listeners. */
@@ -148,14 +150,21 @@ const proxyProtocol = choice(['none', 'v2'], {
 const HEADER_FOR_TCP =
   'proxy protocol is for tcp and tls listeners: http services get X-Forwarded-For'
 
+function addrMistake(addr: string): string | undefined {
+  if (parseServiceAddress(addr) !== undefined) return undefined
+  const lacksPort = /\D/.test(addr) && parseServiceAddress(`${addr}:1`) !== undefined
+  return lacksPort ? `invalid addr: the port is missing, as in ${addr}:3000` : 'invalid addr'
+}
+
 /** A listener in the file of an agent. */
 export const listenerSection = section(
   {
-    endpointId: text({ required: true, help: 'Endpoint to register.' }),
+    endpointId: endpointIdField('Endpoint to register.'),
     addr: text({
       required: true,
       help: `Service to forward to: ${SERVICE_ADDRESS_FORMS}. URLs are for HTTP only.`,
-      check: (addr) => (parseServiceAddress(addr) === undefined ? 'invalid addr' : undefined),
+      allowed: SERVICE_ADDRESS_FORMS,
+      check: addrMistake,
     }),
     protocol: choice(['http', 'tcp', 'tls'], {
       default: 'http',
@@ -184,7 +193,9 @@ export const listenerSection = section(
       for (const [at, isSet] of Object.entries(forHttp)) {
         if (isSet) yield { at, text: `${at} is for http listeners` }
       }
-      if (!isTcpServiceAddress(addr)) yield { at: 'addr', text: 'invalid addr' }
+      if (!isTcpServiceAddress(addr)) {
+        yield { at: 'addr', text: `invalid addr for ${protocol}: use ${TCP_SERVICE_ADDRESS_FORMS}` }
+      }
       if (!tcpAffinity.choices?.includes(affinity)) {
         yield { at: 'affinity', text: `affinity of a ${protocol} listener is not none or client` }
       }

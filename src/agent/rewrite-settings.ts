@@ -23,7 +23,8 @@ function headersSection(heads: string) {
       of: text({
         help: 'A header.',
         allowed: 'Name: path',
-        check: (line) => lineError(line, fileError),
+        check: (line) => lineError(line, () => undefined),
+        checkFile: (line) => lineError(line, fileError),
       }),
       isPairs: true,
       help: 'The same as "Name: path", with a file that holds the value and may change.',

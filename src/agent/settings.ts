@@ -5,7 +5,7 @@ import { DEFAULT_TUNNELS } from '../client/tunnels/tunnel-group.ts'
 import { address, text, url } from '../config/schema/text-fields.ts'
 import type { connectionLogSection } from '../log/access-log-settings.ts'
 import { logSection } from '../log/settings.ts'
-import { connectFields } from '../net/connect-settings.ts'
+import { connectFields, longEndpointIds } from '../net/connect-settings.ts'
 import { streamSection } from '../mux/settings.ts'
 import { agentTracingSection } from '../tracing/settings.ts'
 import { workerCountField } from '../workers/worker-count.ts'
@@ -90,7 +90,8 @@ export const agentConfig = section(
     ...programFields,
   },
   {
-    *check({ listeners }) {
+    *check({ listeners, connect }) {
+      yield* longEndpointIds('listeners', listeners, connect.tenantId)
       if (listeners.length === 0) yield 'no listeners configured'
     },
   },

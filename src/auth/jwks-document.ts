@@ -1,13 +1,13 @@
-import { createReadStream } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { fileURLToPath } from 'node:url'
+import { readText as readFileText } from '../config/schema/read-text.ts'
 import { readText, sendRequest } from '../net/outbound/http-request.ts'
+import { unwrapped } from '../std/key-text.ts'
 import { isObject } from '../std/shape.ts'
 import { keyOfJwk, type VerificationKey } from './verification-key.ts'
 
 /** Real key sets are a few kilobytes. */
 const DOCUMENT_BYTES_MAX = 256 * 1024
-const FILE_BYTES_MAX = 4 * 1024 * 1024
 const KEYS_MAX = 100
 
 /** The first is the type of RFC 7517 §8.5. Servers of plain files have others. */
@@ -18,8 +18,7 @@ const ACCEPT = 'application/jwk-set+json, application/json, */*;q=0.1'
  * is fit for a log and contains nothing of the response.
  */
 export async function readJwks(url: URL, timeoutMs: number): Promise<string> {
-  if (url.protocol === 'file:')
-    return readText(createReadStream(fileURLToPath(url)), FILE_BYTES_MAX)
+  if (url.protocol === 'file:') return readJwksFile(url)
   const signal = AbortSignal.timeout(timeoutMs)
   let response: IncomingMessage | undefined
   try {
@@ -36,6 +35,13 @@ export async function readJwks(url: URL, timeoutMs: number): Promise<string> {
     // The error only says that the signal has aborted the request.
     throw signal.aborted ? new Error('the server does not respond in time') : error
   }
+}
+
+/** Reads the text of a key set from a file URL. Throws an Error that says why it cannot. */
+export function readJwksFile(url: URL): string {
+  const content = readFileText(fileURLToPath(url))
+  if ('refused' in content) throw new Error(`it ${content.refused}`)
+  return content.text
 }
 
 /** A key set's usable keys, and for each unusable member the reason. */
@@ -81,7 +87,7 @@ function membersOf(text: string): readonly unknown[] {
 /** Drops the parser's message, which quotes the text. */
 function parseJson(text: string): unknown {
   try {
-    return JSON.parse(text)
+    return JSON.parse(unwrapped(text))
   } catch {
     throw new Error('it is not JSON')
   }

@@ -9,11 +9,11 @@ import { JwksKeys, type KeySetStatus } from './jwks-keys.ts'
 import type { KeySource } from './key-source.ts'
 import { StaticKeys } from './static-keys.ts'
 import {
-  ecdsaKey,
+  ecdsaKeys,
   fewerThan,
   hmacKey,
   isShorter,
-  rsaKey,
+  rsaKeys,
   type VerificationKey,
 } from './verification-key.ts'
 
@@ -146,8 +146,8 @@ function configuredKeys(auth: AuthConfig): readonly VerificationKey[] {
   const ecdsa = current(ecdsaPublicKey, ecdsaPublicKeyFile)
   return [
     ...(hmacSecretKey.isSet ? [longEnough(hmacKey(hmacSecretKey.reveal()), auth.minKeyBytes)] : []),
-    ...(rsa === '' ? [] : [rsaKey(rsa)]),
-    ...(ecdsa === '' ? [] : [ecdsaKey(ecdsa)]),
+    ...(rsa === '' ? [] : rsaKeys(rsa)),
+    ...(ecdsa === '' ? [] : ecdsaKeys(ecdsa)),
   ]
 }
 

@@ -8,15 +8,23 @@ import {
   section,
   type Section,
 } from '../config/schema/section.ts'
-import { secret, text, url } from '../config/schema/text-fields.ts'
+import { sharedSecret, text, url } from '../config/schema/text-fields.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { toError } from '../std/errors.ts'
-import { ecdsaKey, fewerThan, rsaKey, type VerificationKey } from './verification-key.ts'
+import { parseJwks, readJwksFile } from './jwks-document.ts'
+import {
+  ecdsaKeys,
+  fewerThan,
+  isPublicKey,
+  PUBLIC_AS_SECRET,
+  rsaKeys,
+  type VerificationKey,
+} from './verification-key.ts'
 import { parseDomain } from '../net/http/host-pattern.ts'
 
 const jwksSection = section({
   endpoint: url({
-    isKey: true,
+    restricts: true,
     schemes: ['https', 'http', 'file'],
     help:
       'URL of a key set (JWKS) whose keys verify tokens: https, http or file. No other ' +
@@ -41,20 +49,25 @@ const jwksSection = section({
 const authFields = {
   ...orFile(
     'hmacSecretKey',
-    secret({ help: 'Secret that verifies tokens signed with HS256, HS384 or HS512.' }),
+    sharedSecret({
+      followsFile: true,
+      help: 'Secret that verifies tokens signed with HS256, HS384 or HS512.',
+    }),
   ),
   ...orFile(
     'rsaPublicKey',
     text({
-      isKey: true,
-      help: 'Public key in PEM that verifies tokens signed with RS256, RS384 or RS512.',
+      restricts: true,
+      followsFile: true,
+      help: 'Public keys in PEM that verify tokens signed with RS256, RS384 or RS512.',
     }),
   ),
   ...orFile(
     'ecdsaPublicKey',
     text({
-      isKey: true,
-      help: 'Public key in PEM that verifies tokens signed with ES256, ES384 or ES512.',
+      restricts: true,
+      followsFile: true,
+      help: 'Public keys in PEM that verify tokens signed with ES256, ES384 or ES512.',
     }),
   ),
   minKeyBytes: integer({
@@ -64,8 +77,8 @@ const authFields = {
       'HMAC keys with fewer bytes are refused, also in key sets; RFC 7518 requires 32. 0 ' +
       'only warns of keys below 32 bytes.',
   }),
-  audience: text({ help: 'Audience that the claim aud of a token must contain.' }),
-  issuer: text({ help: 'Issuer that the claim iss of a token must be.' }),
+  audience: text({ restricts: true, help: 'Audience that the claim aud of a token must contain.' }),
+  issuer: text({ restricts: true, help: 'Issuer that the claim iss of a token must be.' }),
   leewayMs: duration({
     default: '0',
     max: '10m',
@@ -89,7 +102,11 @@ const HELP = 'Verification of tokens (JWT) on this port. Without a key, no token
 /** How a port or a tenant verifies tokens. Without a key no token is required. */
 export type AuthConfig = ConfigOf<Section<typeof authFields>>
 
-export const authSection = section(authFields, { help: HELP, check: mistakesOf })
+export const authSection = section(authFields, {
+  help: HELP,
+  check: mistakesOf,
+  checkFiles: keySetMistakes,
+})
 
 const limitsSection = section({
   endpoints: integer({ min: 0, help: 'Endpoints of the tenant on a node. 0 is unlimited.' }),
@@ -188,16 +205,29 @@ function* mistakesOf(auth: AuthConfig): Generator<Diagnostic> {
   if (hmacSecretKey.isSet && hmacSecretKey.byteLength < auth.minKeyBytes) {
     yield { at: 'hmac_secret_key', text: `hmac secret key ${fewerThan(auth.minKeyBytes)}` }
   }
+  if (isPublicKey(hmacSecretKey.reveal())) {
+    const remedy = 'set rsa_public_key, ecdsa_public_key or jwks instead'
+    yield { at: 'hmac_secret_key', text: `hmac secret key ${PUBLIC_AS_SECRET}; ${remedy}` }
+  }
   if (!isAuthEnabled(auth) && wants) yield 'missing verification key'
   // Not checks of the fields, because those quote the value: it may be a private key.
-  yield* keyMistakes('rsa', rsaPublicKey, rsaKey)
-  yield* keyMistakes('ecdsa', ecdsaPublicKey, ecdsaKey)
+  yield* keyMistakes('rsa', rsaPublicKey, rsaKeys)
+  yield* keyMistakes('ecdsa', ecdsaPublicKey, ecdsaKeys)
+}
+
+function* keySetMistakes({ jwks: { endpoint } }: AuthConfig): Generator<Diagnostic> {
+  if (!/^file:/i.test(endpoint)) return
+  try {
+    parseJwks(readJwksFile(new URL(endpoint)))
+  } catch (error) {
+    yield { at: 'jwks', text: `the key set ${endpoint} is unusable: ${toError(error).message}` }
+  }
 }
 
 function* keyMistakes(
   kind: string,
   pem: string,
-  read: (pem: string) => VerificationKey,
+  read: (pem: string) => readonly VerificationKey[],
 ): Generator<Diagnostic> {
   try {
     if (pem !== '') read(pem)

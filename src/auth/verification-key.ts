@@ -4,7 +4,9 @@ import {
   hash,
   type JsonWebKey,
   type KeyObject,
+  X509Certificate,
 } from 'node:crypto'
+import { pemBlocks, unwrapped } from '../std/key-text.ts'
 
 /** A key that verifies signatures. */
 export interface VerificationKey {
@@ -20,6 +22,8 @@ export interface VerificationKey {
 /** Shorter keys are insecure, and jose refuses them (RFC 7518 §3.3). */
 const RSA_BITS_MIN = 2_048
 
+const KEYS_MAX = 100
+
 const HMAC = ['HS256', 'HS384', 'HS512']
 const RSA = ['RS256', 'RS384', 'RS512']
 const RSA_PSS = ['PS256', 'PS384', 'PS512']
@@ -31,14 +35,53 @@ const ECDSA: ReadonlyMap<string | undefined, readonly string[]> = new Map([
   ['secp521r1', ['ES512']],
 ])
 
-/** A shared secret; its bytes are the UTF-8 encoding. */
+/** A shared secret; its bytes are the UTF-8 encoding. Throws an Error for a public key. */
 export function hmacKey(secret: string): VerificationKey {
+  if (isPublicKey(secret)) throw new Error(`the secret ${PUBLIC_AS_SECRET}`)
   return verificationKey(createSecretKey(secret, 'utf8'), HMAC)
 }
 
-/** An RSA public key or certificate in PEM. Throws an Error that says what is wrong with it. */
+export const PUBLIC_AS_SECRET = 'is a public key, with which anyone could sign tokens'
+
+/** Whether a text is a public key or certificate: in PEM, base64, JSON or the form of SSH. */
+export function isPublicKey(text: string): boolean {
+  const bare = unwrapped(text)
+  const decoded = Buffer.from(bare, 'base64')
+  const inner = decoded.toString('latin1')
+  if (PUBLIC_FORMS.some((form) => form.test(bare) || form.test(inner))) return true
+  return [
+    () => createPublicKey({ key: decoded, format: 'der', type: 'spki' }),
+    () => new X509Certificate(decoded),
+  ].some((read) => decoded[0] === 0x30 && succeeds(read))
+}
+
+const PUBLIC_FORMS = [
+  /BEGIN [A-Z\d ]{0,20}(?:PUBLIC KEY|CERTIFICATE)/,
+  /^(?:ssh|ecdsa)-\S+ AAAA/,
+  /"kty"\s*:\s*"(?:RSA|EC|OKP)"/,
+]
+
+function succeeds(action: () => unknown): boolean {
+  try {
+    action()
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** The RSA public keys and certificates in PEM. Throws an Error that says what is wrong. */
+export function rsaKeys(pem: string): VerificationKey[] {
+  return publicPems(pem).map(rsaKey)
+}
+
+/** The public keys and certificates in PEM, on the curves P-256, P-384 and P-521. */
+export function ecdsaKeys(pem: string): VerificationKey[] {
+  return publicPems(pem).map(ecdsaKey)
+}
+
 export function rsaKey(pem: string): VerificationKey {
-  const key = publicKey(pem)
+  const key = createPublicKey(pem)
   if (key.asymmetricKeyType !== 'rsa') throw new Error(`it is a key for ${key.asymmetricKeyType}`)
   const { modulusLength = 0 } = key.asymmetricKeyDetails ?? {}
   if (modulusLength < RSA_BITS_MIN) {
@@ -47,9 +90,8 @@ export function rsaKey(pem: string): VerificationKey {
   return verificationKey(key, RSA)
 }
 
-/** A public key or certificate in PEM on the curve P-256, P-384 or P-521. */
 export function ecdsaKey(pem: string): VerificationKey {
-  const key = publicKey(pem)
+  const key = createPublicKey(pem)
   if (key.asymmetricKeyType !== 'ec') throw new Error(`it is a key for ${key.asymmetricKeyType}`)
   const { namedCurve } = key.asymmetricKeyDetails ?? {}
   const algorithms = ECDSA.get(namedCurve)
@@ -127,14 +169,24 @@ export function algorithmsOf(key: KeyObject): readonly string[] {
   }
 }
 
-function publicKey(pem: string): KeyObject {
+/** All keys of a PEM text, except the authorities of a chain, which are not meant for tokens. */
+export function publicPems(text: string): string[] {
   // Node would use its public half; but a private key in this place is a mistake to report.
-  if (pem.includes('PRIVATE KEY')) throw new Error('it is a private key')
-  try {
-    return createPublicKey(pem)
-  } catch (cause) {
-    throw new Error('it is not a public key in PEM', { cause })
-  }
+  if (text.includes('PRIVATE KEY')) throw new Error('it is a private key')
+  const blocks = pemBlocks(text).filter(({ label }) => !label.endsWith('PARAMETERS'))
+  if (blocks.length === 0) throw new Error('it is not a public key in PEM')
+  if (blocks.length > KEYS_MAX) throw new Error(`it has more than ${KEYS_MAX} keys`)
+  const read = blocks.map(({ label, pem = '' }, index) => {
+    try {
+      const certificate = label.endsWith('CERTIFICATE') ? new X509Certificate(pem) : undefined
+      return { pem, key: createPublicKey(pem), certificate }
+    } catch (cause) {
+      throw new Error(`key ${index + 1} is cut off or damaged`, { cause })
+    }
+  })
+  const isAuthority = (key: KeyObject): boolean =>
+    read.some((other) => !other.key.equals(key) && other.certificate?.verify(key) === true)
+  return read.filter(({ key }) => !isAuthority(key)).map(({ pem }) => pem)
 }
 
 function is(wanted: string): (value: string) => boolean {

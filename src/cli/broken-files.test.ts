@@ -376,7 +376,7 @@ piko.yaml:1:19: cluster: join must be a list of single values
     1 | cluster: { join: [[a]] }
       |                   ^^^
   found: a list
-  allowed: a text
+  allowed: a host or host:port, as in piko.internal or 10.0.0.1:8003
 
 ## server: a list at the top
 - proxy
@@ -533,7 +533,7 @@ listeners: [{ endpoint_id: orders, addr: 'over there' }]
 piko.yaml:1:42: listener: orders: invalid addr
     1 | listeners: [{ endpoint_id: orders, addr: 'over there' }]
       |                                          ^^^^^^^^^^^^
-  allowed: a text
+  allowed: a port (3000), host:port, unix:/path, or an http, https or h2c URL
 
 ## agent: a listener without a timeout
 listeners: [{ endpoint_id: orders, addr: 3000, timeout: 0 }]
@@ -728,7 +728,7 @@ piko.yaml:2:17: connect: missing url
 ## agent: a URL as the address of a TCP service
 listeners: [{ endpoint_id: a, addr: http://a, protocol: tcp }]
 =>
-piko.yaml:1:31: listener: a: invalid addr
+piko.yaml:1:31: listener: a: invalid addr for tcp: use a port (6379), host:port or unix:/path
     1 | listeners: [{ endpoint_id: a, addr: …
       |                               ^^^^
 

@@ -1,10 +1,10 @@
-import { hidePasswords, MASK } from '../config/schema/secret-text.ts'
 import { leavesOf } from '../config/schema/section.ts'
 import type { Section } from '../config/schema/section.ts'
+import { MASK, maskUrls } from '../std/mask-url.ts'
 
 /**
- * The command line with masked secrets (the values of secret flags, and passwords in URLs), because
- * every user of the host can read it. Undefined when it contains no secret.
+ * The command line with masked secrets (the values of secret flags, and secret parts of URLs),
+ * because every user of the host can read it. Undefined when it contains no secret.
  */
 export function maskedCommandLine(
   words: readonly string[],
@@ -24,7 +24,7 @@ export function maskedCommandLine(
   const masked = argv.map((argument, index) => {
     const [name = ''] = argument.split('=', 1)
     if (argument.includes('=') && secrets.has(name)) return `${name}=${MASK}`
-    return secrets.has(argv[index - 1] ?? '') ? MASK : hidePasswords(argument)
+    return secrets.has(argv[index - 1] ?? '') ? MASK : maskUrls(argument)
   })
   if (masked.every((argument, index) => argument === argv[index])) return undefined
   return ['piko', ...words, ...masked].join(' ')

@@ -307,9 +307,9 @@ test('an agent with 5,000 listeners loads: only aliases count as expansion', () 
 
 test('bytes that are not UTF-8, or not text', () => {
   expect(messageAbout(Uint8Array.of(0x61, 0x3a, 0x20, 0xff))).toBe(
-    'piko.yaml: the file is not UTF-8 text',
+    'piko.yaml: the file is not UTF-8 text; save it as UTF-8',
   )
-  expect(messageAbout('a: b\0c')).toBe('piko.yaml: the file is not a text file')
+  expect(messageAbout('a: b\0c')).toBe('piko.yaml: the file is not a text file; save it as UTF-8')
 })
 
 test('a file of more than a megabyte', () => {

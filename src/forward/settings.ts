@@ -2,7 +2,7 @@ import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
 import { text, url } from '../config/schema/text-fields.ts'
 import { logSection } from '../log/settings.ts'
-import { connectFields } from '../net/connect-settings.ts'
+import { connectFields, endpointIdField, longEndpointIds } from '../net/connect-settings.ts'
 import { LOCAL_ADDRESS_FORMS, parseLocalAddress } from './local-address.ts'
 
 const portSection = section({
@@ -12,7 +12,7 @@ const portSection = section({
     help: `Where to listen: ${LOCAL_ADDRESS_FORMS}.`,
     check: (addr) => (parseLocalAddress(addr) === undefined ? 'invalid addr' : undefined),
   }),
-  endpointId: text({ required: true, help: 'Endpoint to connect to.' }),
+  endpointId: endpointIdField('Endpoint to connect to.'),
 })
 
 const programFields = {
@@ -40,7 +40,8 @@ export const forwardConfig = section(
     ...programFields,
   },
   {
-    *check({ ports }) {
+    *check({ ports, connect }) {
+      yield* longEndpointIds('ports', ports, connect.tenantId)
       if (ports.length === 0) yield 'no ports configured'
     },
   },

@@ -6,9 +6,9 @@ import { logSection } from '../log/settings.ts'
 import { streamSection } from '../mux/settings.ts'
 import { serverTracingSection } from '../tracing/settings.ts'
 import { adminSection } from './admin/settings.ts'
-import { stateFields } from './database/settings.ts'
 import { limitsSection } from './limits/settings.ts'
-import { clusterMistakes } from './node/port-exposure.ts'
+import { stateDirMistakes, stateFields } from './database/settings.ts'
+import { clusterMistakes, sharedPorts } from './node/port-exposure.ts'
 import { foreignTenants } from './policy/host-settings.ts'
 import { proxySection } from './proxy/settings.ts'
 import { webhookItems } from './features/webhooks/settings.ts'
@@ -62,7 +62,9 @@ export const serverConfig = section(
     }),
   },
   {
+    checkFiles: ({ stateDir }) => stateDirMistakes(stateDir),
     *check(config) {
+      yield* sharedPorts(config)
       yield* clusterMistakes(config)
       yield* foreignTenants(config.proxy.hosts, config.upstream.tenants)
     },

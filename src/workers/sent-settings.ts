@@ -1,4 +1,4 @@
-import { SecretFile } from '../config/schema/secret-file.ts'
+import { SecretFile, TokenFile } from '../config/schema/secret-file.ts'
 import { SecretText } from '../config/schema/secret-text.ts'
 
 /** A secret on its way between two processes, which cannot send objects of a class. */
@@ -6,6 +6,7 @@ interface SentSecret {
   readonly secretText: string
   /** The file that is read for each use. */
   readonly secretFile?: string
+  readonly isToken?: boolean
 }
 
 /** Settings in a form that can be sent to another process of the program. */
@@ -13,7 +14,8 @@ export function sendableSettings<Config extends object>(config: Config): Config 
   return converted(config, (value): SentSecret | undefined => {
     if (!(value instanceof SecretText)) return undefined
     const secretText = value.reveal()
-    return value instanceof SecretFile ? { secretText, secretFile: value.path } : { secretText }
+    if (!(value instanceof SecretFile)) return { secretText }
+    return { secretText, secretFile: value.path, isToken: value instanceof TokenFile }
   }) as Config
 }
 
@@ -21,10 +23,10 @@ export function sendableSettings<Config extends object>(config: Config): Config 
 export function receivedSettings<Config extends object>(config: Config): Config {
   return converted(config, (value) => {
     if (!('secretText' in value)) return undefined
-    const { secretText, secretFile } = value as SentSecret
+    const { secretText, secretFile, isToken } = value as SentSecret
     return secretFile === undefined
       ? new SecretText(secretText)
-      : new SecretFile(secretFile, secretText)
+      : new (isToken === true ? TokenFile : SecretFile)(secretFile, secretText)
   }) as Config
 }
 

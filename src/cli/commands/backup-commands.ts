@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
+import { readText } from '../../config/schema/read-text.ts'
 import { section } from '../../config/schema/section.ts'
 import type {
   ExportedDocument,
@@ -85,8 +86,9 @@ const importCommand = defineCommand({
 })
 
 function readPassphrase(file: string, { env }: CommandContext): string {
-  const text = file === '' ? (env[PASSPHRASE_VARIABLE] ?? '') : readFileSync(file, 'utf8')
-  const passphrase = text.replace(/[\r\n]+$/, '')
+  const content = file === '' ? { text: env[PASSPHRASE_VARIABLE] ?? '' } : readText(file)
+  if ('refused' in content) throw new UsageError(`${file} ${content.refused}`)
+  const passphrase = content.text.replace(/[\r\n]+$/, '')
   if (passphrase !== '') return passphrase
   throw new UsageError(`give a passphrase with --passphrase-file or ${PASSPHRASE_VARIABLE}`)
 }

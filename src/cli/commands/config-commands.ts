@@ -3,9 +3,10 @@ import { jsonSchema } from '../../config/describe/json-schema.ts'
 import { configFlags, loadConfig } from '../../config/read/load-config.ts'
 import { resolvedYaml } from '../../config/describe/resolved-yaml.ts'
 import { childrenOf, section, type Section } from '../../config/schema/section.ts'
+import { flag } from '../../config/schema/number-fields.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { readText } from '../../config/schema/read-text.ts'
-import { parseYaml } from '../../config/read/parse-yaml.ts'
+import { type FileText, readText } from '../../config/schema/read-text.ts'
+import { parseYaml, withLineFeeds } from '../../config/read/parse-yaml.ts'
 import { nearest } from '../../config/diagnostics/nearest.ts'
 import { agentConfig } from '../../agent/settings.ts'
 import { forwardConfig } from '../../forward/settings.ts'
@@ -33,19 +34,27 @@ const configCheckCommand = definePlainCommand({
   summary: 'Check a configuration file',
   description:
     'Prints the resulting configuration, with all defaults and without secrets, or every ' +
-    'mistake in the file. Without an argument for the program, the keys of the file tell ' +
-    'which program it configures.',
+    'mistake in the file and in the keys and certificates that it names. Without an argument ' +
+    'for the program, the keys of the file tell which program it configures.',
   examples: [
     'piko config check server.yaml',
     'piko config check server --config.path server.yaml',
     'piko config check agent agent.yaml --config.expand-env',
+    'piko config check /dev/stdin --skip-files < server.yaml',
   ],
-  own: section({ config: section({ path, expandEnv }) }),
+  own: section({
+    config: section({ path, expandEnv }),
+    skipFiles: flag({ help: 'Do not open the files that settings name, as on another machine.' }),
+  }),
   async run({ positionals, own, context }) {
-    const { file, kind } = checkedFile(positionals, own.config.path)
+    const { file, named } = checkedFile(positionals, own.config.path)
+    const content = readText(file)
+    const kind = named ?? guessKind(file, content)
     const root = sectionOfKind(kind)
     const config = loadConfig(root, {
       file,
+      content,
+      files: own.skipFiles ? 'skip' : 'check',
       env: context.env,
       expandEnv: own.config.expandEnv,
       onWarning: (warning) => context.warn(`${formatDiagnostic(warning)}\n`),
@@ -56,18 +65,18 @@ const configCheckCommand = definePlainCommand({
   },
 })
 
-/** The file to check and its program. Throws a UsageError. */
+/** The file to check and the word for its program, if one is given. Throws a UsageError. */
 function checkedFile(
   positionals: readonly string[],
   flagged: string,
-): { file: string; kind: string } {
+): { file: string; named: string | undefined } {
   const given = flagged === '' ? positionals : [...positionals, flagged]
   const file = given.at(-1)
   if (file === undefined)
     throw new UsageError(`<file> is missing; usage: ${usageOf(configCheckCommand)}`)
   if (given.length > 2)
     throw new UsageError('give the file as an argument or by --config.path, not both')
-  return { file, kind: given.length > 1 ? (given[0] as string) : guessKind(file) }
+  return { file, named: given.length > 1 ? given[0] : undefined }
 }
 
 const configSchemaCommand = definePlainCommand({
@@ -101,9 +110,8 @@ function sectionOfKind(word: string): Section {
  * programs match equally. An unreadable file counts as the first program's: loading it reports why
  * it cannot be read.
  */
-function guessKind(file: string): string {
-  const content = readText(file)
-  const root = 'text' in content ? parseYaml(content.text).root : undefined
+function guessKind(file: string, content: FileText): string {
+  const root = 'text' in content ? parseYaml(withLineFeeds(content.text)).root : undefined
   const keys = root?.kind === 'map' ? root.entries.map(({ name }) => name) : []
   const scores = Object.entries(CONFIG_KINDS).map(([word, settings]) => {
     const names = new Set(childrenOf(settings).map(({ name }) => name))

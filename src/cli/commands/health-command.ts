@@ -3,7 +3,7 @@ import { orFile } from '../../config/schema/file-fields.ts'
 import { duration, flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import type { ConfigOf } from '../../config/schema/section.ts'
-import { secret, url } from '../../config/schema/text-fields.ts'
+import { bearerToken, url } from '../../config/schema/text-fields.ts'
 import { ClientTls } from '../../net/tls/client-tls.ts'
 import { clientTlsSection } from '../../net/tls/settings.ts'
 import { formatDuration } from '../../std/duration.ts'
@@ -41,7 +41,10 @@ export const healthConfig = section({
     help: 'Succeed when nothing listens at the URL: an agent may run without a metrics port.',
   }),
   timeoutMs: duration({ default: '5s', help: 'How long the response may take.' }),
-  ...orFile('token', secret({ help: 'Token for a proxy in front of the port that requires one.' })),
+  ...orFile(
+    'token',
+    bearerToken({ help: 'Token for a proxy in front of the port that requires one.' }),
+  ),
   tls: clientTlsSection('the port'),
 })
 

@@ -4,6 +4,7 @@ import { duration } from '../../config/schema/number-fields.ts'
 import { readValueFile } from '../../config/schema/secret-file.ts'
 import { type ConfigOf, list, section } from '../../config/schema/section.ts'
 import { choice, secret, text } from '../../config/schema/text-fields.ts'
+import { bareToken } from '../../std/key-text.ts'
 import { definePlainCommand } from '../command.ts'
 import type { Command } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
@@ -133,8 +134,8 @@ const TOKEN = /^[\w-]+\.[\w-]+\.[\w-]*$/
 /** The argument, or the content of the file that it names. */
 function tokenOf(argument: string): string {
   const content = readValueFile(argument)
-  if ('text' in content) return content.text.trim()
-  if (TOKEN.test(argument)) return argument
+  if ('text' in content) return bareToken(content.text)
+  if (TOKEN.test(bareToken(argument))) return bareToken(argument)
   throw new UsageError(`this is neither a token nor the path of a file with one`)
 }
 

@@ -3,7 +3,7 @@ import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import type { ConfigOf } from '../../config/schema/section.ts'
 import { clientTlsSection } from '../../net/tls/settings.ts'
-import { choice, secret, text, url } from '../../config/schema/text-fields.ts'
+import { choice, bearerToken, text, url } from '../../config/schema/text-fields.ts'
 
 const adminPort = {
   server: section(
@@ -21,7 +21,7 @@ const adminPort = {
   ),
   ...orFile(
     'token',
-    secret({
+    bearerToken({
       variable: 'PIKO_ADMIN_TOKEN',
       sentTo: 'PIKO_ADMIN_URL',
       help: 'Token for an admin port that requires one.',

@@ -8,7 +8,8 @@ import {
   randomBytes,
 } from 'node:crypto'
 import { calculateJwkThumbprint } from 'jose'
-import { algorithmsOf } from '../../auth/verification-key.ts'
+import { algorithmsOf, isPublicKey } from '../../auth/verification-key.ts'
+import { pemBlocks, type PemBlock } from '../../std/key-text.ts'
 
 /** A key that signs tokens. */
 export interface SigningKey {
@@ -48,7 +49,12 @@ const CURVES = { ES256: 256, ES384: 384, ES512: 521 } as const
  * is wrong with a key, and contains nothing of it.
  */
 export async function readSigningKey(text: string): Promise<SigningKey> {
-  const key = text.includes('-----BEGIN ') ? privateKey(text) : createSecretKey(text, 'utf8')
+  const blocks = pemBlocks(text)
+  const block = blocks.find(({ label }) => label.endsWith('PRIVATE KEY'))
+  if (block === undefined && isPublicKey(text)) {
+    throw new Error('it is a public key; tokens are signed with the private key')
+  }
+  const key = blocks.length > 0 ? privateKey(block) : createSecretKey(text, 'utf8')
   const [algorithm] = algorithmsOf(key)
   if (algorithm === undefined) throw new Error('no algorithm for tokens is known for this key')
   const id = key.type === 'secret' ? undefined : await keyId(createPublicKey(key))
@@ -72,13 +78,10 @@ async function keyId(key: KeyObject): Promise<string> {
   return calculateJwkThumbprint(key.export({ format: 'jwk' }))
 }
 
-function privateKey(pem: string): KeyObject {
-  if (pem.includes('PUBLIC KEY') || pem.includes('CERTIFICATE')) {
-    throw new Error('it is a public key; tokens are signed with the private key')
-  }
-  if (pem.includes('ENCRYPTED')) throw new Error('it has a passphrase; remove that first')
+function privateKey(block: PemBlock | undefined): KeyObject {
+  if (block?.isEncrypted === true) throw new Error('it has a passphrase; remove that first')
   try {
-    return createPrivateKey(pem)
+    return createPrivateKey(block?.pem ?? '')
   } catch {
     throw new Error('it is not a private key in PEM')
   }

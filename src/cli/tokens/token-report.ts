@@ -2,7 +2,8 @@ import { createPublicKey, type KeyObject } from 'node:crypto'
 import { compactVerify, decodeJwt, decodeProtectedHeader, type JWTPayload } from 'jose'
 import { readGrant } from '../../auth/grant.ts'
 import { parseJwks } from '../../auth/jwks-document.ts'
-import { algorithmsOf } from '../../auth/verification-key.ts'
+import { algorithmsOf, publicPems } from '../../auth/verification-key.ts'
+import { unwrapped } from '../../std/key-text.ts'
 import { readSigningKey } from './signing-key.ts'
 
 /** The content of a token. Names and order are those of the output. */
@@ -72,9 +73,9 @@ async function signatureOf(
 }
 
 async function keysOf(text: string): Promise<readonly KeyObject[]> {
-  if (text.trimStart().startsWith('{')) return parseJwks(text).keys.map(({ key }) => key)
-  if (/-----BEGIN (?:[A-Z]+ )*(?:PUBLIC KEY|CERTIFICATE)-----/.test(text)) {
-    return [createPublicKey(text)]
+  if (unwrapped(text).startsWith('{')) return parseJwks(text).keys.map(({ key }) => key)
+  if (text.includes('-----BEGIN ') && !text.includes('PRIVATE KEY')) {
+    return publicPems(text).map((pem) => createPublicKey(pem))
   }
   const { key } = await readSigningKey(text)
   return [key.type === 'secret' ? key : createPublicKey(key)]

@@ -1,3 +1,4 @@
+import { bareToken } from '../../std/key-text.ts'
 import type { TokenSource } from './connect-options.ts'
 import { onAbort } from './abort-hooks.ts'
 import { PikoError } from './piko-error.ts'
@@ -23,8 +24,7 @@ export async function authorizationFields(
   if (typeof given !== 'string') {
     throw new PikoError('invalid-option', `token: must be a string, and is ${typeof given}`)
   }
-  // Files often have spaces and line breaks around the token.
-  const text = given.trim()
+  const text = bareToken(given)
   if (text === '') return {}
   if (/^\$\{\w+(?::[^}]*)?\}$/.test(text)) {
     throw new PikoError('invalid-option', `token: is ${text}, which was not replaced`)

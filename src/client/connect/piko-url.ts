@@ -1,3 +1,4 @@
+import { maskUrl } from '../../std/mask-url.ts'
 import { PikoError } from './piko-error.ts'
 
 /**
@@ -13,9 +14,10 @@ export function dialUrl(serverUrl: string, endpointId: string): URL {
   return routeUrl(serverUrl, `/_piko/v1/tcp/${encodeURIComponent(endpointId)}`)
 }
 
-/** A URL for logs: without a name and password. */
+/** A URL for logs: without a name, a password and a query. */
 export function shownUrl(url: string): string {
-  return url.replace(/(?<=\/\/)[^/]*@/, '')
+  const shown = URL.canParse(url) ? url.replace(/[?#].*/s, '') : maskUrl(url)
+  return shown.replace(/(?<=\/\/)[^/]*@/, '')
 }
 
 /** The URL of an HTTP proxy. Throws a PikoError without the URL, which may contain a password. */

@@ -1,5 +1,5 @@
 import type { SourcePlace } from './diagnostic.ts'
-import { hidePasswords, MASK } from '../schema/secret-text.ts'
+import { MASK, maskUrls } from '../../std/mask-url.ts'
 
 /** Offsets into the text of a file. */
 export interface Range {
@@ -16,11 +16,17 @@ export interface Range {
  */
 export type Redaction = 'nothing' | 'value' | 'rest'
 
+const KEY = /^\s*(?:- )?["']?([\w.-]+)["']?\s*:(?:\s|$)/
+
 /** The text of a configuration file, with its lines shown without secrets. */
 export class SourceFile {
   readonly path: string
   readonly text: string
   private readonly lines: readonly string[]
+  /** The offset of each line. */
+  private readonly starts: number[] = []
+  /** For each line, the last one up to it that has a key; -1 if there is none. */
+  private readonly keyLines: number[] = []
   private readonly secretKey: RegExp
 
   /** `secretNames`: the keys whose values are masked in every line that is shown. */
@@ -28,18 +34,48 @@ export class SourceFile {
     this.path = path
     this.text = text
     this.lines = text.split('\n')
+    let start = 0
+    for (const [index, line] of this.lines.entries()) {
+      this.starts.push(start)
+      this.keyLines.push(KEY.test(line) ? index : (this.keyLines.at(-1) ?? -1))
+      start += line.length + 1
+    }
     const names = secretNames.map((name) => name.replaceAll(/\W/g, String.raw`\$&`)).join('|')
     this.secretKey = new RegExp(`(?:^|[^\\w])(?:${names === '' ? '(?!)' : names})["']?\\s*:`)
   }
 
   place({ start, end }: Range, hide: Redaction = 'nothing'): SourcePlace {
-    const before = this.text.slice(0, start).split('\n')
-    const index = before.length - 1
-    const offset = (before.at(-1) ?? '').length
+    const { index, offset } = this.position(start)
     const line = (this.lines[index] ?? '').replace(/\r$/, '')
     const width = Math.max(1, Math.min(end - start, line.length - offset))
     const sourceLine = this.shown(index, line, { start: offset, end: offset + width }, hide)
     return { file: this.path, line: index + 1, column: offset + 1, width, sourceLine }
+  }
+
+  /** Whether the character at `start` may belong to the value of a secret. */
+  isSecretAt(start: number): boolean {
+    const { index, offset } = this.position(start)
+    const line = this.lines[index] ?? ''
+    return this.secretKey.test(KEY.test(line) ? line.slice(0, offset) : this.keyLine(index))
+  }
+
+  /** The last key before the character at `start`. */
+  keyBefore(start: number): string | undefined {
+    const { index, offset } = this.position(start)
+    const before = (this.lines[index] ?? '').slice(Math.max(0, offset - 200), offset)
+    return (
+      [...before.matchAll(/([\w.-]+)["']?: /g)].at(-1)?.[1] ?? KEY.exec(this.keyLine(index))?.[1]
+    )
+  }
+
+  private position(start: number): { index: number; offset: number } {
+    let [low, high] = [0, this.starts.length - 1]
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2)
+      if ((this.starts[middle] as number) <= start) low = middle
+      else high = middle - 1
+    }
+    return { index: low, offset: start - (this.starts[low] as number) }
   }
 
   private shown(index: number, line: string, range: Range, hide: Redaction): string {
@@ -50,15 +86,11 @@ export class SourceFile {
       return `${line.slice(0, range.end)}: …`
     }
     if (key !== null) return `${line.slice(0, secretAt)} ${MASK}`
-    return this.continuesSecret(index) ? MASK : hidePasswords(line)
+    return this.secretKey.test(this.keyLine(index)) ? MASK : maskUrls(line)
   }
 
-  /** Whether a line without a key belongs to the value of a secret on an earlier line. */
-  private continuesSecret(index: number): boolean {
-    for (let above = index; above >= 0; above -= 1) {
-      const line = this.lines[above] ?? ''
-      if (/^\s*(- )?["']?[\w.-]+["']?\s*:(\s|$)/.test(line)) return this.secretKey.test(line)
-    }
-    return false
+  /** The line whose key a line belongs to. */
+  private keyLine(index: number): string {
+    return this.lines[this.keyLines[index] ?? -1] ?? ''
   }
 }

@@ -63,8 +63,8 @@ const awkward = fc.constantFrom(...Array.from('$${}:aZ_0 \n\\&`é😀\0'))
 test('the value of a variable is inserted unchanged', () => {
   fc.assert(
     fc.property(fc.string({ minLength: 1, unit: awkward }), (value) => {
-      expect(expandEnv('<${VALUE}>', { VALUE: value })).toEqual({ text: `<${value}>` })
-      expect(expandEnv('$VALUE', { VALUE: value })).toEqual({ text: value })
+      expect(expandEnv('<${VALUE}>', { VALUE: value })).toMatchObject({ text: `<${value}>` })
+      expect(expandEnv('$VALUE', { VALUE: value })).toMatchObject({ text: value })
     }),
   )
 })

@@ -5,8 +5,8 @@ export type Expansion = Expanded | { readonly refused: string }
 
 interface Expanded {
   readonly text: string
-  /** The first variable that took its default in the form `${VAR:-default}`. */
-  readonly defaulted?: string | undefined
+  /** The first variable that gave nothing but blanks, unless `${VAR:}` permits that. */
+  readonly missing?: string | undefined
 }
 
 /**
@@ -24,33 +24,35 @@ export function expandEnv(written: string, env: Environment, depth = 0): Expansi
   if (depth > DEPTH_MAX) return { refused: `has more than ${DEPTH_MAX} defaults in each other` }
   const references = /\$\$|\$([A-Za-z_]\w*)|\$\{/g
   let text = ''
-  let defaulted: string | undefined
+  let missing: string | undefined
   let at = 0
   for (let match = references.exec(written); match !== null; match = references.exec(written)) {
     const [found, plain] = match
     text += written.slice(at, match.index)
     at = references.lastIndex
     if (found !== '${') {
-      text += plain === undefined ? '$' : valueOf(plain, env)
+      const value = plain === undefined ? '$' : valueOf(plain, env)
+      if (value.trim() === '') missing ??= plain
+      text += value
       continue
     }
     const end = closingBrace(written, at)
     const part = end === undefined ? BROKEN : expandBraced(written.slice(at, end), env, depth)
     if ('refused' in part) return part
     text += part.text
-    defaulted ??= part.defaulted
+    missing ??= part.missing
     at = references.lastIndex = (end as number) + 1
   }
-  return { text: text + written.slice(at), defaulted }
+  return { text: text + written.slice(at), missing }
 }
 
 /**
  * The first `${VAR}` or `${VAR:default}` in a text that was not expanded, or a whole text like
  * `$VAR`. In a secret that is a mistake: the text itself would be the secret, known to every reader
- * of the file.
+ * of the file. The default is left out: it may be a secret.
  */
 export function unexpanded(text: string): string | undefined {
-  return /\$\{[A-Za-z_]\w*(?::[^}]*)?\}|^\$[A-Z_][A-Z\d_]*$/.exec(text)?.[0]
+  return /\$\{[A-Za-z_]\w*(?::[^}]*)?\}|^\$[A-Z_][A-Z\d_]*$/.exec(text)?.[0].replace(/:.+/s, ':…}')
 }
 
 const DEPTH_MAX = 10
@@ -68,13 +70,17 @@ function expandBraced(inner: string, env: Environment, depth: number): Expansion
     return { refused: `has a variable in the default of ${name}, which needs \${${name}:-…}` }
   }
   const value = valueOf(name, env)
-  if (value !== '' || operator === '') return { text: value || word }
+  if (value !== '' || operator === '') {
+    const isMissing = value === '' ? inner === name : value.trim() === ''
+    return { text: value || word, missing: isMissing ? name : undefined }
+  }
   if (operator === '?') {
     const message = word === '' ? '' : `: ${word}`
     return { refused: `needs the variable ${name}, which is empty or not set${message}` }
   }
   const fallback = expandEnv(word, env, depth + 1)
-  return 'refused' in fallback ? fallback : { text: fallback.text, defaulted: name }
+  if ('refused' in fallback || fallback.text !== '') return fallback
+  return { text: '', missing: word === '' || fallback.missing !== undefined ? name : undefined }
 }
 
 /** The position of the `}` that closes the `${` before `start`. */

@@ -2,6 +2,7 @@ import { unexpanded } from './expand-env.ts'
 import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
 import { readValueFile } from '../schema/secret-file.ts'
+import { SecretText } from '../schema/secret-text.ts'
 import type { Child } from '../schema/section.ts'
 import { nameOf, originOfKey, type SettingPath } from './setting-path.ts'
 
@@ -12,12 +13,26 @@ export interface SectionOrigins {
   flagOf(child: Child): string | undefined
 }
 
-/** Fills in the values of settings that are read from files (`orFile`). */
+interface Settling {
+  readonly diagnostics: Diagnostics
+  readonly origins: SectionOrigins
+  /** No file is opened. */
+  readonly skips: boolean
+}
+
+/** In place of a file that is skipped: other settings see a value that is set and long enough. */
+const UNREAD = '?'.repeat(1_024)
+
+/**
+ * Fills in the values of settings that are read from files (`orFile`). Returns the names of those
+ * whose files were skipped.
+ */
 export function settleContents(
   children: readonly Child[],
   values: Record<string, unknown>,
-  { diagnostics, origins }: { readonly diagnostics: Diagnostics; readonly origins: SectionOrigins },
-): void {
+  { diagnostics, origins, skips }: Settling,
+): string[] {
+  const unread: string[] = []
   for (const { file, content, field } of pairsOf(children)) {
     const path = values[file.key]
     if (typeof path !== 'string' || path === '') continue
@@ -27,11 +42,15 @@ export function settleContents(
       diagnostics.report(origins.settingPathOf(file).path, sentence, originOf(file, origins))
     } else if (winner === 'content') {
       values[file.key] = ''
+    } else if (skips) {
+      values[content.key] = field.secret === true ? new SecretText(UNREAD) : UNREAD
+      unread.push(content.name)
     } else {
       const value = readContent({ path, field, file }, diagnostics, origins)
       if (value !== undefined) values[content.key] = value
     }
   }
+  return unread
 }
 
 /** A flag for one of the two settings wins over the configuration file's value of the other. */
@@ -60,7 +79,13 @@ function readContent(
     diagnostics.report(settingPath.path, sentence, originOf(file, origins), { found: path })
     return undefined
   }
-  return 'text' in read ? (field.ofFile?.(path, read.text) ?? parsed.value) : undefined
+  if ('refused' in read) return undefined
+  const advice = field.advise?.(read.text)
+  if (advice !== undefined) {
+    diagnostics.warn(settingPath.path, `${nameOf(settingPath)} ${advice}`, originOf(file, origins))
+  }
+  const following = field.options.followsFile === true ? field.ofFile?.(path, read.text) : undefined
+  return following ?? parsed.value
 }
 
 function originOf(child: Child, origins: SectionOrigins): Origin {

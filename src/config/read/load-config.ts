@@ -3,21 +3,25 @@ import { Diagnostics } from '../diagnostics/diagnostics.ts'
 import { type FlagTexts, parseFlags } from './flags.ts'
 import { flag } from '../schema/number-fields.ts'
 import { secretNames } from './known-keys.ts'
-import { parseYaml } from './parse-yaml.ts'
+import { parseYaml, withLineFeeds } from './parse-yaml.ts'
 import { ConfigError, type ConfigDiagnostic } from '../diagnostics/diagnostic.ts'
-import { readText } from '../schema/read-text.ts'
-import { Resolver } from './resolver.ts'
+import { type FileText, readText } from '../schema/read-text.ts'
+import { type FileUse, Resolver } from './resolver.ts'
 import { type ConfigOf, type Section, section } from '../schema/section.ts'
 import { namedFiles, type ValueSources } from '../schema/settled-values.ts'
 import { SourceFile } from '../diagnostics/source-file.ts'
 import { text } from '../schema/text-fields.ts'
-import { treeOf, type YamlNode } from './yaml-tree.ts'
+import { treeOf, type YamlDiagnostic, type YamlNode } from './yaml-tree.ts'
 
 /** The flags that every command has. */
 export const configFlags = section({
   config: section(
     {
-      path: text({ basic: true, help: 'YAML file with the configuration. Flags override it.' }),
+      path: text({
+        basic: true,
+        restricts: true,
+        help: 'YAML file with the configuration. Flags override it.',
+      }),
       expandEnv: flag({
         basic: true,
         help:
@@ -34,9 +38,12 @@ export interface ConfigSources {
   readonly argv?: readonly string[]
   /** Path of a YAML file. */
   readonly file?: string | undefined
+  /** The content of `file`, if it has been read: a pipe gives it only once. */
+  readonly content?: FileText
+  readonly files?: FileUse
   readonly env?: Environment
   readonly expandEnv?: boolean
-  /** Called for each use of a deprecated setting. */
+  /** Called for each value that is valid, but deprecated or probably not meant. */
   readonly onWarning?: (warning: ConfigDiagnostic) => void
 }
 
@@ -127,11 +134,11 @@ interface Settled<Root extends Section> {
 function settle<Root extends Section>(
   root: Root,
   flags: FlagTexts,
-  { file, env = {}, expandEnv = false, onWarning }: ConfigSources,
+  { file, content, files = 'read', env = {}, expandEnv = false, onWarning }: ConfigSources,
 ): Settled<Root> {
-  const { source, node, problems } = readFile(root, file)
+  const { source, node, problems } = readFile(root, file, content)
   const diagnostics = new Diagnostics(source)
-  const resolver = new Resolver(root, { flags, env, expandEnv }, diagnostics)
+  const resolver = new Resolver(root, { flags, env, expandEnv, files }, diagnostics)
   const config = resolver.resolve(node) as ConfigOf<Root>
   if (onWarning !== undefined) diagnostics.warnings.forEach(onWarning)
   // The settings of an unreadable file are unknown, so no setting is reported as missing.
@@ -152,31 +159,28 @@ interface ConfigFile {
   readonly problems: readonly ConfigDiagnostic[]
 }
 
-function readFile(root: Section, file: string | undefined): ConfigFile {
+function readFile(root: Section, file: string | undefined, given?: FileText): ConfigFile {
   if (file === undefined) return { problems: [] }
-  const content = readText(file)
+  const content = given ?? readText(file)
   if ('refused' in content) {
     return { problems: [{ file, path: '', text: `the file ${content.refused}` }] }
   }
-  return readContent(root, { file, yaml: content.text })
-}
-
-function readContent(
-  root: Section,
-  { file, yaml }: { readonly file: string; readonly yaml: string },
-): ConfigFile {
+  const yaml = withLineFeeds(content.text)
   const source = new SourceFile(file, yaml, secretNames(root))
   const { root: node, problems } = parseYaml(yaml)
-  return {
-    source,
-    node,
-    problems: problems.map((problem) =>
-      Object.assign(problem.range === undefined ? { file } : source.place(problem.range), {
-        path: '',
-        text: problem.text,
-      }),
-    ),
-  }
+  return { source, node, problems: problems.map((problem) => placed(problem, source)) }
+}
+
+function placed(problem: YamlDiagnostic, source: SourceFile): ConfigDiagnostic {
+  const { range, isQuoting = false, isOfValue = false } = problem
+  if (range === undefined) return { file: source.path, path: '', text: problem.text }
+  const isSecret = isQuoting && source.isSecretAt(range.start)
+  const sentence = isSecret
+    ? "YAML misreads this secret; write it in 'single quotes'"
+    : problem.text
+  const key = isSecret || isOfValue ? source.keyBefore(range.start) : undefined
+  const prefix = key === undefined ? '' : `${key}: `
+  return { ...source.place(range), path: '', text: prefix + sentence }
 }
 
 function accepted<Config>(config: Config, problems: readonly ConfigDiagnostic[]): Config {

@@ -1,5 +1,6 @@
 import { Composer, type CST, Parser, type YAMLError } from 'yaml'
 import type { Range } from '../diagnostics/source-file.ts'
+import { oddSpaces } from './pasted-text.ts'
 import { type YamlNode, type YamlDiagnostic, YamlTree } from './yaml-tree.ts'
 
 /** Deeper than any configuration; the composer recurses, and a hostile depth would overflow it. */
@@ -11,6 +12,12 @@ export interface ParsedYaml {
   readonly problems: readonly YamlDiagnostic[]
 }
 
+/** CR alone ends a line, too (YAML 1.2 §5.4), but the parser does not know that. */
+export function withLineFeeds(text: string): string {
+  // Among lines that end otherwise, a CR is part of a value.
+  return text.trimEnd().includes('\n') ? text : text.replace(/\r(?!\n)/g, '\n')
+}
+
 /** Parses a text that must be exactly one non-empty YAML document. */
 export function parseYaml(text: string): ParsedYaml {
   const tokens = [...new Parser().parse(text)]
@@ -20,6 +27,9 @@ export function parseYaml(text: string): ParsedYaml {
     const range = { start: tooDeep.offset, end: tooDeep.offset + 1 }
     return broken({ text: `nested more than ${DEPTH_MAX} levels deep`, range })
   }
+  const misread =
+    codeFence(text) ?? oddSpace(text, levels.flat()) ?? bareAddress(text, levels.flat())
+  if (misread !== undefined) return broken(misread)
   const options = { prettyErrors: false, logLevel: 'silent', uniqueKeys: false } as const
   const [document, second] = new Composer(options).compose(tokens, false, text.length)
   const [error] = document?.errors ?? []
@@ -53,6 +63,7 @@ const SYNTAX: readonly (readonly [pattern: RegExp, text: string])[] = [
   [/^All sequence items must start/, 'this item is indented differently from its neighbours'],
   [/^A block sequence may not be/, 'this item is indented differently from its neighbours'],
   [/^Flow (map|sequence) in block collection must/, 'the closing } or ] is missing'],
+  [/^Alias cannot be an empty/, 'YAML reads * as an alias; write it in quotes: "*"'],
   [/^Unexpected scalar at node end/, 'text follows the end of a quoted value'],
   [/^Expected flow (map|sequence) to end/, 'the closing } or ] is missing'],
 ]
@@ -68,7 +79,46 @@ function syntaxProblem(
     : SYNTAX.find(([pattern]) => pattern.test(message))?.[1]
   const opening = plain?.startsWith('the closing') === true ? lastOpen(tokens) : undefined
   const range = opening ?? { start, end }
-  return { text: plain ?? `not valid YAML: ${message}`, range }
+  return { text: plain ?? `not valid YAML: ${message}`, range, isQuoting: plain === undefined }
+}
+
+/** The first odd space outside of quotes and blocks, where it takes the place of a plain one. */
+function oddSpace(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | undefined {
+  const isLiteral = new Uint8Array(text.length)
+  for (const token of tokens) {
+    if (token.type === 'block-scalar') {
+      const start = text.indexOf('\n', token.offset) + 1
+      isLiteral.fill(1, start, start + token.source.length)
+    } else if (token.type === 'single-quoted-scalar' || token.type === 'double-quoted-scalar') {
+      isLiteral.fill(1, token.offset, token.offset + token.source.length)
+    }
+  }
+  for (const { offset, name } of oddSpaces(text)) {
+    if (isLiteral[offset] === 1) continue
+    const range = { start: offset, end: offset + 1 }
+    return { text: `this is ${name}; replace it with a plain space`, range }
+  }
+  return undefined
+}
+
+function codeFence(text: string): YamlDiagnostic | undefined {
+  const start = /^\s*(?=```)/.exec(text)?.[0].length
+  if (start === undefined) return undefined
+  return { text: 'the lines with ``` are Markdown; delete them', range: { start, end: start + 3 } }
+}
+
+/** YAML reads `[::1]:3000` as a list and something behind it. */
+function bareAddress(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | undefined {
+  const address = /\[[\da-f.]*:[\da-f.]*:[\da-f:.]*(?:%\w+)?\]:\d+/iy
+  for (const { type, offset } of tokens) {
+    address.lastIndex = offset
+    const found = type === 'flow-collection' ? address.exec(text)?.[0] : undefined
+    if (found === undefined) continue
+    const range = { start: offset, end: offset + found.length }
+    const sentence = `YAML reads [ as a list; write the address in quotes: "${found}"`
+    return { text: sentence, range, isQuoting: true, isOfValue: true }
+  }
+  return undefined
 }
 
 /** The range of the unclosed quote or bracket; the parser reports the end of the file instead. */

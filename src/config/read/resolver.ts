@@ -1,4 +1,5 @@
 import { unreachable } from '../../std/assert.ts'
+import { maskUrls } from '../../std/mask-url.ts'
 import type { Environment } from './expand-env.ts'
 import { settleContents, type SectionOrigins } from './file-contents.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
@@ -19,7 +20,14 @@ interface LocatedDiagnostic {
   readonly origin: Origin
 }
 
+/**
+ * What becomes of the files that settings name. read: those that hold a value (`orFile`) are read,
+ * and the program reads the others. check: those are tried, too. skip: none is opened.
+ */
+export type FileUse = 'read' | 'check' | 'skip'
+
 export interface ResolverSources {
+  readonly files?: FileUse
   readonly flags: FlagTexts
   readonly env?: Environment
   /** Whether variables in the file's values are expanded. */
@@ -34,6 +42,7 @@ export interface ResolverSources {
 export class Resolver {
   private readonly root: Section
   private readonly flags: FlagTexts
+  private readonly files: FileUse
   private readonly diagnostics: Diagnostics
   private readonly values: ValueReader
   private readonly variables: VariableDefaults
@@ -41,11 +50,12 @@ export class Resolver {
   readonly valueSources = new Map<string, ValueSource>()
 
   constructor(root: Section, sources: ResolverSources, diagnostics: Diagnostics) {
-    const { flags, env = {}, expandEnv = false } = sources
+    const { flags, env = {}, expandEnv = false, files = 'read' } = sources
+    this.files = files
     this.root = root
     this.flags = flags
     this.diagnostics = diagnostics
-    this.values = new ValueReader(diagnostics, expandEnv ? env : undefined)
+    this.values = new ValueReader(diagnostics, expandEnv ? env : undefined, files !== 'skip')
     this.variables = new VariableDefaults(env, diagnostics)
   }
 
@@ -75,17 +85,23 @@ export class Resolver {
       (child) => [child.key, this.setting(child, origins.settingPathOf(child))] as const,
     )
     const config: Record<string, unknown> = Object.fromEntries(values)
-    settleContents(keys.children, config, { diagnostics: this.diagnostics, origins })
+    const skips = this.files === 'skip'
+    const { diagnostics } = this
+    const unread = settleContents(keys.children, config, { diagnostics, origins, skips })
     this.variables.settle(keys.children, config, origins)
     settleDefaults(section.options.defaults?.(config) ?? {}, config, {
       children: keys.children,
       origins,
     })
-    if (this.diagnostics.list.length === before) {
-      for (const diagnostic of section.options.check?.(config) ?? []) {
+    const report = (found: Iterable<Diagnostic> = []): void => {
+      for (const diagnostic of found) {
         const { place, text, origin } = this.locate(diagnostic, settingPath, entries)
-        this.diagnostics.reportSection(place, text, origin)
+        if (!unread.includes(place.at ?? '')) diagnostics.reportSection(place, text, origin)
       }
+    }
+    if (diagnostics.list.length === before) report(section.options.check?.(config))
+    if (diagnostics.list.length === before && this.files === 'check') {
+      report(section.options.checkFiles?.(config))
     }
     if (this.diagnostics.list.length === before) {
       for (const diagnostic of section.options.advise?.(config) ?? []) {
@@ -195,7 +211,8 @@ export class Resolver {
   ): LocatedDiagnostic {
     const { at, text } =
       typeof diagnostic === 'string' ? { at: undefined, text: diagnostic } : diagnostic
-    const key = [...entries].find(([child]) => child.name === at)?.[1].key ?? settingPath.key
+    const keyOf = (name?: string) => [...entries].find(([child]) => child.name === name)?.[1].key
+    const key = keyOf(at) ?? keyOf(`${at}_file`) ?? settingPath.key
     const flag = at === undefined ? undefined : this.flagsOf([...settingPath.path, at]).at(-1)
     const origin =
       flag === undefined ? originOfKey({ ...settingPath, key }) : { flag: flag.written }
@@ -237,5 +254,5 @@ function withSwitch({ options: { off } }: Section, settingPath: SettingPath): Se
 /** `listener: orders`, or `listener` for an item without a name. */
 function calledBy({ noun, by }: { readonly noun: string; readonly by: string }, item: YamlNode) {
   const entry = item.kind === 'map' ? item.entries.find(({ name }) => name === by) : undefined
-  return entry?.value.kind === 'text' ? `${noun}: ${entry.value.text}` : noun
+  return entry?.value.kind === 'text' ? `${noun}: ${maskUrls(entry.value.text)}` : noun
 }

@@ -1,9 +1,9 @@
+import { maskUrls } from '../../std/mask-url.ts'
 import { type Environment, expandEnv, unexpanded } from './expand-env.ts'
 import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
 import type { FlagText } from './flags.ts'
 import { nearest } from '../diagnostics/nearest.ts'
-import { hidePasswords } from '../schema/secret-text.ts'
 import type { List } from '../schema/section.ts'
 import {
   nameOf,
@@ -12,6 +12,7 @@ import {
   reportShape,
   type SettingPath,
 } from './setting-path.ts'
+import { pastedIn } from './pasted-text.ts'
 import type { YamlNode, YamlText } from './yaml-tree.ts'
 
 /** A value's text and origin, before a field parses it. */
@@ -27,8 +28,10 @@ export class ValueReader {
   private readonly diagnostics: Diagnostics
   /** Set if variables in the file's values are expanded. */
   private readonly env: Environment | undefined
+  private readonly readsFiles: boolean
 
-  constructor(diagnostics: Diagnostics, env: Environment | undefined) {
+  constructor(diagnostics: Diagnostics, env: Environment | undefined, readsFiles: boolean) {
+    this.readsFiles = readsFiles
     this.diagnostics = diagnostics
     this.env = env
   }
@@ -47,10 +50,8 @@ export class ValueReader {
       const { allowed, secret = false } = field
       reportShape(this.diagnostics, settingPath, { shape: 'a single value', allowed, secret })
       return field.initial
-    } else if (node?.hasAnchor === true && field.secret === true) {
-      const sentence = `${nameOf(settingPath)} is empty: ${ANCHOR_ADVICE}`
-      this.diagnostics.report(settingPath.path, sentence, originOfKey(settingPath))
     }
+    if (node !== undefined && flags.length === 0) this.checkBlank(field, settingPath, node)
     if (texts.length > 0)
       return texts.map((written) => this.parse(field, settingPath, written)).at(-1)
     if (field.options.required === true && field.isEmpty(field.initial)) {
@@ -79,15 +80,30 @@ export class ValueReader {
     return values
   }
 
+  /** A template leaves a blank when its variable is not set, and YAML swallows `&…` and `#…`. */
+  private checkBlank(field: Field<unknown>, settingPath: SettingPath, node: YamlNode): void {
+    const blank = node.kind === 'null' || node.kind === 'text' ? node.blank : undefined
+    if (blank === undefined) return
+    const isSwallowed = blank !== 'nothing' && field.secret === true
+    if (!isSwallowed && field.options.restricts !== true) return
+    const advice =
+      blank === 'nothing'
+        ? 'give a value, or write "" to run without it'
+        : `a value that begins with ${blank} must be written in quotes`
+    const sentence = `${nameOf(settingPath)} is empty: ${advice}`
+    this.diagnostics.report(settingPath.path, sentence, originOfKey(settingPath))
+  }
+
   /** A script passes an empty flag when its variable is not set. */
   private checkEmptyFlags(
     { options }: Field<unknown> | List<unknown>,
     settingPath: SettingPath,
     flags: readonly FlagText[],
   ): void {
-    if (options.neverEmpty !== true) return
+    if (options.neverEmpty !== true && options.restricts !== true) return
+    const effect = options.neverEmpty === true ? 'permit all' : 'run without it'
     for (const { written } of flags.filter(({ text }) => /^[\s,]*$/.test(text))) {
-      const sentence = `${written} is empty; give a value, or leave the flag out to permit all`
+      const sentence = `${written} is empty; give a value, or leave the flag out to ${effect}`
       this.diagnostics.report(settingPath.path, sentence, { flag: written })
     }
   }
@@ -113,6 +129,7 @@ export class ValueReader {
     }
     return node.items.flatMap((item) => {
       const here = { ...settingPath, node: item }
+      this.checkBlank(of, here, item)
       if (item.kind === 'null') return []
       if (item.kind === 'text') return this.expanded(of, here, item)
       reportShape(this.diagnostics, here, { shape: 'a list of single values', allowed, secret })
@@ -140,22 +157,31 @@ export class ValueReader {
 
   /** The text with its variables expanded; empty list when it expands to nothing. */
   private expanded(field: Field<unknown>, settingPath: SettingPath, node: YamlText): Written[] {
-    const origin = { range: node, hide: field.secret === true ? 'value' : 'nothing' } as const
-    if (this.env === undefined) return [{ text: node.text, origin, literal: LITERAL_FILE }]
-    const refuse = (sentence: string, allowed: string): Written[] => {
+    // Lines are shown with their URLs masked; a field may know of more.
+    const isSecret =
+      field.secret === true || (field.mask ?? maskUrls)(node.text) !== maskUrls(node.text)
+    const origin = { range: node, hide: isSecret ? 'value' : 'nothing' } as const
+    const refuse = (sentence: string, allowed?: string): Written[] => {
       const { path } = settingPath
       this.diagnostics.report(path, `${nameOf(settingPath)} ${sentence}`, origin, { allowed })
       return []
     }
+    const pasted = field.secret === true || node.isPlain !== true ? undefined : pastedIn(node.text)
+    if (pasted !== undefined) return refuse(pasted)
+    if (this.env === undefined) return [{ text: node.text, origin, literal: LITERAL_FILE }]
     const expansion = expandEnv(node.text, this.env)
     if ('refused' in expansion) return refuse(expansion.refused, VARIABLE_SYNTAX)
-    const { text, defaulted } = expansion
-    if (text !== '' || node.text === '') return [{ text, origin }]
-    if (defaulted === undefined || !protects(field)) return []
-    return refuse(
-      `is empty, because the variable ${defaulted} is empty or not set`,
-      `a value in ${defaulted}; or \${${defaulted}:} to run without this setting`,
-    )
+    const { text, missing } = expansion
+    const isEmpty = text.trim() === ''
+    // The rest of a secret would be the secret, known to every reader of the file.
+    if (missing !== undefined && (isEmpty ? protects(field) : field.secret === true)) {
+      const [state, remedy] = isEmpty ? EMPTY : INCOMPLETE
+      return refuse(
+        `is ${state}, because the variable ${missing} is empty or not set`,
+        `a value in ${missing}; or \${${missing}:} ${remedy}`,
+      )
+    }
+    return text !== '' || node.text === '' ? [{ text, origin }] : []
   }
 
   private parse(
@@ -170,27 +196,38 @@ export class ValueReader {
       return field.initial
     }
     const parsed = field.parse(text, nameOf(settingPath))
-    if ('value' in parsed) return parsed.value
-    const found = field.secret === true ? undefined : quoted(text)
+    const refused = 'refused' in parsed ? parsed.refused : this.fileMistake(field, parsed.value)
+    if (refused === undefined && 'value' in parsed) {
+      const advice = field.advise?.(text)
+      const name = nameOf(settingPath)
+      if (advice !== undefined) this.diagnostics.warn(settingPath.path, `${name} ${advice}`, origin)
+      return parsed.value
+    }
+    const found = field.secret === true ? undefined : quoted((field.mask ?? maskUrls)(text))
     const { allowed, choices = [] } = field
     const suggestion = nearest(text, choices)
     const details = { found, allowed, suggestion }
-    this.diagnostics.report(settingPath.path, parsed.refused, origin, details)
+    this.diagnostics.report(settingPath.path, refused as string, origin, details)
     return field.initial
+  }
+
+  private fileMistake({ options }: Field<unknown>, value: unknown): string | undefined {
+    return this.readsFiles ? options.checkFile?.(value) : undefined
   }
 }
 
 /** The syntax of a list, for messages. */
 export const LIST_SYNTAX = 'items that begin with "- "'
 
-const ANCHOR_ADVICE = 'a value that begins with & must be written in quotes'
+const EMPTY = ['empty', 'to run without this setting'] as const
+const INCOMPLETE = ['incomplete', 'if it may be empty; $$ stands for a single $'] as const
 
 const VARIABLE_SYNTAX =
   '${VARIABLE}, ${VARIABLE:-default} or ${VARIABLE:?message}; $$ stands for a single $'
 
 /** Whether a port may be left without protection when the field is empty. */
 function protects({ secret, file, options }: Field<unknown>): boolean {
-  return secret === true || file === true || options.isKey === true
+  return secret === true || file === true || options.restricts === true
 }
 
 /** The allowed values of a secret in a file, and in a flag. */
@@ -211,7 +248,6 @@ function splitList(text: string, origin: Origin, literal: string | undefined): W
 
 const FOUND_MAX = 60
 
-function quoted(text: string): string {
-  const shown = hidePasswords(text)
+function quoted(shown: string): string {
   return JSON.stringify(shown.length > FOUND_MAX ? `${shown.slice(0, FOUND_MAX)}…` : shown)
 }

@@ -20,14 +20,19 @@ export type YamlNode = YamlText | YamlNull | YamlList | YamlMap
 export interface YamlText extends Range {
   readonly kind: 'text'
   readonly text: string
+  /** It is written without quotes. */
+  readonly isPlain?: boolean
+  readonly blank?: Blank | undefined
 }
 
 /** An empty value, `null` or `~`: the setting keeps its default. */
 export interface YamlNull extends Range {
   readonly kind: 'null'
-  /** It is written as `&name`, which may be meant as a text. */
-  readonly hasAnchor?: boolean
+  readonly blank?: Blank | undefined
 }
+
+/** A value that is empty without saying so: the sign that made YAML swallow its text, if any. */
+export type Blank = '&' | '#' | 'nothing'
 
 export interface YamlList extends Range {
   readonly kind: 'list'
@@ -49,6 +54,10 @@ export interface YamlEntry {
 export interface YamlDiagnostic {
   readonly text: string
   readonly range?: Range
+  /** The message repeats a part of the file, which may be a secret. */
+  readonly isQuoting?: boolean
+  /** It is about a value, and is shown behind the name of its setting. */
+  readonly isOfValue?: boolean
 }
 
 /** The tree of a value of JSON, which has no place in a file. */
@@ -68,35 +77,46 @@ export function treeOf(value: unknown): YamlNode {
 const ALIASED_MAX = 20_000
 const TAGS = new Set(['str', 'int', 'float', 'bool', 'null', 'map', 'seq'])
 
+interface Anchored {
+  /** Undefined while the node is built. */
+  built?: YamlNode
+  count: number
+}
+
 /** Builds the tree of a document that has no syntax errors. */
 export class YamlTree {
   readonly problems: YamlDiagnostic[] = []
   /** False when a part of the document could not be built, so that its settings are unknown. */
   complete = true
   readonly root: YamlNode
-  private readonly document: Document
-  private readonly open = new Set<Node>()
-  /** The depth of aliases around the present node. */
-  private aliasDepth = 0
+  /** The last node of each anchor so far. Aliases share it, so that each costs one look-up. */
+  private readonly anchors = new Map<string, Anchored>()
+  /** The values so far, with those that aliases stand for. */
+  private count = 0
   private aliasedCount = 0
 
   constructor(document: Document) {
-    this.document = document
     this.root = this.build(document.contents)
   }
 
   private build(node: Node | null): YamlNode {
     const range = rangeOf(node)
-    if (node === null || !this.withinLimit()) return { kind: 'null', ...range }
+    if (node === null) return { kind: 'null', blank: 'nothing', ...range }
     if (isAlias(node)) return this.target(node, range)
     this.checkTag(node, range)
+    const anchored: Anchored = { count: 0 }
+    if (node.anchor !== undefined) this.anchors.set(node.anchor, anchored)
+    const before = this.count++
+    anchored.built = this.content(node, range)
+    anchored.count = this.count - before
+    return anchored.built
+  }
+
+  private content(node: Node, range: Range): YamlNode {
     if (isScalar(node)) return scalar(node, range)
-    this.open.add(node)
-    const built: YamlNode = isSeq(node)
+    return isSeq(node)
       ? { kind: 'list', items: node.items.map((item) => this.build(item as Node)), ...range }
       : { kind: 'map', entries: isMap(node) ? this.entries(node.items) : [], ...range }
-    this.open.delete(node)
-    return built
   }
 
   private entries(pairs: readonly Pair[]): YamlEntry[] {
@@ -105,6 +125,7 @@ export class YamlTree {
     const names = new Set<string>()
     for (const pair of pairs) {
       const key = rangeOf(pair.key as Node | null)
+      if (isScalar(pair.key) && pair.key.anchor !== undefined) this.build(pair.key)
       const value = this.build(pair.value as Node | null)
       const name = isScalar(pair.key) ? (pair.key.source ?? '') : ''
       if (name === '<<') merged.push(...this.mergedEntries(value, key))
@@ -127,19 +148,13 @@ export class YamlTree {
     return []
   }
 
-  private target(alias: Alias, range: Range): YamlNode {
-    const target = alias.resolve(this.document)
-    if (target !== undefined && !this.open.has(target)) {
-      this.aliasDepth += 1
-      const built = this.build(target)
-      this.aliasDepth -= 1
-      return built
-    }
-    const text =
-      target === undefined
-        ? `alias *${alias.source} has no anchor &${alias.source} before it`
-        : `alias *${alias.source} contains itself`
-    this.giveUp(text, range)
+  private target({ source: name }: Alias, range: Range): YamlNode {
+    const anchored = this.anchors.get(name)
+    if (anchored?.built === undefined) {
+      this.complete = false
+      const text = anchored === undefined ? withoutAnchor(name) : `alias *${name} contains itself`
+      this.problems.push({ text, range, isQuoting: true, isOfValue: name.startsWith('.') })
+    } else if (this.withinLimit(anchored.count)) return anchored.built
     return { kind: 'null', ...range }
   }
 
@@ -147,16 +162,16 @@ export class YamlTree {
     const tag = 'tag' in node && typeof node.tag === 'string' ? node.tag : undefined
     if (tag === undefined || TAGS.has(tag.replace('tag:yaml.org,2002:', ''))) return
     const written = tag.replace('tag:yaml.org,2002:', '!!')
-    this.problems.push({ text: `tag ${written} has no meaning here`, range })
+    this.problems.push({ text: `tag ${written} has no meaning here`, range, isQuoting: true })
   }
 
-  private withinLimit(): boolean {
-    if (this.aliasDepth === 0) return true
-    this.aliasedCount += 1
-    if (this.aliasedCount === ALIASED_MAX) {
-      this.giveUp(`the file's aliases expand to more than ${ALIASED_MAX} values`)
-    }
-    return this.aliasedCount < ALIASED_MAX
+  private withinLimit(count: number): boolean {
+    if (this.aliasedCount >= ALIASED_MAX) return false
+    this.count += count
+    this.aliasedCount += count
+    if (this.aliasedCount < ALIASED_MAX) return true
+    this.giveUp(`the file's aliases expand to more than ${ALIASED_MAX} values`)
+    return false
   }
 
   private giveUp(text: string, range?: Range): void {
@@ -165,11 +180,26 @@ export class YamlTree {
   }
 }
 
+function withoutAnchor(name: string): string {
+  return name.startsWith('.')
+    ? `YAML reads * as an alias; write the wildcard in quotes: "*${name}"`
+    : `alias *${name} has no anchor &${name} before it`
+}
+
 /** Plain scalars keep their text: `0123` and `1_000` are not parsed as numbers here. */
-function scalar({ value, source = '', anchor }: Scalar, range: Range): YamlNode {
-  if (value === null)
-    return { kind: 'null', hasAnchor: anchor !== undefined && source === '', ...range }
-  return { kind: 'text', text: typeof value === 'string' ? value : source, ...range }
+function scalar(node: Scalar, range: Range): YamlNode {
+  const { value, source = '', type } = node
+  const blank = source === '' ? blankOf(node) : undefined
+  if (value === null) return { kind: 'null', blank, ...range }
+  const text = typeof value === 'string' ? value : source
+  return { kind: 'text', text, isPlain: type === 'PLAIN', blank, ...range }
+}
+
+function blankOf({ type, anchor, comment }: Scalar): Blank | undefined {
+  if (type === 'QUOTE_DOUBLE' || type === 'QUOTE_SINGLE') return undefined
+  if (type === 'BLOCK_LITERAL' || type === 'BLOCK_FOLDED') return 'nothing'
+  if (anchor !== undefined) return '&'
+  return /^\S/.test(comment ?? '') ? '#' : 'nothing'
 }
 
 function rangeOf(node: Node | null): Range {

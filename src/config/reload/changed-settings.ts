@@ -8,9 +8,13 @@ import { settledValues, type SettledValue } from '../schema/settled-values.ts'
  */
 export function changedSettings(root: Section, before: unknown, after: unknown): SettledValue[] {
   const old = [...settledValues(root, before)]
-  return [...settledValues(root, after)].filter(
-    (settled, index) => !isSame(settled, old[index]?.value, settled.value),
-  )
+  const present = [...settledValues(root, after)]
+  return present.filter((settled, index) => {
+    // `orFile` puts the path behind the value. A changed path is a change of its own.
+    const isInFile = old[index + 1]?.value !== '' && present[index + 1]?.value !== ''
+    if (settled.setting.options.followsFile === true && isInFile) return false
+    return !isSame(settled, old[index]?.value, settled.value)
+  })
 }
 
 /**
@@ -57,7 +61,8 @@ function isSame({ setting }: SettledValue, before: unknown, after: unknown): boo
   })
 }
 
-/** Secrets are compared by their content: formatted, all look the same. */
+/** Secrets and URLs are compared by their content: formatted, they are masked. */
 function comparable(value: unknown, field: { format(value: unknown): unknown }): unknown {
+  if (typeof value === 'string') return value
   return value instanceof SecretText ? value.reveal() : field.format(value)
 }

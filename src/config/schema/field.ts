@@ -16,8 +16,10 @@ export interface FieldOptions<Value = unknown> {
   readonly required?: boolean
   /** A flag with an empty value is an error, because leaving it out permits more. */
   readonly neverEmpty?: boolean
-  /** It says which keys verify tokens. Secrets and paths are treated alike without this. */
-  readonly isKey?: boolean
+  /** Without it a port admits more. It is never empty by accident: by a flag or a blank value. */
+  readonly restricts?: boolean
+  /** With `orFile`: the program reads the file again by itself, so a change needs no restart. */
+  readonly followsFile?: boolean
   /** The environment variable that gives the value when no flag and no file does. */
   readonly variable?: string
   /** For the variable of a token: the variable of the URL that it is for, an earlier setting. */
@@ -38,6 +40,8 @@ export interface FieldOptions<Value = unknown> {
   readonly reload?: Reload
   /** Refuses values that the kind allows: returns the message. */
   check?(value: Value): string | undefined
+  /** Like `check`, for a value that names a file. `config check --skip-files` leaves it out. */
+  checkFile?(value: Value): string | undefined
 }
 
 /** How one kind of value is parsed, formatted and described. */
@@ -61,8 +65,12 @@ export interface Kind<Value> {
   parse(text: string, name: string): Parsed<Value>
   /** The YAML form; `parse` reads it back. */
   format(value: Value): string | number | boolean
-  /** Parses a value that was read from a file of its own; `parse` by default. */
+  /** The value that follows its file (`followsFile`); `text` is the file's present content. */
   ofFile?(path: string, text: string): Value
+  /** A text for this kind, valid or not, without the parts that are secret. */
+  readonly mask?: (text: string) => string
+  /** A warning about a valid text: the rest of a sentence about the setting. */
+  advise?(text: string): string | undefined
 }
 
 /**

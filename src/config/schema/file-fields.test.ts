@@ -13,7 +13,7 @@ import { secret, text } from './text-fields.ts'
 const help = 'Explained elsewhere.'
 
 const auth = section({
-  ...orFile('hmacSecretKey', secret({ help })),
+  ...orFile('hmacSecretKey', secret({ help, followsFile: true })),
   ...orFile('name', text({ help, check: (name) => (name === 'no' ? 'not this one' : undefined) })),
 })
 const root = section({

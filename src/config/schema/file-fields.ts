@@ -1,3 +1,4 @@
+import { MASK } from '../../std/mask-url.ts'
 import { defineField, type Field, type FieldOptions, type Kind } from './field.ts'
 import { spokenName, yamlName } from './names.ts'
 
@@ -9,13 +10,20 @@ export function path(options: FieldOptions<string>): Field<string> {
   return defineField(pathKind, options)
 }
 
+/** PEM, PEM in base64, or a token. */
+const KEY_MATERIAL = /-----BEGIN |^LS0tLS1CRUdJT|^eyJ[\w-]+\.eyJ/
+
 const pathKind: Kind<string> = {
   type: 'path',
   allowed: 'the path of a file',
   empty: '',
   json: { type: 'string' },
   file: true,
-  parse: (value) => ({ value }),
+  parse: (value, name) =>
+    KEY_MATERIAL.test(value)
+      ? { refused: `${name} must be the path of a file, not its content` }
+      : { value },
+  mask: (value) => (KEY_MATERIAL.test(value) ? MASK : value),
   format: (value) => value,
 }
 
@@ -33,18 +41,19 @@ type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
  *
  * Setting both is an error, except that a flag for one wins over the other in the configuration
  * file. The value is read with the configuration and again at each reload, which a change of the
- * file causes. A secret's `reveal()` reads the file at each call, so that each connect uses the
- * current token.
+ * file causes. With `followsFile`, a secret's `reveal()` reads the file at each call, so that each
+ * connect uses the current token.
  */
 export function orFile<const Key extends string, Value>(
   key: Key,
   field: Field<Value>,
 ): WithFile<Key, Value> {
   const spoken = spokenName(yamlName(key))
-  const { reload = false, basic = false } = field.options
+  const { reload = false, basic = false, restricts = false } = field.options
   const options = {
     reload,
     basic,
+    restricts,
     help: `File that holds the ${spoken}, instead of the setting itself.`,
   }
   const pair: Record<string, Field<Value> | Field<string>> = {

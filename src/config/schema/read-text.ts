@@ -1,8 +1,8 @@
-import { readFileSync } from 'node:fs'
+import { closeSync, openSync, readSync } from 'node:fs'
 import { errorCode, describeError } from '../../std/errors.ts'
 
-/** More than a thousand times the size of a large configuration. */
-const FILE_MAX_BYTES = 1_048_576
+const MIB = 1_048_576
+const CHUNK_BYTES = 16_384
 
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
@@ -10,25 +10,68 @@ const REASONS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   ENOTDIR: 'a part of its path is not a directory',
   ELOOP: 'its symbolic links run in circles',
+  ENAMETOOLONG: 'its path is too long',
 }
 
-/** Reads a file of UTF-8 text; returns a message when that fails. */
-export function readText(path: string): { readonly text: string } | { readonly refused: string } {
-  let content: Uint8Array
+/** Why a file cannot be used: the rest of a sentence about it, and the system's code. */
+export interface RefusedFile {
+  readonly refused: string
+  readonly code?: string | undefined
+}
+
+export type FileText = { readonly text: string } | RefusedFile
+
+/**
+ * Reads a file of settings or keys, or a pipe. It stops at the limit, whose default is more than a
+ * thousand times the size of a large configuration.
+ */
+export function readBytes(path: string, mibMax = 1): { readonly bytes: Buffer } | RefusedFile {
+  let fd: number | undefined
   try {
-    content = readFileSync(path)
+    fd = openSync(path, 'r')
+    const chunk = Buffer.alloc(CHUNK_BYTES)
+    const chunks: Buffer[] = []
+    for (let total = 0; total <= mibMax * MIB;) {
+      const count = readSync(fd, chunk)
+      if (count === 0) return { bytes: Buffer.concat(chunks) }
+      chunks.push(Buffer.from(chunk.subarray(0, count)))
+      total += count
+    }
+    return { refused: `is larger than ${mibMax} MiB` }
   } catch (error) {
-    return { refused: `cannot be read: ${reasonOf(error)}` }
-  }
-  if (content.length > FILE_MAX_BYTES) return { refused: 'is larger than 1 MiB' }
-  try {
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(content)
-    return text.includes('\0') ? { refused: 'is not a text file' } : { text }
-  } catch {
-    return { refused: 'is not UTF-8 text' }
+    const code = errorCode(error)
+    return { refused: `cannot be read: ${REASONS[code ?? ''] ?? describeError(error)}`, code }
+  } finally {
+    if (fd !== undefined) closeSync(fd)
   }
 }
 
-function reasonOf(error: unknown): string {
-  return REASONS[errorCode(error) ?? ''] ?? describeError(error)
+/** Reads a file of text, without its byte order mark; returns a message when that fails. */
+export function readText(path: string): FileText {
+  const content = readBytes(path)
+  return 'refused' in content ? content : decodeText(content.bytes)
+}
+
+/** UTF-8, or UTF-16 with a byte order mark, which `>` of Windows PowerShell writes. */
+export function decodeText(bytes: Buffer): FileText {
+  if (isDer(bytes))
+    return { refused: 'is binary (DER or PKCS #12); convert it to PEM with openssl' }
+  const mark = bytes.toString('hex', 0, 2)
+  try {
+    const ordered = mark === 'feff' ? Buffer.from(bytes).swap16() : bytes
+    const encoding = mark === 'feff' || mark === 'fffe' ? 'utf-16le' : 'utf-8'
+    const text = new TextDecoder(encoding, { fatal: true }).decode(ordered)
+    return text.includes('\0') ? { refused: 'is not a text file; save it as UTF-8' } : { text }
+  } catch {
+    return { refused: 'is not UTF-8 text; save it as UTF-8' }
+  }
+}
+
+/** A SEQUENCE (X.690 §8.9) as long as the file; or longer than 127 bytes, which is never UTF-8. */
+export function isDer(bytes: Buffer): boolean {
+  const [tag, length = 0] = bytes
+  if (tag !== 0x30) return false
+  if (length >= 0x80) return length <= 0x83
+  // Every key has an object identifier (tag 6); a text that begins with `0` has no such byte.
+  return length === bytes.length - 2 && bytes.includes(0x06)
 }

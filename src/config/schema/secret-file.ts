@@ -1,3 +1,4 @@
+import { bareToken } from '../../std/key-text.ts'
 import { readText } from './read-text.ts'
 import { SecretText } from './secret-text.ts'
 
@@ -32,5 +33,12 @@ export class SecretFile extends SecretText {
     const content = readValueFile(this.#path)
     if ('text' in content) this.#last = content.text
     return this.#last
+  }
+}
+
+/** A token in a file, without what surrounds it there. */
+export class TokenFile extends SecretFile {
+  override reveal(): string {
+    return bareToken(super.reveal())
   }
 }

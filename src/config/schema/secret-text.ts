@@ -1,5 +1,4 @@
-/** The text that is printed instead of a secret. */
-export const MASK = '***'
+import { MASK } from '../../std/mask-url.ts'
 
 /**
  * A text that cannot be printed by accident: strings, JSON, logs and `console.log` show a mask.
@@ -36,9 +35,4 @@ export class SecretText {
   [Symbol.for('nodejs.util.inspect.custom')](): string {
     return `SecretText(${this.toString()})`
   }
-}
-
-/** Masks the password of each URL in `text`: `http://me:***@proxy:3128`. */
-export function hidePasswords(text: string): string {
-  return text.replace(/(\/\/[^\s/@:]*:)[^\s/@]+(?=@)/g, `$1${MASK}`)
 }

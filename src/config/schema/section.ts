@@ -64,6 +64,10 @@ export interface SectionOptions<Fields extends Shape = Shape> {
   defaults?(config: ConfigOf<Section<Fields>>): Readonly<Record<string, unknown>>
   /** Called if every field is valid by itself. */
   check?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
+  /**
+   * For `config check`: what the start finds when it reads the files that a valid section names.
+   */
+  checkFiles?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
   /** Warnings about a valid section: settings that have no effect. */
   advise?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
 }

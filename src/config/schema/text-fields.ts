@@ -1,7 +1,9 @@
 import { formatHostPort, type HostPort, parseHostPort } from '../../std/host-port.ts'
+import { bareToken, isQuoted } from '../../std/key-text.ts'
+import { maskUrl } from '../../std/mask-url.ts'
 import { defineField, type Field, type FieldOptions, type Kind } from './field.ts'
-import { SecretFile } from './secret-file.ts'
-import { hidePasswords, SecretText } from './secret-text.ts'
+import { SecretFile, TokenFile } from './secret-file.ts'
+import { SecretText } from './secret-text.ts'
 
 type TextOptions = FieldOptions<string> & { readonly default?: string }
 type ChoiceOptions<Choice> = FieldOptions<Choice> & { readonly default?: Choice }
@@ -20,19 +22,53 @@ export function text(options: TextOptions): Field<string> {
   return defineField(kind, options)
 }
 
-/** A password, token or private key: masked wherever it is printed. */
+const secretKind: Kind<SecretText> = {
+  type: 'secret',
+  allowed: 'a text',
+  empty: new SecretText(''),
+  json: { type: 'string' },
+  secret: true,
+  parse: (value) => ({ value: new SecretText(value) }),
+  format: (value) => value.toString(),
+  ofFile: (path, value) => new SecretFile(path, value),
+}
+
+/** A password or private key: masked wherever it is printed. */
 export function secret(options: FieldOptions<SecretText>): Field<SecretText> {
+  return defineField(secretKind, options)
+}
+
+/** A secret that others hold, too. Every byte counts, also those that look like accidents. */
+export function sharedSecret(options: FieldOptions<SecretText>): Field<SecretText> {
+  return defineField({ ...secretKind, advise: accidentIn }, { restricts: true, ...options })
+}
+
+const ACCIDENTS: readonly (readonly [isIn: (value: string) => boolean, what: string])[] = [
+  [(value) => value.startsWith('\ufeff'), 'begins with a byte order mark, which a file would lose'],
+  [(value) => /[\r\n]$/.test(value), 'ends with a line break, which a file would lose'],
+  [(value) => value !== value.trim(), 'begins or ends with a blank'],
+  [isQuoted, 'stands in quotes'],
+  [(value) => /[\r\n]/.test(value), 'has several lines'],
+]
+
+function accidentIn(value: string): string | undefined {
+  const what = ACCIDENTS.find(([isIn]) => isIn(value))?.[1]
+  return what && `${what}; that is part of the secret, so all who share it need the same bytes`
+}
+
+/** A token that is sent to a port. Blanks, quotes and `Bearer ` around it do no harm. */
+export function bearerToken(options: FieldOptions<SecretText>): Field<SecretText> {
   const kind: Kind<SecretText> = {
-    type: 'secret',
-    allowed: 'a text',
-    empty: new SecretText(''),
-    json: { type: 'string' },
-    secret: true,
-    parse: (value) => ({ value: new SecretText(value) }),
-    format: (value) => value.toString(),
-    ofFile: (path, value) => new SecretFile(path, value),
+    ...secretKind,
+    parse(value, name) {
+      const token = bareToken(value)
+      if (token === '' && value !== '') return { refused: `${name} has only blanks or quotes` }
+      if (/[\r\n]/.test(token)) return { refused: `${name} has several lines; a token is one` }
+      return { value: new SecretText(token) }
+    },
+    ofFile: (path, value) => new TokenFile(path, value),
   }
-  return defineField(kind, options)
+  return defineField(kind, { followsFile: true, ...options })
 }
 
 /** An address to listen on or dial. With a default or `required` it is never undefined. */
@@ -57,6 +93,8 @@ export function address(options: AddressOptions): Field<HostPort | undefined> {
   return defineField(kind, options as FieldOptions<HostPort | undefined>)
 }
 
+const PASSWORD_HINT = '; in a password, write / as %2F, ? as %3F and # as %23'
+
 /** The text of a URL with one of `schemes`; '' when nothing is configured. */
 export function url(
   options: TextOptions & { readonly schemes?: readonly string[] },
@@ -70,10 +108,14 @@ export function url(
     parse(value, name) {
       if (value === '') return { value }
       const scheme = /^([a-z][a-z0-9+.-]*):\/\//i.exec(value)?.[1]?.toLowerCase()
-      if (scheme === undefined || !URL.canParse(value)) return { refused: `${name} is not a URL` }
+      if (scheme === undefined || !URL.canParse(value)) {
+        const hint = /^\w+:\/\/[^/?#]*[/?#].*@/.test(value) ? PASSWORD_HINT : ''
+        return { refused: `${name} is not a URL${hint}` }
+      }
       return schemes.includes(scheme) ? { value } : { refused: `unsupported scheme: ${scheme}` }
     },
-    format: hidePasswords,
+    format: maskUrl,
+    mask: maskUrl,
   }
   return defineField(kind, options)
 }

@@ -1,6 +1,7 @@
-import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { readFileSync } from 'node:fs'
-import { errorCode } from '../../std/errors.ts'
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { createSecureContext } from 'node:tls'
+import { decodeText, isDer, readBytes } from '../../config/schema/read-text.ts'
+import { type PemBlock, pemBlocks } from '../../std/key-text.ts'
 import { TlsError } from './tls-error.ts'
 
 /** Paths of PEM files with a certificate, the chain behind it, and its key. */
@@ -9,7 +10,7 @@ export interface CertificateFiles {
   readonly key: string
 }
 
-/** A certificate that fits its key. */
+/** A certificate that fits its key, and of which a TLS context has been built. */
 export interface LoadedCertificate {
   readonly cert: Buffer
   readonly key: Buffer
@@ -19,21 +20,38 @@ export interface LoadedCertificate {
   readonly names: ReadonlySet<string>
 }
 
+/** Ten times the bundle of all public authorities, and more. */
+const FILE_MIB_MAX = 4
+
+/** A file, and the setting that names it in messages: `client cas`. */
+interface PemFile {
+  readonly code: TlsError['code']
+  readonly name: string
+  readonly path: string
+}
+
 /** Throws a TlsError that says what is wrong with which file. */
-export function readCertificate({ cert: certPath, key: keyPath }: CertificateFiles) {
-  const cert = read(certPath, 'certificate', 'cert')
-  const key = read(keyPath, 'key', 'key')
-  const leaf = parse('certificate', `cert ${certPath} is no PEM certificate`, () => {
-    return new X509Certificate(cert)
-  })
-  const privateKey = parse('key', `key ${keyPath} is no PEM private key without passphrase`, () => {
-    return createPrivateKey(key)
-  })
-  if (!leaf.checkPrivateKey(privateKey)) {
-    throw new TlsError('key', `key ${keyPath} is not the key of ${certPath}`)
+export function readCertificate(paths: CertificateFiles): LoadedCertificate {
+  const certFile: PemFile = { code: 'certificate', name: 'cert', path: paths.cert }
+  const keyFile: PemFile = { code: 'key', name: 'key', path: paths.key }
+  const { pem: cert, certificates } = readCertificates(certFile)
+  const { pem: key, privateKey } = readKey(keyFile)
+  const [leaf] = certificates
+  const place = certificates.findIndex((certificate) => certificate.checkPrivateKey(privateKey))
+  if (leaf === undefined || place === -1) throw refusal(keyFile, `is not the key of ${paths.cert}`)
+  if (place > 0) {
+    const remedy = `put certificate ${place + 1}, which belongs to the key, first`
+    throw refusal(certFile, `has its chain in the wrong order; ${remedy}`)
   }
-  const expiresMs = Date.parse(leaf.validTo)
-  return { cert, key, expiresMs, names: namesOf(leaf) } satisfies LoadedCertificate
+  attempt(certFile, 'cannot be used for TLS', () => createSecureContext({ cert, key }))
+  return { cert, key, expiresMs: Date.parse(leaf.validTo), names: namesOf(leaf) }
+}
+
+/** Reads a certificate that is chosen by its host names. Throws a TlsError if it has none. */
+export function readNamedCertificate(paths: CertificateFiles): LoadedCertificate {
+  const certificate = readCertificate(paths)
+  if (certificate.names.size > 0) return certificate
+  throw new TlsError('certificate', `cert ${paths.cert} is for no host name`)
 }
 
 /** The DNS names among the alternative names: `DNS:example.com, IP Address:10.0.0.1`. */
@@ -44,27 +62,51 @@ function namesOf({ subjectAltName = '' }: X509Certificate): ReadonlySet<string> 
 
 /** Reads a PEM file with one or more authorities. `name` is the setting: `client cas`. */
 export function readAuthorities(path: string, name: string): Buffer {
-  const pem = read(path, 'authorities', name)
-  const blocks = pem.toString('latin1').match(CERTIFICATE_BLOCK) ?? []
-  if (blocks.length === 0) {
-    throw new TlsError('authorities', `${name} ${path} holds no PEM certificate`)
-  }
-  parse('authorities', `${name} ${path} holds a broken certificate`, () => {
-    return blocks.map((block) => new X509Certificate(block))
-  })
-  return pem
+  return readCertificates({ code: 'authorities', name, path }).pem
 }
 
-const CERTIFICATE_BLOCK = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g
+/** All certificates of a file: OpenSSL would stop at a damaged one, and say nothing. */
+function readCertificates(file: PemFile): { pem: Buffer; certificates: X509Certificate[] } {
+  const blocks = readBlocks(file).filter(
+    ({ label }) => !/KEY|PARAMETERS|CRL|REQUEST|PKCS/.test(label),
+  )
+  const verb = file.code === 'authorities' ? 'holds' : 'is'
+  if (blocks.length === 0) throw refusal(file, `${verb} no PEM certificate`)
+  const certificates = blocks.map(({ pem = '' }, index) => {
+    try {
+      return new X509Certificate(pem)
+    } catch {
+      const which = `number ${index + 1} is cut off or damaged`
+      throw refusal(file, `holds a broken certificate: ${which}; copy the file again`)
+    }
+  })
+  return { pem: Buffer.from(blocks.map(({ pem }) => pem).join('')), certificates }
+}
 
-function read(path: string, code: TlsError['code'], name: string): Buffer {
-  try {
-    return readFileSync(path)
-  } catch (cause) {
-    const known = READ_FAILURES[errorCode(cause) ?? '']
-    if (known !== undefined) throw new TlsError(code, `${name} ${path} ${known}`)
-    throw new TlsError(code, `${name} ${path} cannot be read`, { cause })
+function readKey(file: PemFile): { pem: Buffer; privateKey: KeyObject } {
+  const block = readBlocks(file).find(({ label }) => label.endsWith('PRIVATE KEY'))
+  if (block === undefined) throw refusal(file, 'is no PEM private key')
+  if (block.isEncrypted) {
+    throw refusal(file, `has a passphrase; remove it with openssl pkey -in ${file.path}`)
   }
+  const pem = Buffer.from(block.pem ?? '')
+  const failure = 'holds a key that is cut off, damaged or not for TLS'
+  return { pem, privateKey: attempt(file, failure, () => createPrivateKey(pem)) }
+}
+
+function readBlocks(file: PemFile): PemBlock[] {
+  const content = readBytes(file.path, FILE_MIB_MAX)
+  if ('refused' in content) {
+    throw refusal(file, READ_FAILURES[content.code ?? ''] ?? content.refused)
+  }
+  if (isDer(content.bytes)) {
+    const command = `openssl ${file.code === 'key' ? 'pkey' : 'x509'} -inform der`
+    const remedy = `convert it with ${command}, or a .pfx file with openssl pkcs12 -nodes`
+    throw refusal(file, `is binary (DER), not PEM; ${remedy}`)
+  }
+  // Comments of bundles come in any encoding.
+  const decoded = decodeText(content.bytes)
+  return pemBlocks('text' in decoded ? decoded.text : content.bytes.toString('latin1'))
 }
 
 const READ_FAILURES: Readonly<Record<string, string>> = {
@@ -73,10 +115,14 @@ const READ_FAILURES: Readonly<Record<string, string>> = {
   EISDIR: 'is a directory',
 }
 
-function parse<Value>(code: TlsError['code'], failure: string, action: () => Value): Value {
+function attempt<Value>(file: PemFile, failure: string, action: () => Value): Value {
   try {
     return action()
   } catch (cause) {
-    throw new TlsError(code, failure, { cause })
+    throw refusal(file, failure, { cause })
   }
+}
+
+function refusal({ code, name, path }: PemFile, failure: string, options?: ErrorOptions): TlsError {
+  return new TlsError(code, `${name} ${path} ${failure}`, options)
 }

@@ -13,6 +13,7 @@ import {
   type LoadedCertificate,
   readAuthorities,
   readCertificate,
+  readNamedCertificate,
 } from './pem-files.ts'
 import { TICKET_PERIOD_MS, ticketKeys, type TicketScope } from './ticket-keys.ts'
 import { MIN_TLS_VERSION, TLS_CIPHERS } from './tls-versions.ts'
@@ -21,6 +22,8 @@ import { MIN_TLS_VERSION, TLS_CIPHERS } from './tls-versions.ts'
 export interface ServerTlsFiles extends CertificateFiles {
   /** Authorities of client certificates. With them, clients without a certificate are refused. */
   readonly clientCas: string
+  /** The certificate is chosen by its host names, and so needs some. */
+  readonly isNamed?: boolean
 }
 
 /**
@@ -140,7 +143,7 @@ interface Loaded extends LoadedCertificate {
 function load(files: ServerTlsFiles): Loaded {
   const { clientCas } = files
   const ca = clientCas === '' ? undefined : readAuthorities(clientCas, 'client cas')
-  return { ...readCertificate(files), ca }
+  return { ...(files.isNamed === true ? readNamedCertificate : readCertificate)(files), ca }
 }
 
 function contextOf({ cert, key, ca }: Loaded): SecureContextOptions {

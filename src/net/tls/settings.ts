@@ -1,8 +1,17 @@
 import { path } from '../../config/schema/file-fields.ts'
+import { spokenName } from '../../config/schema/names.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import type { Reload } from '../../config/schema/reload.ts'
 import { type ConfigOf, type Diagnostic, items, section } from '../../config/schema/section.ts'
 import { choice, text } from '../../config/schema/text-fields.ts'
+import { describeError } from '../../std/errors.ts'
+import {
+  type CertificateFiles,
+  readAuthorities,
+  readCertificate,
+  readNamedCertificate,
+} from './pem-files.ts'
+import { TlsError } from './tls-error.ts'
 
 const KEY_HELP = 'PEM file with the key of the certificate, without a passphrase.'
 
@@ -25,7 +34,11 @@ export function clientTlsSection(whom: string) {
       help: 'Accept any certificate. A machine in the middle can then read and change everything.',
     }),
   }
-  return section(fields, { help: `TLS of connections to ${whom}.`, check: halfCertificate })
+  return section(fields, {
+    help: `TLS of connections to ${whom}.`,
+    check: halfCertificate,
+    checkFiles: (tls) => [...unusablePair(tls), ...unusableAuthorities(tls.rootCas, 'root_cas')],
+  })
 }
 
 /**
@@ -49,7 +62,10 @@ const hostCertificate = section(
     cert: path({ required: true, help: 'PEM file with the certificate and its chain.' }),
     key: path({ required: true, help: KEY_HELP }),
   },
-  { help: 'A certificate and its key.' },
+  {
+    help: 'A certificate and its key.',
+    checkFiles: (pair) => unusablePair(pair, readNamedCertificate),
+  },
 )
 
 /** The TLS of a listening port. `client` is the section for connections that the program dials. */
@@ -58,7 +74,10 @@ export function serverTlsSection(
   { reload = false }: { readonly reload?: Reload } = {},
 ) {
   const fields = {
-    cert: path({ help: 'PEM file with the certificate of the port and its chain. Turns TLS on.' }),
+    cert: path({
+      restricts: true,
+      help: 'PEM file with the certificate of the port and its chain. Turns TLS on.',
+    }),
     key: path({ help: KEY_HELP }),
     certs: items(hostCertificate, {
       help:
@@ -66,6 +85,7 @@ export function serverTlsSection(
         'name goes before a wildcard. For all other names it gets cert.',
     }),
     clientCas: path({
+      restricts: true,
       help:
         'PEM file with the authorities of client certificates. With it, clients without a ' +
         'certificate that one of them has signed are refused (mTLS).',
@@ -79,6 +99,10 @@ export function serverTlsSection(
   return section(fields, {
     reload,
     help: 'TLS of the port. Files are read again when they change.',
+    checkFiles: (tls) => [
+      ...unusablePair(tls),
+      ...unusableAuthorities(tls.clientCas, 'client_cas'),
+    ],
     *check(tls) {
       yield* halfCertificate(tls)
       if (tls.enabled && tls.cert === '') yield { at: 'enabled', text: 'missing cert' }
@@ -127,6 +151,23 @@ export function unchecked(credentials: string): string {
 function* halfCertificate({ cert, key }: { cert: string; key: string }): Iterable<Diagnostic> {
   if (cert === '' && key !== '') yield { at: 'key', text: 'missing cert' }
   if (key === '' && cert !== '') yield { at: 'cert', text: 'missing key' }
+}
+
+function* unusablePair(pair: CertificateFiles, read = readCertificate): Iterable<Diagnostic> {
+  try {
+    if (pair.cert !== '') read(pair)
+  } catch (error) {
+    const at = error instanceof TlsError && error.code === 'key' ? 'key' : 'cert'
+    yield { at, text: describeError(error) }
+  }
+}
+
+function* unusableAuthorities(file: string, at: string): Iterable<Diagnostic> {
+  try {
+    if (file !== '') readAuthorities(file, spokenName(at))
+  } catch (error) {
+    yield { at, text: describeError(error) }
+  }
 }
 
 export type ClientTlsConfig = ConfigOf<ReturnType<typeof clientTlsSection>>

@@ -7,7 +7,7 @@ import type { CertificateFiles } from '../../net/tls/pem-files.ts'
 import { ServerTls, type ServerTlsFiles, type CertificateSource } from '../../net/tls/server-tls.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { ClientTlsFiles, type ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
-import { inPlace, TlsError } from '../../net/tls/tls-error.ts'
+import { inPlace } from '../../net/tls/tls-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
 import { CertificateStore } from './certificate-store.ts'
@@ -62,9 +62,7 @@ export class PortTls {
     this.ticketSecret = ticketSecret
     const { client } = config.admin.tls
     this.client = new ClientTlsFiles(client, 'admin: tls: client', logger)
-    for (const port of PORTS) {
-      if (config[port].tls.cert !== '') this.load(port, config[port].tls)
-    }
+    this.take(config, PORTS)
     for (const certificate of this.certificates) this.warnOfExpiry(certificate)
     metrics.gauge(
       'piko_tls_certificate_expiry_timestamp_seconds',
@@ -117,10 +115,7 @@ export class PortTls {
    * shows when they expire. Throws a TlsError when a file cannot be used.
    */
   replace(config: PortTlsSettings): void {
-    this.certificates = this.certificates.filter(({ port }) => port === 'admin')
-    for (const port of ['proxy', 'upstream'] as const) {
-      if (config[port].tls.cert !== '') this.load(port, config[port].tls)
-    }
+    this.take(config, ['proxy', 'upstream'])
   }
 
   /** Reads all files again; a certificate whose new files cannot be used stays in use. */
@@ -137,12 +132,24 @@ export class PortTls {
     }
   }
 
-  private load(port: SecuredPort, files: PortFiles): void {
+  /** Takes the certificates of all these ports, or of none. */
+  private take(config: PortTlsSettings, ports: readonly SecuredPort[]): void {
+    const secured = ports.filter((port) => config[port].tls.cert !== '')
+    const loaded = secured.flatMap((port) => this.load(port, config[port].tls))
+    const kept = this.certificates.filter(({ port }) => !ports.includes(port))
+    this.certificates = [...kept, ...loaded]
+    for (const { port, tls, file } of loaded) if (file === undefined) this.ports.set(port, tls)
+  }
+
+  private load(port: SecuredPort, files: PortFiles): PortCertificate[] {
     const { clientCas } = files
     const further = files.certs.map((pair) => ({
       port,
       file: pair.cert,
-      tls: inPlace(`${port}: tls: certs`, () => namedTls({ ...pair, clientCas })),
+      tls: inPlace(
+        `${port}: tls: certs`,
+        () => new ServerTls({ ...pair, clientCas, isNamed: true }),
+      ),
     }))
     const store = new CertificateStore(
       () => [tls, ...further.map((other) => other.tls)].map(({ certificate }) => certificate),
@@ -153,8 +160,7 @@ export class PortTls {
       `${port}: tls`,
       () => new ServerTls(files, store.certificateFor, tickets),
     )
-    this.ports.set(port, tls)
-    this.certificates.push({ port, tls }, ...further)
+    return [{ port, tls }, ...further]
   }
 
   private warnOfExpiry(certificate: PortCertificate): void {
@@ -165,13 +171,6 @@ export class PortTls {
   private mayLog(): boolean {
     return this.logged.add(performance.now()) <= FAILURES_LOGGED_PER_SECOND
   }
-}
-
-/** The TLS of a certificate that is chosen by its host names. Throws a TlsError if it has none. */
-function namedTls(files: ServerTlsFiles): ServerTls {
-  const tls = new ServerTls(files)
-  if (tls.certificate.names.size > 0) return tls
-  throw new TlsError('certificate', `cert ${files.cert} is for no host name`)
 }
 
 function aboutOf({ tls, ...place }: PortCertificate): Record<string, string> {

@@ -1,4 +1,7 @@
+import { accessSync, constants, existsSync, statSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
 import { orFile } from '../../config/schema/file-fields.ts'
+import type { Diagnostic } from '../../config/schema/section.ts'
 import { secret, text } from '../../config/schema/text-fields.ts'
 import { urlMistake } from './database-url.ts'
 
@@ -13,6 +16,7 @@ export const stateFields = {
   ...orFile(
     'stateUrl',
     secret({
+      followsFile: true,
       allowed: 'a URL, as in postgres://piko:password@db.internal/piko?sslmode=verify-full',
       check: (url) => (url.isSet ? urlMistake(url.reveal()) : undefined),
       help:
@@ -20,4 +24,19 @@ export const stateFields = {
         'Traffic goes on while it is away.',
     }),
   ),
+}
+
+/** Why the start could neither use nor make the directory. */
+export function* stateDirMistakes(stateDir: string): Generator<Diagnostic> {
+  if (stateDir === '') return
+  const wanted = resolve(stateDir)
+  let found = wanted
+  while (!existsSync(found) && dirname(found) !== found) found = dirname(found)
+  const refusal = (cause: string) => ({ at: 'state_dir', text: `state dir: ${found} ${cause}` })
+  try {
+    if (!statSync(found).isDirectory()) yield refusal('is not a directory')
+    else accessSync(found, found === wanted ? constants.X_OK : constants.W_OK)
+  } catch {
+    yield refusal('may not be written by this user')
+  }
 }

@@ -50,6 +50,27 @@ export function bypassesKeys(settings: PortSettings): boolean {
   return keysOf(settings).length > 0
 }
 
+/** Pairs of ports of which the second could not be opened. */
+export function* sharedPorts(
+  settings: PortSettings,
+): Generator<{ readonly at: string; readonly text: string }> {
+  const ports = [
+    ...PORTS.map((name) => ({ name, ...settings[name].bindAddr })),
+    { name: 'cluster.gossip', ...settings.cluster.gossip.bindAddr },
+  ]
+  for (const [index, { name, host, port }] of ports.entries()) {
+    const other = ports.slice(0, index).find((one) => one.port === port && overlap(one.host, host))
+    if (port === 0 || other === undefined) continue
+    const text = `${other.name} and ${name} cannot both listen on port ${port}; change a bind_addr`
+    yield { at: name, text }
+  }
+}
+
+/** Other systems let a port of one address stand beside that of all addresses. */
+function overlap(left: string, right: string): boolean {
+  return left === right || (process.platform === 'linux' && (left === '' || right === ''))
+}
+
 /** The mistake of a configuration by which such a node would join a cluster. */
 export function* clusterMistakes(
   settings: PortSettings,

@@ -1,8 +1,10 @@
+import { isIP } from 'node:net'
 import { orFile } from '../../config/schema/file-fields.ts'
 import { bytes, duration, flag, integer } from '../../config/schema/number-fields.ts'
 import type { SecretText } from '../../config/schema/secret-text.ts'
 import { list, section, type ConfigOf } from '../../config/schema/section.ts'
-import { address, secret, text } from '../../config/schema/text-fields.ts'
+import { address, sharedSecret, text } from '../../config/schema/text-fields.ts'
+import { isIpAddress, parseHostPort } from '../../std/host-port.ts'
 
 /** The length of the keys: a secret that can be guessed opens the whole cluster. */
 const SECRET_BYTES_MIN = 32
@@ -14,6 +16,16 @@ function secretMistake(value: SecretText): string | undefined {
 
 const SECRET_ALLOWED = `at least ${SECRET_BYTES_MIN} bytes, as of openssl rand -hex 32`
 
+const JOIN_ALLOWED = 'a host or host:port, as in piko.internal or 10.0.0.1:8003'
+
+function joinMistake(node: string): string | undefined {
+  if (node.includes('://')) return 'join takes no URL; leave out the scheme and the path'
+  const host = parseHostPort(node)?.host ?? node
+  return isIP(host) !== 0 || isIpAddress(host) || !/[\s/:@,]/.test(host)
+    ? undefined
+    : 'join has what is not an address'
+}
+
 export const clusterSection = section(
   {
     nodeId: text({
@@ -22,6 +34,7 @@ export const clusterSection = section(
     }),
     nodeIdPrefix: text({ help: 'Put in front of a random node id, such as the name of the host.' }),
     join: list({
+      of: text({ help: 'A node.', allowed: JOIN_ALLOWED, check: joinMistake }),
       basic: true,
       help:
         'Nodes to join: addresses, or a domain that resolves to the nodes (every one of its ' +
@@ -41,7 +54,7 @@ export const clusterSection = section(
     }),
     ...orFile(
       'secret',
-      secret({
+      sharedSecret({
         basic: true,
         allowed: SECRET_ALLOWED,
         check: secretMistake,
@@ -51,7 +64,7 @@ export const clusterSection = section(
       }),
     ),
     previousSecrets: list({
-      of: secret({ help: 'A secret.', allowed: SECRET_ALLOWED, check: secretMistake }),
+      of: sharedSecret({ help: 'A secret.', allowed: SECRET_ALLOWED, check: secretMistake }),
       help: 'Secrets that are still, or already, accepted while the secret is being replaced.',
     }),
     insecure: flag({

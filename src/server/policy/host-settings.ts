@@ -2,7 +2,7 @@ import type { ConfigOf, Diagnostic } from '../../config/schema/section.ts'
 import { items, section } from '../../config/schema/section.ts'
 import { hostPattern } from '../../net/http/host-settings.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { endpointIdError } from '../tenants/route-key.ts'
+import { endpointIdError } from '../../net/endpoint-id.ts'
 
 /** In `endpoint`: the label that the asterisk of the host matched. */
 export const LABEL = '{1}'

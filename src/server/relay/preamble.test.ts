@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ROUTE_KEY_BYTES_MAX } from '../tenants/route-key.ts'
+import { ROUTE_KEY_BYTES_MAX } from '../../net/endpoint-id.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import {
   decodePreamble,

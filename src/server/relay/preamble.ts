@@ -3,7 +3,7 @@ import { PROXY_HEADER_BYTES_WRITTEN } from '../../first-bytes/proxy-header.ts'
 import { assert } from '../../std/assert.ts'
 import type { SpanContext } from '../../tracing/trace-context.ts'
 import type { CallPreamble } from '../calls/call-handlers.ts'
-import { ROUTE_KEY_BYTES_MAX } from '../tenants/route-key.ts'
+import { ROUTE_KEY_BYTES_MAX } from '../../net/endpoint-id.ts'
 import type { CarriedKind } from '../upstreams/upstream.ts'
 
 /** The start of a relayed stream: the owner routes the request by it without parsing HTTP. */

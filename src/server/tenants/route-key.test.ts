@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { ROUTE_KEY_BYTES_MAX, endpointIdError, routeKeyOf, shownName } from './route-key.ts'
+import { ROUTE_KEY_BYTES_MAX, endpointIdError } from '../../net/endpoint-id.ts'
+import { routeKeyOf, shownName } from './route-key.ts'
 
 test('RouteKey: without a tenant it is the endpoint id; each tenant has its own keys', () => {
   expect(routeKeyOf('', 'orders')).toBe('orders')

@@ -6,25 +6,6 @@ import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
  */
 const SEPARATOR = '\u001f'
 
-/** Characters that no endpoint id may have: the separator is one, and logs are better off too. */
-const CONTROL_CHARACTERS = /\p{Cc}/u
-
-/**
- * The longest route key: its length has one byte in the preamble of a relay (relay/preamble.ts).
- * The limit is the same wherever a node receives an endpoint id, and on every node.
- */
-export const ROUTE_KEY_BYTES_MAX = 255
-
-/** What is wrong with an endpoint's id, for a 400; undefined when nothing is. */
-export function endpointIdError(id: string, tenantId: string): string | undefined {
-  if (id === '') return 'endpoint id is empty'
-  if (CONTROL_CHARACTERS.test(id)) return 'endpoint id has control characters'
-  if (Buffer.byteLength(routeKeyOf(tenantId, id)) <= ROUTE_KEY_BYTES_MAX) return undefined
-  if (tenantId === '') return `endpoint id is longer than ${ROUTE_KEY_BYTES_MAX} bytes`
-  const bytesMax = ROUTE_KEY_BYTES_MAX - Buffer.byteLength(routeKeyOf(tenantId, ''))
-  return `endpoint id is longer than ${bytesMax} bytes, the limit for tenant ${tenantId}`
-}
-
 /** The route key of a tenant's endpoint; outside of tenants it is the endpoint's id. */
 export function routeKeyOf(tenantId: string, endpointId: string): RouteKey {
   return asRouteKey(tenantPrefix(tenantId) + endpointId)

@@ -1,4 +1,4 @@
-import { endpointIdError } from '../../tenants/route-key.ts'
+import { endpointIdError } from '../../../net/endpoint-id.ts'
 import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { ApiError } from './operation.ts'
 import { flag, object, text, integer, optional, list } from './schema.ts'

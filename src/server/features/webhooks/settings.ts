@@ -10,6 +10,7 @@ const webhookSection = section(
     ...orFile(
       'secret',
       secret({
+        followsFile: true,
         help:
           'Secret that signs the requests (Standard Webhooks): whsec_ and 24 to 64 random bytes ' +
           'in base64. While it is replaced, the new and the old one, separated by a space.',

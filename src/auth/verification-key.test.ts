@@ -1,0 +1,47 @@
+import { createPublicKey, generateKeyPairSync, randomBytes, X509Certificate } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { TestAuthority } from '../../test/support/certificates.ts'
+import { ecdsaKey, ecdsaKeys, hmacKey } from './verification-key.ts'
+
+const newKey = () => generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey
+const [one, two] = [newKey(), newKey()].map((key) =>
+  key.export({ type: 'spki', format: 'pem' }),
+) as [string, string]
+const authority = new TestAuthority()
+const certificate = readFileSync(authority.issue().cert, 'utf8')
+
+test.each([
+  ['two keys', one + two, [one, two]],
+  ['a key and a certificate', `old\n${one}\nnew\n${certificate}`, [one, certificate]],
+  ['a chain, whose authority signs no tokens', certificate + authority.pem, [certificate]],
+  ['a certificate that signed itself', authority.pem, [authority.pem]],
+  ['a key in a comment', one.replace(/^(?=.)/gm, '# ') + two, [two]],
+  ['a byte order mark and quotes', `\ufeff"${one}"`, [one]],
+  ['line ends that became blanks', one.replaceAll('\n', ' '), [one]],
+  ['line ends that became \\n', one.replaceAll('\n', String.raw`\n`), [one]],
+])('ecdsaKeys: reads %s', (_name, text, keys) => {
+  const fingerprints = keys.map((pem) => ecdsaKey(pem).fingerprint)
+  expect(ecdsaKeys(text).map(({ fingerprint }) => fingerprint)).toEqual(fingerprints)
+})
+
+test('ecdsaKeys: a damaged key behind a good one is refused', () => {
+  expect(() => ecdsaKeys(one + two.slice(0, 90))).toThrow('key 2 is cut off or damaged')
+})
+
+test.each([
+  ['PEM', one],
+  ['a certificate', certificate],
+  ['PEM in base64', Buffer.from(one).toString('base64')],
+  ['PEM without its first and last line', one.replace(/-----.*/g, '')],
+  ['a certificate in base64', new X509Certificate(certificate).raw.toString('base64')],
+  ['a key set', JSON.stringify({ keys: [createPublicKey(one).export({ format: 'jwk' })] })],
+  ['the form of SSH', 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 me@here'],
+])('hmacKey: a public key as %s is refused', (_name, text) => {
+  expect(() => hmacKey(text)).toThrow('is a public key')
+})
+
+test('hmacKey: random bytes that begin like DER are a secret', () => {
+  const secret = `MI${randomBytes(64).toString('base64')}`
+  expect(hmacKey(secret).key.export().toString()).toBe(secret)
+})

@@ -1,0 +1,257 @@
+import { execFileSync, spawn } from 'node:child_process'
+import { generateKeyPairSync } from 'node:crypto'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, test } from 'vitest'
+import { TestAuthority } from '../../test/support/certificates.ts'
+import { agentConfig } from '../agent/settings.ts'
+import { loadConfig } from '../config/read/load-config.ts'
+import { changedSettings } from '../config/reload/changed-settings.ts'
+import { serverConfig } from '../server/settings.ts'
+import { receivedSettings, sendableSettings } from '../workers/sent-settings.ts'
+import { run } from './run.ts'
+
+/** Files and variables as operators have them: each is read as it was meant, or refused by name. */
+
+const folder = mkdtempSync(join(tmpdir(), 'piko-operator-'))
+afterAll(() => rmSync(folder, { recursive: true }))
+
+function file(name: string, content: string | Buffer): string {
+  writeFileSync(join(folder, name), content)
+  return join(folder, name)
+}
+
+const LONG = 'hunter2-and-twenty-five-bytes-more'
+const ENV = { SET: LONG, EMPTY: '', CR: '\r', LINE: `${LONG}\n`, BOM: `\ufeff${LONG}` }
+
+async function piko(...argv: readonly string[]) {
+  const output = { code: 0, stdout: '', stderr: '' }
+  output.code = await run(argv, {
+    env: ENV,
+    print: (text) => void (output.stdout += text),
+    warn: (text) => void (output.stderr += text),
+  })
+  return output
+}
+
+async function check(yaml: string | Buffer, ...flags: readonly string[]) {
+  const kind = /listeners/.test(yaml.toString().replaceAll('\0', '')) ? 'agent' : 'server'
+  return piko('config', 'check', kind, file('piko.yaml', yaml), '--config.expand-env', ...flags)
+}
+
+async function expectRefusal(yaml: string, said: string): Promise<void> {
+  const { code, stderr } = await check(yaml)
+  expect(stderr).toContain(said)
+  expect(stderr).not.toContain('hunter2')
+  expect(code).toBe(2)
+}
+
+const auth = (line: string) => `proxy:\n  auth:\n    ${line}\n`
+const hmac = (value: string) => auth(`hmac_secret_key: ${value}`)
+const listener = (line = '') => `listeners:\n  - endpoint_id: a\n    addr: 3000\n    ${line}\n`
+const connect = (line: string) => `${listener()}connect:\n  ${line}\n`
+
+test.each([
+  [hmac('${KEY}'), 'hmac secret key is empty, because the variable KEY'],
+  [hmac('$EMPTY'), 'the variable EMPTY'],
+  [hmac('${KEY:-}'), 'the variable KEY'],
+  [hmac('${KEY:-$EMPTY}'), 'the variable KEY'],
+  [hmac('${CR}'), 'the variable CR'],
+  [hmac('hunter2-${KEY}'), 'is incomplete, because the variable KEY'],
+  [hmac(''), 'is empty: give a value'],
+  [hmac('|'), 'is empty: give a value'],
+  [hmac('#hunter2'), 'begins with # must be written in quotes'],
+  [hmac('&hunter2'), 'begins with & must be written in quotes'],
+  [auth('hmac_secret_key_file: ${KEY}'), 'the variable KEY'],
+  [auth('rsa_public_key_file:'), 'is empty: give a value'],
+  [auth('jwks: { endpoint: $KEY }'), 'the variable KEY'],
+  [`${hmac('$SET')}    audience: $AUDIENCE`, 'the variable AUDIENCE'],
+  ['proxy: { tls: { client_cas: $CAS } }', 'the variable CAS'],
+  ['cluster: { secret: $KEY }', 'the variable KEY'],
+  ['cluster:\n  previous_secrets:\n    - #hunter2\n', 'begins with #'],
+  [connect('token: ${TOKEN}'), 'the variable TOKEN'],
+  [listener('request_headers: { set: { Authorization: Bearer $KEY } }'), 'the variable KEY'],
+])('a secret that comes out empty is refused: %j', expectRefusal)
+
+test.each([hmac('${KEY:}'), hmac('${KEY:-${EMPTY:}}'), hmac('""'), 'proxy:\n  timeout: $UNSET\n'])(
+  'a value may be empty where the file says so, or nothing depends on it: %j',
+  async (yaml) => {
+    expect(await check(yaml)).toMatchObject({ code: 0, stderr: '' })
+  },
+)
+
+test.each([
+  'proxy.auth.hmac-secret-key',
+  'upstream.auth.rsa-public-key-file',
+  'admin.auth.jwks.endpoint',
+  'admin.tls.client-cas',
+  'cluster.secret',
+  'config.path',
+])('an empty --%s is refused', async (flag) => {
+  const { code, stderr } = await piko('server', `--${flag}`, '', '--workers=none')
+  expect(stderr).toContain(`--${flag} is empty; give a value`)
+  expect(code).toBe(2)
+})
+
+test.each([
+  [hmac('*hunter2'), 'hmac_secret_key: YAML misreads this secret'],
+  [hmac('!hunter2'), 'hmac_secret_key: YAML misreads this secret'],
+  [hmac('|hunter2'), 'hmac_secret_key: YAML misreads this secret'],
+  [hmac('\n      *hunter2'), 'hmac_secret_key: YAML misreads this secret'],
+  [connect('proxy_url: http://me:a/hunter2@proxy'), 'write / as %2F'],
+  [connect('proxy_url: me:hunter2@proxy:3128'), 'proxy url is not a URL'],
+  [connect('proxy_url: "socks5://me:a hunter2@proxy"'), 'unsupported scheme'],
+  [connect('token_file: eyJhunter2.eyJhunter2.hunter2'), 'not its content'],
+  [connect('tls: { key: "-----BEGIN PRIVATE KEY-----\\nhunter2" }'), 'not its content'],
+  ['webhooks: [{ url: "https://host/?key=hunter2" }]', 'webhook: https://host/?***: missing'],
+])('an error shows no secret: %j', expectRefusal)
+
+test.each([
+  [hmac('$LINE'), 'ends with a line break', `${LONG}\n`],
+  [hmac('$BOM'), 'begins with a byte order mark', `\ufeff${LONG}`],
+  [hmac(`“${LONG}”`), 'stands in quotes', `“${LONG}”`],
+  [hmac(`${LONG}\u00a0`), 'ends with a blank', `${LONG}\u00a0`],
+  [auth(`hmac_secret_key_file: ${file('blank', `\ufeff${LONG} \r\n`)}`), 'a blank', `${LONG} `],
+  [auth(`hmac_secret_key_file: ${file('lines', `\n${LONG}\nb\n`)}`), 'a blank', `\n${LONG}\nb`],
+])('a shared secret keeps its bytes, with a warning: %j', async (yaml, said, bytes) => {
+  const { code, stderr } = await check(yaml)
+  expect(stderr).toContain(said)
+  expect(stderr).not.toContain('hunter2')
+  expect(code).toBe(0)
+  const sources = { file: file('piko.yaml', yaml), env: ENV, expandEnv: true }
+  expect(loadConfig(serverConfig, sources).proxy.auth.hmacSecretKey.reveal()).toBe(bytes)
+})
+
+test.each([
+  '\ufeffa.b.c\r\n',
+  '\n\n a.b.c \n\n',
+  '"a.b.c"',
+  '“a.b.c”',
+  'Bearer a.b.c',
+  '"Authorization: bearer a.b.c"',
+])('the token %j is a.b.c: in a variable, a file and a worker', (text) => {
+  const config = file('piko.yaml', listener())
+  const { connect: direct } = loadConfig(agentConfig, { file: config, env: { PIKO_TOKEN: text } })
+  const argv = ['--connect.token-file', file('token', text)]
+  const { connect: filed } = loadConfig(agentConfig, { file: config, argv })
+  const tokens = [direct, filed, receivedSettings(sendableSettings(filed))]
+  expect(tokens.map(({ token }) => token.reveal())).toEqual(['a.b.c', 'a.b.c', 'a.b.c'])
+})
+
+const publicPem = () =>
+  generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({
+    type: 'spki',
+    format: 'pem',
+  })
+
+test.each([
+  ['cluster.secret', [LONG, `${LONG}2`], ['cluster.secret']],
+  ['tracing.headers', ['a=1', 'a=2'], ['tracing.headers']],
+  ['proxy.auth.hmac-secret-key', [LONG, `${LONG}2`], []],
+  ['proxy.auth.ecdsa-public-key', [publicPem(), publicPem()], []],
+  ['state-url', ['postgres://db/a', 'postgres://db/b'], []],
+])('a changed file of %s is a change, unless the node follows it', (flag, contents, changed) => {
+  const [before, after] = contents.map((content) =>
+    loadConfig(serverConfig, { argv: [`--${flag}-file`, file('changing', content)] }),
+  )
+  const found = changedSettings(serverConfig, before, after)
+  expect(found.map(({ path }) => path.join('.'))).toEqual(changed)
+})
+
+test('a changed password of a URL is a change', () => {
+  const [before, after] = ['a', 'b'].map((password) => {
+    const yaml = connect(`proxy_url: http://me:${password}@proxy`)
+    return loadConfig(agentConfig, { file: file('piko.yaml', yaml) })
+  })
+  expect(changedSettings(agentConfig, before, after)).toHaveLength(1)
+})
+
+const pair = new TestAuthority().issue()
+const TLS = `cert: ${pair.cert}, key: ${pair.key}`
+const cutOff = file('cut.pem', readFileSync(pair.cert, 'utf8').slice(0, 300))
+const TENANT = 'upstream: { tenants: [{ id: a, auth: { rsa_public_key_file: /no/a } }] }'
+
+test.each([
+  ['proxy: { tls: { cert: /no/a, key: /no/b } }', 'proxy: tls: cert /no/a does not exist'],
+  [`admin: { tls: { ${TLS}, client_cas: ${cutOff} } }`, 'cut off'],
+  [`proxy: { tls: { ${TLS}, certs: [{ cert: ${cutOff}, key: /no/b }] } }`, 'cut off'],
+  ['admin: { tls: { client: { root_cas: /no/a } } }', 'root cas /no/a does not exist'],
+  [auth('jwks: { endpoint: "file:///no/a" }'), 'there is no such file'],
+  [auth('jwks: { endpoint: "file:///dev/zero" }'), 'is larger than 1 MiB'],
+  [auth(`jwks: { endpoint: "file://${cutOff}" }`), 'it is not JSON'],
+  [auth('hmac_secret_key_file: /dev/zero'), 'is larger than 1 MiB'],
+  [auth(`hmac_secret_key_file: ${pair.cert}`), 'is a public key'],
+  [auth(`rsa_public_key_file: ${file('der', Buffer.of(0x30, 0x82, 1, 2))}`), 'is binary (DER'],
+  [TENANT, 'there is no such file'],
+  ['webhooks: [{ url: "https://host", secret_file: /no/a }]', 'there is no such file'],
+  [`state_dir: ${cutOff}`, 'is not a directory'],
+  [listener('tls: { root_cas: /no/a }'), 'listener: a: tls: root cas /no/a does not exist'],
+  [listener('request_headers: { set_from_file: { A: /no/a } }'), '/no/a cannot be read'],
+  [connect(`tls: { cert: ${pair.cert}, key: ${pair.cert} }`), 'is no PEM private key'],
+])('config check opens the files of %j, unless it skips them', async (yaml, said) => {
+  await expectRefusal(yaml, said)
+  expect(await check(yaml, '--skip-files')).toMatchObject({ code: 0, stderr: '' })
+})
+
+test('config check reads a pipe, and tells its program', async () => {
+  const pipe = join(folder, 'pipe')
+  execFileSync('mkfifo', [pipe])
+  spawn('cp', [file('piped.yaml', listener()), pipe])
+  expect((await piko('config', 'check', pipe)).stdout).toContain('# piko agent start')
+})
+
+test.each([
+  [listener().replace('3000', '[::1]:3000'), 'addr: YAML reads [ as a list'],
+  ['proxy: { bind_addr: [::]:8000 }', 'write the address in quotes: "[::]:8000"'],
+  ['cluster:\n  join:\n    - [fd00::1]:8003\n', 'join: YAML reads [ as a list'],
+  [listener('hosts: [*.example.com]'), 'hosts: YAML reads * as an alias'],
+  [listener('hosts:\n      - *.example.com'), 'in quotes: "*.example.com"'],
+  [listener('hosts: [*]'), 'write it in quotes: "*"'],
+  [listener().replace('3000', 'localhost'), 'the port is missing, as in localhost:3000'],
+  [listener().replace('3000', '10.0.0.7'), 'as in 10.0.0.7:3000'],
+  ['proxy:\n\u00a0\u00a0timeout: 1s\n', ':2:1: this is a no-break space (U+00A0); replace it'],
+  ['proxy:\n  timeout:\u00a01s\n', ':2:11: this is a no-break space'],
+  ['cluster:\n  join:\n    -\u202fa\n', ':3:6: this is a no-break space (U+202F)'],
+  ['cluster:\n  node_id: a\u200b\n', 'node id begins or ends with an unusual space (U+200B)'],
+  ['cluster:\n  node_id: “a”\n', 'node id stands in typographic quotes'],
+  ['```yaml\nworkers: 1\n```\n', 'are Markdown; delete them'],
+  ['cluster: { join: ["http://a:8003"] }', 'join takes no URL'],
+  ['cluster: { join: ["a:8003 b:8003"] }', 'not an address'],
+  ['admin: { bind_addr: "127.0.0.1:8000" }', 'proxy and admin cannot both listen on port 8000'],
+  [listener().replace(': a', ': a${CR}'), 'endpoint id has control characters'],
+  [listener().replace(': a', `: ${'e'.repeat(256)}`), 'longer than 255 bytes'],
+  [connect('tenant_id: acme').replace(': a', `: ${'e'.repeat(251)}`), 'longer than 250 bytes'],
+])('a refusal names its cause and remedy: %j', expectRefusal)
+
+test('odd spaces and quotes inside of quotes and blocks are text', async () => {
+  const yaml = 'cluster:\n  node_id: "“a”\u00a0"\n  node_id_prefix: |-\n    \u00a0b # \u00a0\n'
+  expect(await check(yaml)).toMatchObject({ code: 0 })
+})
+
+const SAVED: readonly (readonly [string, (yaml: string) => string | Buffer])[] = [
+  ['a byte order mark', (yaml) => `\ufeff${yaml}`],
+  ['CRLF', (yaml) => yaml.replaceAll('\n', '\r\n')],
+  ['CR', (yaml) => yaml.replaceAll('\n', '\r')],
+  ['UTF-16LE', (yaml) => Buffer.from(`\ufeff${yaml}`, 'utf16le')],
+  ['UTF-16BE', (yaml) => Buffer.from(`\ufeff${yaml}`, 'utf16le').swap16()],
+  ['blanks at the ends of lines', (yaml) => yaml.replaceAll('\n', ' \t\n')],
+]
+
+test.each(SAVED)('files of a server and an agent with %s mean the same', async (_name, saved) => {
+  for (const yaml of [`# Zürich\n${hmac('$SET')}  timeout: 5s\n`, connect('name: "Zürich"')]) {
+    const clean = await check(yaml)
+    expect(clean.code).toBe(0)
+    expect(await check(saved(yaml))).toEqual(clean)
+  }
+})
+
+test('an alias means the last anchor of its name before it, also inside of a merge', () => {
+  const yaml = `listeners:
+  - &first { endpoint_id: &id a, addr: 1, hosts: [*id] }
+  - { endpoint_id: &id b, addr: 2 }
+  - { <<: *first, endpoint_id: *id }
+`.replace(/&id (\w)/g, '&id $1.example.com')
+  const { listeners } = loadConfig(agentConfig, { file: file('piko.yaml', yaml) })
+  expect(listeners[2]).toMatchObject({ endpointId: 'b.example.com', hosts: ['a.example.com'] })
+})
