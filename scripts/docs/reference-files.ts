@@ -27,7 +27,7 @@ const PAGES: readonly Page[] = [
       'that knows [server.schema.json](server.schema.json) checks the file while you write. A ' +
       'setting that reloads takes effect from a changed file without a restart; one that reloads ' +
       'with workers does so in a node that has ' +
-      '[several](../manage/sizing.md#a-changed-configuration).',
+      '[several](workers.md#reloading).',
     root: serverConfig,
     hasSchema: true,
   },

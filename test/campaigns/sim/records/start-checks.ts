@@ -15,7 +15,7 @@ interface Start {
 
 /**
  * Checks that a node which becomes ready has each write that was acknowledged before its start. It
- * may lack one only where docs/manage/cluster.md says so:
+ * may lack one only where docs/reference/cluster.md says so:
  *
  *     it waited for the time to join, and logged that
  *     it has the records of a serving node that lacked the write itself
