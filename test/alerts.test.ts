@@ -18,7 +18,7 @@ test.each(rules.map((rule) => [rule.alert, rule] as const))(
     expect(description).toMatch(/\.$/)
     const page = readFileSync(runbook, 'utf8')
     const headings = Array.from(page.matchAll(/^#+ (.*)$/gm), ([, heading]) => heading)
-    expect(headings).toEqual([alert, 'Meaning', 'Check', 'Mend'])
+    expect(headings).toEqual([alert, 'Meaning', 'Check', 'Fix'])
     expect(page).toContain('```sh\n')
   },
 )

@@ -6,7 +6,7 @@ import { ERROR_RESPONSES } from '../src/net/http/error-response.ts'
 
 /** The list of errors in the documents, compared with the program in both directions. */
 
-const page = readFileSync('docs/manage/troubleshooting.md', 'utf8')
+const page = readFileSync('docs/reference/errors.md', 'utf8')
 
 /** The error texts of the tables: the code in the first cell of each row. */
 const listed = Array.from(page.matchAll(/^\| (?:\d{3} )?`(.+?)` \|/gm)).flatMap(([, texts = '']) =>
@@ -26,7 +26,7 @@ function sourceOf(folders: readonly string[]): string {
     .join('\n')
 }
 
-test('troubleshooting has every error response of the program, with its status', () => {
+test('errors.md has every error response of the program, with its status', () => {
   const responses = [...Object.values(ERROR_RESPONSES), ...Object.values(DENIALS)]
   const missing = responses.filter(
     ({ status, error }) => !page.includes(`| ${status} \`${error}\` |`),
@@ -34,7 +34,7 @@ test('troubleshooting has every error response of the program, with its status',
   expect(missing).toEqual([])
 })
 
-test('troubleshooting has the errors that the proxy port and the upstream port add', () => {
+test('errors.md has the errors that the proxy port and the upstream port add', () => {
   const literals = sourceOf(PORT_FOLDERS).matchAll(
     /(?:\berror: |badRequest\(|(?:requestError|refusal)\(\d+, )'([^']+)'/g,
   )
@@ -43,7 +43,7 @@ test('troubleshooting has the errors that the proxy port and the upstream port a
   expect(errors.filter((text) => !listed.includes(text))).toEqual([])
 })
 
-test('troubleshooting has no error that the program does not write', () => {
+test('errors.md has no error that the program does not write', () => {
   const source = sourceOf(['src'])
   const parts = listed.flatMap((text) => text.split('…'))
   expect(listed.length).toBeGreaterThan(20)
