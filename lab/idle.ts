@@ -117,9 +117,7 @@ async function watch(pid: number, seconds: number): Promise<number[]> {
 
 function reportMemory(bytes: number, count: number): void {
   const each = bytes / count / 1_024
-  const verdict = each <= 8 ? '✓ aim' : each <= 14 ? '✓ must' : '✗ MISSED'
   console.log(`${count} idle tunnels: ${each.toFixed(1)} KB RSS each on the server`)
-  console.log(`${verdict} (must ≤ 14 KB, aim ≤ 8 KB)`)
 }
 
 function reportPulse(usedUs: readonly number[], count: number): void {

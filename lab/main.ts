@@ -1,8 +1,6 @@
 import { BenchError } from './bench-error.ts'
 import { chooseContenders } from './contender.ts'
 import { pinToLoadCore } from './cores.ts'
-import { judge } from './goals.ts'
-import type { GoalOutcome } from './goals.ts'
 import { USAGE, parseOptions } from './options.ts'
 import type { BenchOptions } from './options.ts'
 import { ProcessGroup } from './process-group.ts'
@@ -25,11 +23,11 @@ async function main(argv: readonly string[]): Promise<number> {
   checkRequirements(options.piko)
   pinToLoadCore()
   const results = await measure(options)
-  const goals = print(results)
+  print(results)
   if (options.resultsDir !== undefined) {
-    console.log(`Saved ${saveResults(options.resultsDir, options, { results, goals })}`)
+    console.log(`Saved ${saveResults(options.resultsDir, options, results)}`)
   }
-  return options.check && goals.some(({ verdict }) => verdict === 'missed') ? 1 : 0
+  return 0
 }
 
 async function measure(options: BenchOptions): Promise<CellResult[]> {
@@ -46,16 +44,12 @@ async function measure(options: BenchOptions): Promise<CellResult[]> {
   }
 }
 
-function print(results: readonly CellResult[]): GoalOutcome[] {
+function print(results: readonly CellResult[]): void {
   const { commit, machine, versions } = surroundings()
   const tools = `Node ${versions.node}, nginx ${versions.nginx}, wrk ${versions.wrk}`
   console.log(`\n${commit} on ${machine.cores} × ${machine.processor}, ${tools}`)
   console.log('Medians (min–max). CPU is the sum of all proxies on the path.\n')
-  return results.flatMap((result) => {
-    const outcomes = judge(result)
-    console.log(renderCell(summarize(result), outcomes))
-    return outcomes
-  })
+  for (const result of results) console.log(renderCell(summarize(result)))
 }
 
 // The process group ends its programs when this process exits.

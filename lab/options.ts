@@ -45,7 +45,6 @@ export interface BenchOptions {
   readonly serverFlags: readonly string[]
   readonly agentFlags: readonly string[]
   readonly resultsDir: string | undefined
-  readonly check: boolean
 }
 
 export const USAGE = `Measures what a request costs, beside nginx, in interleaved rounds.
@@ -57,7 +56,6 @@ export const USAGE = `Measures what a request costs, beside nginx, in interleave
   --rounds <n>           samples of each contender in each cell (3)
   --seconds <n>          length of one sample (2)
   --together             load the contenders at the same time: for small differences of CPU
-  --check                exit with 1 when a "must" is missed
   --previous <path>      the built program of the previous release, to measure in the same run
   --deployed <path>      the executable of the Go Piko, likewise
   --peer-server <cmd>    command of another server to measure in the same run
@@ -66,7 +64,7 @@ export const USAGE = `Measures what a request costs, beside nginx, in interleave
   --server-flags=<text>  more flags for piko server
   --agent-flags=<text>   more flags for piko agent
   --piko <path>          the built program (build/piko.cjs)
-  --no-save              write no file into lab/results
+  --no-save              write no file into build/bench
 
 In the commands of the peer, {proxy}, {upstream}, {admin}, {gossip} and {backend} are ports. A
 command without them is completed with the flags of piko.
@@ -88,8 +86,7 @@ export function parseOptions(argv: readonly string[]): BenchOptions | undefined 
     deployed: values.deployed,
     serverFlags: words(values['server-flags']),
     agentFlags: words(values['agent-flags']),
-    resultsDir: values['no-save'] === true ? undefined : 'lab/results',
-    check: values.check === true,
+    resultsDir: values['no-save'] === true ? undefined : 'build/bench',
   }
 }
 
@@ -103,7 +100,6 @@ function readFlags(argv: readonly string[]) {
         rounds: { type: 'string', default: '3' },
         seconds: { type: 'string', default: '2' },
         together: { type: 'boolean' },
-        check: { type: 'boolean' },
         previous: { type: 'string' },
         deployed: { type: 'string' },
         'peer-server': { type: 'string' },

@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus, loadavg, release, totalmem } from 'node:os'
 import { join } from 'node:path'
-import type { GoalOutcome } from './goals.ts'
 import type { BenchOptions } from './options.ts'
 import { versionOf } from './requirements.ts'
 import type { CellResult } from './sample.ts'
@@ -33,7 +32,7 @@ export function surroundings() {
 export function saveResults(
   folder: string,
   options: BenchOptions,
-  { results, goals }: { results: readonly CellResult[]; goals: readonly GoalOutcome[] },
+  results: readonly CellResult[],
 ): string {
   const about = surroundings()
   const { rounds, seconds, together, peer, serverFlags, agentFlags } = options
@@ -48,7 +47,7 @@ export function saveResults(
     agentFlags,
     isPeerMeasured: peer !== undefined,
   }
-  writeFileSync(path, `${JSON.stringify({ ...about, settings, cells, goals }, null, 2)}\n`)
+  writeFileSync(path, `${JSON.stringify({ ...about, settings, cells }, null, 2)}\n`)
   return path
 }
 

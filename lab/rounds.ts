@@ -6,7 +6,6 @@ import { ContenderStarter } from './contender.ts'
 import type { Contender, StarterOptions } from './contender.ts'
 import { CORE } from './cores.ts'
 import { freePorts } from './free-ports.ts'
-import { hasGoal } from './goals.ts'
 import { startOrigin } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
 import type { ProcessGroup } from './process-group.ts'
@@ -156,12 +155,12 @@ async function compile(contender: Contender): Promise<void> {
 }
 
 /**
- * Whether a contender runs in a cell. By default, `relayed` and `http2` run only in the cells with
- * a goal for them, to keep the run short.
+ * Whether a contender runs in a cell. By default, `relayed` and `http2` run only in two cells,
+ * to keep the run short.
  */
 function takesPart(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
   if (hasTls(cell) && ['direct', 'http2', 'peer'].includes(name)) return false
   if (name === 'http2' && (cell.kind === 'stream' || cell.rate !== undefined)) return false
   if (name !== 'relayed' && name !== 'http2') return true
-  return options.contenders !== undefined || hasGoal(cell, name)
+  return options.contenders !== undefined || ['100B@32', 'browser'].includes(cell.name)
 }

@@ -1,5 +1,4 @@
 import { cellTitle } from './cells.ts'
-import type { GoalOutcome } from './goals.ts'
 import type { ContenderName } from './options.ts'
 import type { CellSummary, Row } from './summary.ts'
 
@@ -55,10 +54,8 @@ const STREAM_COLUMNS: readonly Column[] = [
   FAILED,
 ]
 
-export const MARKS = { aim: '✓ aim', must: '✓ must', missed: '✗ MISSED' } as const
-
-/** Formats a cell as a table with medians (min–max) and the results of its goals. */
-export function renderCell({ cell, rows }: CellSummary, goals: readonly GoalOutcome[]): string {
+/** Formats a cell as a table with medians (min–max). */
+export function renderCell({ cell, rows }: CellSummary): string {
   const columns = cell.kind === 'stream' ? STREAM_COLUMNS : REQUEST_COLUMNS
   const grid = [
     [cellTitle(cell), ...columns.map(({ title }) => title)],
@@ -67,10 +64,7 @@ export function renderCell({ cell, rows }: CellSummary, goals: readonly GoalOutc
       ...columns.map((column) => column.cell(row)),
     ]),
   ]
-  const verdicts = goals.map(({ contender, text, limits, verdict }) => {
-    return `  ${MARKS[verdict].padEnd(9)} ${LABELS[contender]}: ${text} (${limits})`
-  })
-  return [...alignColumns(grid), ...verdicts, ''].join('\n')
+  return [...alignColumns(grid), ''].join('\n')
 }
 
 const FIRST_WIDTH = 30

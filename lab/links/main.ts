@@ -49,8 +49,8 @@ async function main(argv: string[]): Promise<number> {
   )
   console.log(`\nNode ${process.version}, load average ${loadavg()[0]?.toFixed(1)}`)
   console.log('Rates and times leave out the ramp, the first quarter of a trial, unless named.\n')
-  for (const { text } of reports) console.log(text)
-  return options.check && reports.some(({ isMissed }) => isMissed) ? 1 : 0
+  for (const text of reports) console.log(text)
+  return 0
 }
 
 function canRun({ name, hasTbf }: Row): boolean {

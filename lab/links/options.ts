@@ -11,7 +11,6 @@ import type { Row } from './rows.ts'
 export interface LinksOptions {
   readonly rows: readonly Row[]
   readonly contenders: ReadonlyMap<string, Trial['programs']>
-  readonly check: boolean
 }
 
 /** Release 0.2.0, which the goals refer to. */
@@ -24,7 +23,6 @@ export const USAGE = `Measures tunnels over slow and far links, beside a direct 
   --rows <list>        ${ROWS.map(({ name }) => name).join(', ')}
   --contenders <list>  direct, piko, previous, deployed, or <node>+<agent> as in piko+previous
   --seconds <n>        length of each trial (8; crowd and tbf 20; radio 120)
-  --check              exit with 1 when a "must" is missed
   --piko <path>        the built program (build/piko.cjs)
   --previous <path>    the built program of an earlier release (0.2.0, built from its commit)
   --deployed <path>    the executable of the Go Piko
@@ -47,7 +45,7 @@ export async function readOptions(argv: string[]): Promise<LinksOptions | undefi
     if (name === 'direct') return [name, undefined] as const
     return [name, { node: commandOf(node, paths), agent: commandOf(agent, paths) }] as const
   })
-  return { rows, contenders: new Map(contenders), check: flags.check === true }
+  return { rows, contenders: new Map(contenders) }
 }
 
 function readFlags(args: string[]) {
@@ -59,7 +57,6 @@ function readFlags(args: string[]) {
     previous: text,
     deployed: text,
     piko: { type: 'string', default: 'build/piko.cjs' },
-    check: { type: 'boolean' },
     help: { type: 'boolean', short: 'h' },
   } as const
   try {

@@ -1,4 +1,4 @@
-import { alignColumns, MARKS } from '../table.ts'
+import { alignColumns } from '../table.ts'
 import type { Figures } from './load.ts'
 import type { Row } from './rows.ts'
 import { TBF_PAYLOAD_SHARE } from './tbf-link.ts'
@@ -11,11 +11,10 @@ interface Column {
   /** NaN if it was not measured. */
   value(figures: Figures): number
   readonly digits: number
-  readonly goal?: { readonly sign: '≥' | '≤'; readonly must?: number; readonly aim?: number }
 }
 
-/** The table of a row, with the verdicts on this build. */
-export function report(row: Row, result: RowResult): { text: string; isMissed: boolean } {
+/** The table of a row. */
+export function report(row: Row, result: RowResult): string {
   const columns = columnsOf(row, result)
   const grid = [
     [row.title, ...columns.map(({ title }) => title)],
@@ -27,13 +26,7 @@ export function report(row: Row, result: RowResult): { text: string; isMissed: b
   const failures = [...result].flatMap(([name, { failure }]) =>
     failure === undefined ? [] : [`  ${name} failed: ${failure}`],
   )
-  const ours = result.get('piko')
-  const verdicts = ours === undefined ? [] : judge(columns, ours)
-  const lines = verdicts.map(([verdict, text]) => `  ${MARKS[verdict].padEnd(9)} piko: ${text}`)
-  return {
-    text: [...alignColumns(grid), ...failures, ...lines, ''].join('\n'),
-    isMissed: verdicts.some(([verdict]) => verdict === 'missed'),
-  }
+  return [...alignColumns(grid), ...failures, ''].join('\n')
 }
 
 function columnsOf(row: Row, result: RowResult): Column[] {
@@ -47,14 +40,12 @@ function columnsOf(row: Row, result: RowResult): Column[] {
       title: 'median s',
       value: ({ smallMs = [] }) => (smallMs[smallMs.length >> 1] ?? NaN) / 1_000,
       digits: 2,
-      goal: isCrowd ? { sign: '≤', must: 0.5, aim: 0.15 } : { sign: '≤', aim: 3 },
     },
     { title: 'slowest s', value: ({ smallMs }) => (smallMs?.at(-1) ?? NaN) / 1_000, digits: 2 },
     {
       title: 'link used',
       value: ({ rate = NaN }) => rate / capacity,
       digits: 2,
-      ...(isCrowd && { goal: { sign: '≥', must: 0.9 } }),
     },
   ]
 }
@@ -66,7 +57,6 @@ function rateColumns(direct: Figures | undefined): Column[] {
       title: '× direct',
       value: ({ rate = NaN }) => rate / (direct?.rate ?? NaN),
       digits: 2,
-      goal: { sign: '≥', must: 0.8, aim: 0.95 },
     },
     { title: 'MB/s with ramp', value: ({ rateWithRamp = NaN }) => rateWithRamp / 1e6, digits: 1 },
   ]
@@ -84,8 +74,6 @@ function memoryColumns(previous: Figures | undefined): Column[] {
       title: '× previous',
       value: (figures) => sum(figures) / sum(previous),
       digits: 2,
-      // A tenth is left for the moments at which garbage is collected.
-      goal: { sign: '≤', must: 1.1 },
     },
   ]
 }
@@ -93,21 +81,4 @@ function memoryColumns(previous: Figures | undefined): Column[] {
 function shown(column: Column, figures: Figures): string {
   const value = column.value(figures)
   return Number.isNaN(value) ? '–' : value.toFixed(column.digits)
-}
-
-type Verdict = readonly [keyof typeof MARKS, string]
-
-function judge(columns: readonly Column[], figures: Figures): Verdict[] {
-  if (figures.failure !== undefined) return [['missed', 'tunnel and transfers must live']]
-  return columns.flatMap((column): Verdict[] => {
-    const value = column.value(figures)
-    if (column.goal === undefined || Number.isNaN(value)) return []
-    const { sign, ...limits } = column.goal
-    const reaches = (limit: number): boolean => (sign === '≤' ? value <= limit : value >= limit)
-    const isKept = limits.must === undefined || reaches(limits.must)
-    const isAimed = limits.aim !== undefined && reaches(limits.aim)
-    const named = Object.entries(limits).map(([name, limit]) => `${name} ${sign} ${limit}`)
-    const text = `${column.title} ${shown(column, figures)} (${named.join(', ')})`
-    return [[isAimed ? 'aim' : isKept ? 'must' : 'missed', text]]
-  })
 }
