@@ -20,7 +20,7 @@ function withOutput(text: string): Step {
   return { kind: 'run', command, shown: text.slice(command.length).trim() }
 }
 
-/** A command goes on behind a backslash, inside single quotes, and to the end of a here-document. */
+/** A command continues behind a backslash, in single quotes, and in a here-document. */
 function commandsOf(text: string): string[] {
   const commands: string[] = []
   let command = ''
@@ -36,7 +36,7 @@ function commandsOf(text: string): string[] {
   return command === '' ? commands : [...commands, command]
 }
 
-/** The shown lines must come in this order. `…` stands for any text; widths of columns may differ. */
+/** The shown lines must come in this order. `…` is any text; widths of columns may differ. */
 export function outputPattern(shown: string): RegExp {
   const lines = shown.split('\n').map((line) =>
     line

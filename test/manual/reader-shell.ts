@@ -14,7 +14,8 @@ const NPM = `#!/bin/sh
 [ "$1" = install ] && shift || { echo "only npm install can be pasted"; exit 1; }
 for name; do
   case $name in -*|*.tgz) continue;; esac
-  [ -d "${resolve('node_modules')}/$(echo "$name" | sed 's/\\(.\\)@.*/\\1/')" ] || { echo "no $name"; exit 1; }
+  name=$(echo "$name" | sed 's/\\(.\\)@.*/\\1/')
+  [ -d "${resolve('node_modules')}/$name" ] || { echo "no $name"; exit 1; }
 done
 `
 
