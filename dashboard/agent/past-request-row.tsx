@@ -31,8 +31,8 @@ export function PastRequestRow({ request, isOpen, toggle, repeated }: RowProps):
   return (
     <RequestLine request={request} target={target} notes={notes} isOpen={isOpen} toggle={toggle}>
       <div class="columns">
-        <HeaderFields title="Request header" fields={request.request_headers} />
-        <HeaderFields title="Response header" fields={request.response_headers} />
+        <HeaderFields title="Request headers" fields={request.request_headers} />
+        <HeaderFields title="Response headers" fields={request.response_headers} />
       </div>
       {obstacle === undefined ? (
         <Action label="Send again" run={repeat} />

@@ -63,8 +63,8 @@ function Details({ request }: { readonly request: ShownRequest }): JSX.Element {
             ['Trace', request.trace_id],
           ]}
         />
-        <HeaderFields title="Request header" fields={request.request_headers} />
-        <HeaderFields title="Response header" fields={request.response_headers} />
+        <HeaderFields title="Request headers" fields={request.request_headers} />
+        <HeaderFields title="Response headers" fields={request.response_headers} />
       </div>
       {(sent ?? received) !== undefined && (
         <div class="columns bodies">

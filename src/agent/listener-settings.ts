@@ -76,8 +76,8 @@ const affinitySetting = text({
   allowed: AFFINITY_MODES,
   help:
     'Which requests stay with this agent when several serve the endpoint: those of the same ' +
-    'client, with the same value of a field, or of the same session. A rule in proxy.affinity of ' +
-    'the nodes goes first.',
+    'client, with the same value of a header, or of the same session. A rule in proxy.affinity ' +
+    'of the nodes overrides this.',
   check: (mode) => (parseAffinityMode(mode) === undefined ? 'unsupported affinity' : undefined),
 })
 

@@ -66,7 +66,7 @@ export class Metrics {
     )
     this.gauge(
       'piko_heap_limit_bytes',
-      'Size of the heap at which the process ends for want of memory.',
+      'Size of the heap at which the process runs out of memory and exits.',
       () => getHeapStatistics().heap_size_limit,
     )
     return this

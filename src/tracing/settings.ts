@@ -17,7 +17,7 @@ const fields = {
   ...orFile(
     'headers',
     secret({
-      help: 'Header fields for the collector, such as its token: Authorization=Bearer abc,X-Org=1.',
+      help: 'Headers for the collector, such as its token: Authorization=Bearer abc,X-Org=1.',
       check: (headers) =>
         parseHeaders(headers.reveal()) === undefined ? 'headers are not name=value,…' : undefined,
     }),

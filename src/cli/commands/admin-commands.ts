@@ -137,7 +137,7 @@ const capture = adminCommand({
   arguments: '<endpoint>',
   summary: 'Record all requests of an endpoint for a while',
   description:
-    'All nodes record the requests with their header fields, without credentials, and with the ' +
+    'All nodes record the requests with their headers, without credentials, and with the ' +
     'beginning of bodies where admin.inspector.bodies is set. "piko status capture" shows them, ' +
     'until an hour after the end.',
   examples: ['piko admin capture orders --for 5m'],

@@ -191,7 +191,7 @@ const capture = listCommand({
   summary: 'Show the requests that a capture recorded',
   description:
     'Shows the requests of an endpoint that "piko admin capture" recorded. JSON and YAML also ' +
-    'have the header fields, and bodies where they were recorded.',
+    'have the headers, and bodies where they were recorded.',
   examples: [
     'piko status capture orders --output table',
     'piko status capture orders --output json',

@@ -111,7 +111,7 @@ export interface ListenOptions extends ConnectOptions {
   readonly labels?: Readonly<Record<string, string>> | undefined
   /**
    * Which requests stay with this listener when several serve the endpoint: `client` (those of one
-   * client address), `header:<name>` (those with the same value of a field), `cookie:<name>` (those
+   * client address), `header:<name>` (those with the same header value), `cookie:<name>` (those
    * of one browser, by a cookie that Piko sets) or `mcp` (those of one session of the Model Context
    * Protocol). Rules of the nodes go first. Default: none.
    */

@@ -75,7 +75,7 @@ export class StaticPages {
     if (method !== 'GET' && method !== 'HEAD') {
       return { ...requestError(405, 'this path has GET only'), fields: { Allow: 'GET, HEAD' } }
     }
-    if (this.files.size === 0) return requestError(404, 'this build has no pages: npm run build')
+    if (this.files.size === 0) return requestError(404, 'the pages are not built: npm run build')
     const exact = this.files.get(name === '' ? 'index.html' : name)
     const file = exact ?? this.current.get(name.replace(HASHED_NAME, '$1$2'))
     if (file === undefined) return requestError(404, `no file ${name.slice(0, 100)}`)

@@ -82,7 +82,7 @@ export function serverTlsSection(
     certs: items(hostCertificate, {
       help:
         'Further certificates. A client gets the one for the name that it connects to; an exact ' +
-        'name goes before a wildcard. For all other names it gets cert.',
+        'name overrides a wildcard. For all other names it gets cert.',
     }),
     clientCas: path({
       restricts: true,

@@ -17,11 +17,11 @@ test('unreachedRules: warns of a rule behind one that matches all of its endpoin
   expect(warnings(['mcp-*', 'shop', 'mcp-a-*', 'mcp-b', 'a-mcp-b'])).toEqual([
     {
       at: 'affinity',
-      text: 'the rule of affinity for mcp-a-* never applies: the one for mcp-* goes first',
+      text: 'the rule of affinity for mcp-a-* never applies: the one for mcp-* overrides it',
     },
     {
       at: 'affinity',
-      text: 'the rule of affinity for mcp-b never applies: the one for mcp-* goes first',
+      text: 'the rule of affinity for mcp-b never applies: the one for mcp-* overrides it',
     },
   ])
 })

@@ -15,7 +15,7 @@ const affinityRuleSection = section({
     allowed: AFFINITY_MODES,
     help:
       'client: all requests of a client address reach the same listener. header:<name>: those ' +
-      'with the same value of the field. cookie:<name>: those of the same browser, by a cookie ' +
+      'with the same value of the header. cookie:<name>: those of the same browser, by a cookie ' +
       'that Piko sets. mcp: those of the same session of the Model Context Protocol. none: any ' +
       'listener, whatever the listeners ask for.',
     check: (mode) => (parseAffinityMode(mode) === undefined ? 'mode is unknown' : undefined),
@@ -46,9 +46,9 @@ const routeRuleSection = section(
       {
         header: text({
           required: true,
-          help: 'The name of a field.',
+          help: 'The name of a header.',
           check: (name) =>
-            FIELD_NAME.test(name) ? undefined : 'header is not the name of a field',
+            FIELD_NAME.test(name) ? undefined : 'header is not the name of a header',
         }),
         value: text({ help: 'Its value; empty for any.' }),
       },
@@ -107,6 +107,6 @@ function isCovered(endpoint: string, wider: string): boolean {
 }
 
 function neverApplies(setting: string, endpoint: string, winner: { endpoint: string }): string {
-  const first = `the one for ${winner.endpoint} goes first`
+  const first = `the one for ${winner.endpoint} overrides it`
   return `the rule of ${setting} for ${endpoint} never applies: ${first}`
 }

@@ -204,7 +204,7 @@ test('NodeCalls: all nodes are asked, and each has its own outcome', async () =>
   expect(await gather(caller.calls, nodeIds, named('name'), null)).toEqual({
     results: ['b'],
     missing: [
-      { id: 'old', error: 'node old runs a build that takes no calls' },
+      { id: 'old', error: 'node old runs a release that takes no calls' },
       { id: 'gone', error: expect.stringContaining('node gone') as string },
     ],
   })

@@ -80,7 +80,7 @@ export class NodeCalls implements Caller {
       throw new NodeCallError('unknown-node', `node ${nodeId} is not in reach`)
     }
     if (!node.features.has('node-calls')) {
-      throw new NodeCallError('unsupported', `node ${nodeId} runs a build that takes no calls`)
+      throw new NodeCallError('unsupported', `node ${nodeId} runs a release that takes no calls`)
     }
     const json = Buffer.from(JSON.stringify(body))
     if (json.length > CALL_BYTES_MAX) {

@@ -59,8 +59,8 @@ export const clusterSection = section(
         allowed: SECRET_ALLOWED,
         check: secretMistake,
         help:
-          'Shared by all nodes: encrypts and authenticates everything between them. Without it ' +
-          'only nodes may be able to reach the gossip port.',
+          'Shared by all nodes: encrypts and authenticates everything between them. Without it, ' +
+          'block the gossip port for every host except the nodes.',
       }),
     ),
     previousSecrets: list({

@@ -13,7 +13,7 @@ const ruleSection = section(
       required: true,
       help:
         'The host name in the requests, on every port: app.example.com. *.example.com stands for ' +
-        'the names directly below example.com; exact names go first.',
+        'the names directly below example.com; an exact name overrides it.',
     }),
     endpoint: text({
       required: true,

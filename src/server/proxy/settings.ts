@@ -50,7 +50,7 @@ export const proxySection = section(
     trustedProxies: networks({
       reload: true,
       help:
-        'Addresses or networks (10.0.0.0/8) of load balancers in front of Piko. Their fields ' +
+        'Addresses or networks (10.0.0.0/8) of load balancers in front of Piko. Their headers ' +
         'about the client (X-Forwarded-*, X-Real-IP, Forwarded, …) reach services; see forwarded.',
     }),
     proxyProtocol: flag({
@@ -64,7 +64,7 @@ export const proxySection = section(
     forwarded: choice(['replace', 'append', 'trust'], {
       reload: true,
       help:
-        'Which fields about the client (X-Forwarded-* and the like) reach services from clients ' +
+        'Which headers about the client (X-Forwarded-* and the like) reach services from clients ' +
         'that are not in trusted_proxies. replace: none. append: X-Forwarded-For, with the ' +
         "client's address at its end, as in the Go Piko. trust: all, as from a trusted " +
         'proxy.',
@@ -169,7 +169,7 @@ export const proxySection = section(
         min: 1,
         max: RECEIVED_FIELDS_MAX,
         reload: 'workers',
-        help: 'Header fields of a request; one with more gets a 431, or in HTTP/2 a reset.',
+        help: 'Headers of a request; one with more gets a 431, or in HTTP/2 a reset.',
       }),
       minBodyRate: bytes({
         default: 0,

@@ -28,7 +28,7 @@ export class AgentAnnouncements {
     this.logger = logger
     this.ignored = metrics.counter(
       'piko_upstreams_announcements_ignored_total',
-      'Fields x-piko-agent that were malformed or too long.',
+      'x-piko-agent headers that were malformed or too long.',
     )
   }
 

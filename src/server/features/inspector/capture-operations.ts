@@ -94,7 +94,7 @@ const startCapture = operation({
   summary: 'Records all requests of an endpoint for a while.',
   description:
     'Within 2 s all nodes record each request of the endpoint when it ends, and each connection ' +
-    'when it begins: with its header fields, except the values of those that carry credentials, ' +
+    'when it begins: with its headers, except the values of those that carry credentials, ' +
     'and with the first 4 KiB of bodies where `admin.inspector.bodies` is set. It takes the ' +
     'place of an earlier capture of the endpoint that is over.',
   ...ENDPOINT_PARAMETERS,

@@ -14,7 +14,7 @@ import {
 } from '../../admin/api/schema.ts'
 
 const headers = table(
-  'Some of the header fields; values that carry credentials are never shown.',
+  'Some of the headers; values that carry credentials are never shown.',
   list('', text('')),
 )
 

@@ -39,7 +39,7 @@ const nodeReport = object('NodeReport', 'What a node reports of itself.', {
   ),
   memory_bytes: integer('Memory of the process (RSS).'),
   heap_bytes: integer('Used memory of the heap.'),
-  heap_limit_bytes: integer('Size of the heap at which the process ends.'),
+  heap_limit_bytes: integer('Size of the heap at which the process exits.'),
   sees: table('The nodes that it knows, itself included, with their status.', status),
 })
 

@@ -70,7 +70,7 @@ const setListenerShare = operation({
   scope: 'write',
   summary: 'Sets the weight or the priority of a listener.',
   description:
-    'It goes before what the agent asks for, until the agent is restarted, at most for a year. ' +
+    'It overrides what the agent asks for, until the agent is restarted, at most for a year. ' +
     'With the weight 0 the listener gets no new requests; its sessions stay with it.',
   params,
   body: object('ShareRequest', 'At least one of both.', {
