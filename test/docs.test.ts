@@ -142,7 +142,7 @@ test('configuration files in the documents are valid', () => {
     const [, root] = CONFIGURED.find(([start]) => text.startsWith(`# ${start}\n`)) ?? []
     expect(root, `the first line of a file names its command:\n${text}`).toBeDefined()
     const file = join(folder, 'piko.yaml')
-    writeFileSync(file, text.replaceAll('/etc/piko/public.pem', publicKey))
+    writeFileSync(file, text.replaceAll(/[\w/-]*public\.pem/g, publicKey))
     expect(() => loadConfig(root as Section, { file, expandEnv: true, env })).not.toThrow()
   }
   expect(files.length).toBeGreaterThan(1)

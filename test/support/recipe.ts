@@ -18,8 +18,8 @@ export class Recipe {
   private readonly text: string
   /** What stands in the page, and what the test has in its place. */
   private readonly local: [page: string, test: string][] = [
-    ['/etc/piko', this.folder],
-    ['/var/lib/piko', join(this.folder, 'state')],
+    [': public.pem', `: ${join(this.folder, 'public.pem')}`],
+    ['state_dir: state', `state_dir: ${join(this.folder, 'state')}`],
   ]
 
   constructor(page: string) {
@@ -35,7 +35,7 @@ export class Recipe {
   async startNode(): Promise<RunningServer> {
     const [, yaml = ''] = /```yaml\n([^]*?)```/.exec(this.text) ?? []
     const node = await startServer([], this.here(yaml))
-    this.replace('https://piko.example.com:8001', urlOf(node, 'upstream'))
+    this.replace('http://localhost:8001', urlOf(node, 'upstream'))
     return node
   }
 
@@ -45,9 +45,9 @@ export class Recipe {
   }
 
   /** Runs a command to its end; its output goes to the file that the page names. */
-  async run(start: string, flags: readonly string[] = []): Promise<string> {
+  async run(start: string): Promise<void> {
     let [stdout, stderr] = ['', '']
-    const code = await run([...this.argumentsOf(start), ...flags], {
+    const code = await run(this.argumentsOf(start), {
       env: {},
       print: (text) => void (stdout += text),
       warn: (text) => void (stderr += text),
@@ -55,19 +55,14 @@ export class Recipe {
     assert.equal(code, 0, `${start}: ${stderr}`)
     const [, file] = / > (\S+)/.exec(this.lineOf(start)) ?? []
     if (file !== undefined) this.write(file, stdout)
-    return stdout
   }
 
   write(file: string, text: string): void {
     writeFileSync(join(this.folder, file), text)
   }
 
-  read(file: string): string {
-    return readFileSync(join(this.folder, file), 'utf8').trim()
-  }
-
   private argumentsOf(start: string): string[] {
-    const [, ...words] = this.here(this.lineOf(start).replace(/ > .*/, '')).split(/ +/)
+    const [, ...words] = this.here(this.lineOf(start).replace(/ [>&].*/, '')).split(/ +/)
     return words.map((word) =>
       /^[\w-]+\.(?:pem|token)$/.test(word) ? join(this.folder, word) : word,
     )

@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -140,14 +140,12 @@ test('piko status says what its token lacks', async () => {
   expect(await status(node, ['--token', tokens.read])).toBe('')
 })
 
-test('the recipe of security.md makes a token that reads, and does nothing else', async () => {
+test('token create --admin read makes a token that reads, and does nothing else', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-admin-token-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const keyFile = join(folder, 'admin.key')
   writeFileSync(keyFile, shared.verifier)
-  const page = readFileSync('docs/manage/security.md', 'utf8')
-  const [command = ''] = /(?<=^piko )token create .*--admin read.*(?= >)/m.exec(page) ?? []
-  const argv = command.replace('admin.key', keyFile).split(' ')
+  const argv = ['token', 'create', '--key-file', keyFile, '--admin', 'read']
   let minted = ''
   await run(argv, { env: {}, print: (text) => void (minted += text), warn: () => {} })
   const node = await startServer([HMAC('admin'), HMAC('proxy')])

@@ -325,7 +325,7 @@ test('With `cluster.secret` a host without it cannot join and learns nothing', a
   }
 })
 
-test('Logs show no token, cookie, query, or value of a field named like a credential', async () => {
+test('Logs show no token, cookie, query or value of a header named like a credential', async () => {
   const { piko, service } = await pikoWithRawService({ serverFlags: AUTH('proxy') })
   const own = token([])
   const client = await piko.dial()
