@@ -119,7 +119,8 @@ export const agentTlsCommand = defineCommand({
     'Registers the endpoint and forwards TLS connections to the service at <addr>: ' +
     `${TCP_SERVICE_ADDRESS_FORMS}. The service has the certificate, so Piko cannot read the ` +
     'traffic. Clients connect to the proxy port by the host name of the endpoint; the nodes need ' +
-    '--proxy.tls.passthrough.',
+    '--proxy.tls.passthrough. Use a certificate with only the names of this service: with a ' +
+    'wildcard, browsers reuse its HTTP/2 connections and send it requests for other endpoints.',
   examples: [
     'piko agent tls my-shop 8443',
     'piko agent tls my-shop 10.0.0.7:443 --hosts shop.customer.com',
