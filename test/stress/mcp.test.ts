@@ -1,3 +1,4 @@
+import * as sdk2 from '@modelcontextprotocol/client'
 import { Client } from '@modelcontextprotocol/sdk/client/index.js'
 import {
   StreamableHTTPClientTransport,
@@ -15,19 +16,24 @@ import { repeatDuring, replaceNode, stopsInOrder } from '../support/rolling.ts'
 import { RunningProgram } from '../support/running-program.ts'
 import { repetitions } from '../support/repetitions.ts'
 
-/** The recipe of docs/manage/mcp.md: two replicas of an MCP server with sessions. */
+/** Two replicas of an MCP server: with sessions on SDK 1.x, and without them on SDK 2.x. */
 
-const PAGE = 'docs/manage/mcp.md'
 const ENDPOINT = 'counter'
 const FLAGS = stopsInOrder('3s')
 /** Calls of each session; more to measure. */
 const CALLS = repetitions(10)
 
-/** Starts a server of the page, and an agent with tunnels to so many nodes. */
-async function startReplica(upstream: HostPort, tunnels: number): Promise<RunningAgent> {
-  const program = new RunningProgram([pageProgram(PAGE, 'server.mjs'), '0'])
+const WITH_SESSIONS = { path: 'examples/mcp/sessions.js', flags: ['--affinity', 'mcp'] }
+
+/** Starts a server, and an agent with tunnels to so many nodes. */
+async function startReplica(
+  upstream: HostPort,
+  tunnels: number,
+  server = WITH_SESSIONS,
+): Promise<RunningAgent> {
+  const program = new RunningProgram([server.path, '0'])
   const [, port] = await program.line(/listening on (\d+)/)
-  const flags = ['--affinity', 'mcp', '--connect.tunnels', String(tunnels)]
+  const flags = [...server.flags, '--connect.tunnels', String(tunnels)]
   const agent = await startAgent(upstream, { port: Number(port) }, { endpointId: ENDPOINT, flags })
   await agent.log.logged('connected', tunnels)
   return agent
@@ -86,7 +92,7 @@ async function callOften(session: Session): Promise<void> {
   for (let i = 0; i < CALLS; i++) await call(session)
 }
 
-test('two replicas of an MCP server work through every node', async () => {
+test('two replicas with sessions work through every node', async () => {
   const nodes = await startCluster(3)
   const upstream = await startBalancer(() => nodes.map(({ addresses }) => addresses.upstream))
   await Promise.all([startReplica(upstream, 1), startReplica(upstream, 1)])
@@ -94,12 +100,51 @@ test('two replicas of an MCP server work through every node', async () => {
   await Promise.all(nodes.map(async (node) => new ApiClient(node).get('getEndpoint', online)))
   const sessions = await beginOnBoth(nodes.map(({ addresses }) => addresses.proxy))
   await Promise.all(sessions.map(callOften))
-
-  const { proxy } = (nodes[2] as ClusterMember).addresses
-  const program = new RunningProgram([pageProgram(PAGE, 'client.mjs'), mcpUrl(proxy).href])
-  const { stdout, stderr } = await program.ended
-  expect([stdout, stderr]).toEqual(['call 1\ncall 2\ncall 3\n', ''])
+  // Every node gives a replica the same tag.
+  expect(new Set(sessions.map(({ tag }) => tag)).size).toBe(2)
 })
+
+test.each([
+  ['2026-07-28', 'auto'],
+  ['2025-11-25', 'legacy'],
+] as const)(
+  'replicas on SDK 2.x share the calls of a %s client without affinity',
+  async (revision, mode) => {
+    const nodes = await startCluster(2)
+    const [owner] = nodes as [ClusterMember]
+    const server = {
+      path: pageProgram('docs/manage/mcp.md', 'server.mjs'),
+      flags: ['--host-header', 'rewrite'],
+    }
+    await Promise.all([1, 2].map(async () => startReplica(owner.addresses.upstream, 1, server)))
+    const online = { params: { id: ENDPOINT }, query: { wait: 'online' } }
+    for (const node of nodes) {
+      await new ApiClient(node).get('getEndpoint', online)
+      const client = new sdk2.Client(
+        { name: 'test', version: '1.0.0' },
+        { versionNegotiation: { mode } },
+      )
+      const requestInit = { headers: { 'x-piko-endpoint': ENDPOINT } }
+      const transport = new sdk2.StreamableHTTPClientTransport(mcpUrl(node.addresses.proxy), {
+        requestInit,
+      })
+      await client.connect(transport)
+      onTestFinished(async () => client.close())
+      // The tool names the port of its replica. A failed call ends the test.
+      const answers = new Set<string>()
+      for (let i = 0; i < CALLS || answers.size < 2; i++) {
+        const { content } = await client.callTool({ name: 'where' })
+        expect(content).toEqual([
+          { type: 'text', text: expect.stringMatching(/^port \d+$/) as string },
+        ])
+        answers.add(JSON.stringify(content))
+      }
+      expect(answers.size).toBe(2)
+      expect(client.getNegotiatedProtocolVersion()).toBe(revision)
+      expect(transport.sessionId).toBeUndefined()
+    }
+  },
+)
 
 test('MCP sessions go on while nodes are replaced, and end with their replica only', async () => {
   const nodes = await startCluster(3, { flags: FLAGS })

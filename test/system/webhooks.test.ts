@@ -228,6 +228,7 @@ async function waitingEvents({ port }: HostPort): Promise<number> {
 }
 
 test('the documentation has every type of event with its meaning', () => {
-  const rows = Array.from(PAGE.matchAll(/^\| `([a-z]+\.[a-z]+)` \| (.*) \|$/gm))
+  const reference = readFileSync('docs/reference/events.md', 'utf8')
+  const rows = Array.from(reference.matchAll(/^\| `([a-z]+\.[a-z]+)` \| (.*) \|$/gm))
   expect(Object.fromEntries(rows.map(([, type, meaning]) => [type, meaning]))).toEqual(EVENT_TYPES)
 })

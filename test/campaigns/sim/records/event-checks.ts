@@ -10,7 +10,7 @@ const UNSAVED_MS = 1_100
 const MOODS = [[204], [204, 204, 0, 400, 503], [503]] as const
 
 /**
- * Makes events, is the receiver of the webhook, and checks what docs/manage/webhooks.md promises:
+ * Makes events, is the webhook's receiver, and checks what docs/reference/events.md promises:
  *
  *     after healing, every node has each event that a living node had
  *     the receiver gets each event that a living node or a disk held, or that a disk had to hold
