@@ -43,7 +43,7 @@ test.each([
   ['127.example.com', ['proxy', 'upstream', 'admin', 'gossip']],
 ])('exposureWarnings: of ports bound to %s about %j', (host, open) => {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
-  const warnings = warningsOf(...ports.map((port) => `--${port}.bind-addr=${host}:1`))
+  const warnings = warningsOf(...ports.map((port) => `--${port}.bind-addr=${host}:0`))
   expect(Object.keys(warnings)).toEqual(open)
 })
 
@@ -98,7 +98,7 @@ test('exposureWarnings: none about tenants where there are none', () => {
 })
 
 const LOOPBACK = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
-  (port) => `--${port}.bind-addr=127.0.0.1:1`,
+  (port) => `--${port}.bind-addr=127.0.0.1:0`,
 )
 
 test('exposureWarnings: a list of origins with *, on loopback too', () => {

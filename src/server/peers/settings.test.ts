@@ -35,7 +35,7 @@ test('cluster.previous_secrets: at least 32 bytes each', () => {
   expect(load('--cluster.previous-secrets', `${enough},${enough}`)).not.toThrow()
 })
 
-test('cluster.secret: an empty one is no secret, and not too short', () => {
+test('cluster.secret: none is allowed, but an empty flag is a mistake', () => {
   expect(load()).not.toThrow()
-  expect(load('--cluster.secret=')).not.toThrow()
+  expect(load('--cluster.secret=')).toThrow('is empty')
 })
