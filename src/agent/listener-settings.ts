@@ -152,6 +152,8 @@ const HEADER_FOR_TCP =
 
 function addrMistake(addr: string): string | undefined {
   if (parseServiceAddress(addr) !== undefined) return undefined
+  if (addr.startsWith('unix:'))
+    return 'invalid addr: a socket needs an absolute path of up to 107 bytes'
   const lacksPort = /\D/.test(addr) && parseServiceAddress(`${addr}:1`) !== undefined
   return lacksPort ? `invalid addr: the port is missing, as in ${addr}:3000` : 'invalid addr'
 }

@@ -209,6 +209,7 @@ test.each([
   [listener('hosts:\n      - *.example.com'), 'in quotes: "*.example.com"'],
   [listener('hosts: [*]'), 'write it in quotes: "*"'],
   [listener().replace('3000', 'localhost'), 'the port is missing, as in localhost:3000'],
+  [listener().replace('3000', 'unix:app.sock'), 'a socket needs an absolute path'],
   [listener().replace('3000', '10.0.0.7'), 'as in 10.0.0.7:3000'],
   ['proxy:\n\u00a0\u00a0timeout: 1s\n', ':2:1: this is a no-break space (U+00A0); replace it'],
   ['proxy:\n  timeout:\u00a01s\n', ':2:11: this is a no-break space'],
