@@ -4,8 +4,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { referenceFiles } from '../docs/reference-files.ts'
-import { sdkDocuments } from '../docs/sdk-documents.ts'
+import { referenceFiles } from '../scripts/docs/reference-files.ts'
+import { sdkDocuments } from '../scripts/docs/sdk-documents.ts'
 import { agentConfig, agentHttpConfig, agentTcpConfig } from '../src/agent/settings.ts'
 import { forwardConfig, forwardTcpConfig } from '../src/forward/settings.ts'
 import { parseFlags } from '../src/config/read/flags.ts'
@@ -142,7 +142,7 @@ test('configuration files in the documents are valid', () => {
     const [, root] = CONFIGURED.find(([start]) => text.startsWith(`# ${start}\n`)) ?? []
     expect(root, `the first line of a file names its command:\n${text}`).toBeDefined()
     const file = join(folder, 'piko.yaml')
-    writeFileSync(file, text.replaceAll('/etc/piko/public.pem', publicKey))
+    writeFileSync(file, text.replaceAll(/[\w/-]*public\.pem/g, publicKey))
     expect(() => loadConfig(root as Section, { file, expandEnv: true, env })).not.toThrow()
   }
   expect(files.length).toBeGreaterThan(1)

@@ -76,8 +76,8 @@ const affinitySetting = text({
   allowed: AFFINITY_MODES,
   help:
     'Which requests stay with this agent when several serve the endpoint: those of the same ' +
-    'client, with the same value of a field, or of the same session. A rule in proxy.affinity of ' +
-    'the nodes goes first.',
+    'client, with the same value of a header, or of the same session. A rule in proxy.affinity ' +
+    'of the nodes overrides this.',
   check: (mode) => (parseAffinityMode(mode) === undefined ? 'unsupported affinity' : undefined),
 })
 
@@ -152,6 +152,8 @@ const HEADER_FOR_TCP =
 
 function addrMistake(addr: string): string | undefined {
   if (parseServiceAddress(addr) !== undefined) return undefined
+  if (addr.startsWith('unix:'))
+    return 'invalid addr: a socket needs an absolute path of up to 107 bytes'
   const lacksPort = /\D/.test(addr) && parseServiceAddress(`${addr}:1`) !== undefined
   return lacksPort ? `invalid addr: the port is missing, as in ${addr}:3000` : 'invalid addr'
 }

@@ -1,11 +1,11 @@
-import { agentConfig, agentHttpConfig, agentTcpConfig } from '../src/agent/settings.ts'
-import { jsonSchema } from '../src/config/describe/json-schema.ts'
-import { referencePage } from '../src/config/describe/reference-page.ts'
-import type { Section } from '../src/config/schema/section.ts'
-import { forwardConfig, forwardTcpConfig } from '../src/forward/settings.ts'
-import { serverConfig } from '../src/server/settings.ts'
-import { openApiDocument } from '../src/server/admin/api/open-api.ts'
-import { OPERATIONS } from '../src/server/node/features.ts'
+import { agentConfig, agentHttpConfig, agentTcpConfig } from '../../src/agent/settings.ts'
+import { jsonSchema } from '../../src/config/describe/json-schema.ts'
+import { referencePage } from '../../src/config/describe/reference-page.ts'
+import type { Section } from '../../src/config/schema/section.ts'
+import { forwardConfig, forwardTcpConfig } from '../../src/forward/settings.ts'
+import { serverConfig } from '../../src/server/settings.ts'
+import { openApiDocument } from '../../src/server/admin/api/open-api.ts'
+import { OPERATIONS } from '../../src/server/node/features.ts'
 import { apiReference } from './api-reference.ts'
 import { sdkReference } from './sdk-reference.ts'
 
@@ -27,7 +27,7 @@ const PAGES: readonly Page[] = [
       'that knows [server.schema.json](server.schema.json) checks the file while you write. A ' +
       'setting that reloads takes effect from a changed file without a restart; one that reloads ' +
       'with workers does so in a node that has ' +
-      '[several](../manage/sizing.md#a-changed-configuration).',
+      '[several](workers.md#reloading).',
     root: serverConfig,
     hasSchema: true,
   },
