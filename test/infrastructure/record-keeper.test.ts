@@ -1,6 +1,7 @@
 import { cpSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { SecretText } from '../../src/config/schema/secret-text.ts'
+import type { Caller } from '../../src/server/calls/call.ts'
 import { Database } from '../../src/server/database/database.ts'
 import { SYSTEM_TIMERS } from '../../src/net/loop/timers.ts'
 import { defineRecordKind } from '../../src/server/records/record-kind.ts'
@@ -26,6 +27,14 @@ const kinds = [TENANT, BLOCK, COUNTER]
 const timersAt = (skewMs = 0) => ({
   dateMs: () => Date.now() + skewMs,
   wait: async (delayMs: number) => SYSTEM_TIMERS.wait(delayMs / 10),
+})
+
+/** Calls take a turn, so that those of several nodes cross. */
+const delayed = (calls: Caller): Caller => ({
+  call: async (...call) => {
+    await new Promise(setImmediate)
+    return calls.call(...call)
+  },
 })
 
 const databaseAt = (url: string) => new Database(new SecretText(url))
@@ -65,7 +74,12 @@ describe.each([
     const optionsOf = await storage()
     const cluster = new FakeCluster()
     const start = async (id: string, skewMs: number, into = cluster) =>
-      into.start(id, { ...optionsOf(id), kinds, timers: timersAt(skewMs) })
+      into.start(id, {
+        ...optionsOf(id),
+        kinds,
+        timers: timersAt(skewMs),
+        calls: delayed(into.calls.from(id)),
+      })
     const nodes = await Promise.all([start('a', 0), start('b', -600_000), start('c', 600_000)])
     return { cluster, nodes, restart: async (id: string) => start(id, 0, new FakeCluster()) }
   }

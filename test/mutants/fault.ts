@@ -8,7 +8,7 @@ export interface Fault {
   readonly replace: string
   /** The effect of the fault in production. */
   readonly why: string
-  /** Test files of the projects `unit`, `sim` and `system`; one of their tests has to fail. */
+  /** Test files (workspace.ts names their projects); one of their tests has to fail. */
   readonly tests: readonly string[]
 }
 

@@ -23,7 +23,10 @@ interface TestReport {
 }
 
 /** The vitest projects with tests of faults. */
-const PROJECTS = ['unit', 'sim', 'system', 'stress'].flatMap((name) => ['--project', name])
+const PROJECTS = ['unit', 'sim', 'system', 'stress', 'infrastructure'].flatMap((name) => [
+  '--project',
+  name,
+])
 
 /** A copy of the working tree in a temporary folder, so that faults never change the original. */
 export class Workspace {
