@@ -17,10 +17,11 @@ import { comparedBy, selectorsOf } from '../support/promql.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../support/token-keys.ts'
+import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
 
 /** Every query of dashboards and alerts, sent to a Prometheus that scrapes a cluster under load. */
 
-skipTestsIf(whyNoPrometheus())
+skipTestsIf(whyNoPrometheus() ?? whyNoPostgres())
 
 const TENANT = 'acme'
 const key = makeSigningKey('HS256')
@@ -70,7 +71,7 @@ function temporaryFile(name: string, content: string): string {
   return file
 }
 
-/** Three nodes that report events to `webhook`; the upstream port of the last has a certificate. */
+/** Three nodes that report events to `webhook`; the last has a certificate and a database. */
 async function startNodes(webhook: string): Promise<[NodeProcess, NodeProcess, NodeProcess]> {
   const tenant = {
     id: TENANT,
@@ -85,9 +86,10 @@ async function startNodes(webhook: string): Promise<[NodeProcess, NodeProcess, N
   const join1 = `--cluster.join=${formatHostPort(first.gossip)}`
   const { cert, key: certKey } = new TestAuthority().issue()
   const secured = [`--upstream.tls.cert=${cert}`, `--upstream.tls.key=${certKey}`]
+  const { url } = await startPostgres()
   const others = await Promise.all([
     startNodeProcess('n2', [...flags, join1]),
-    startNodeProcess('n3', [...flags, join1, ...secured]),
+    startNodeProcess('n3', [...flags, join1, ...secured, `--state-url=${url}`]),
   ])
   return [first, ...others]
 }
