@@ -1,11 +1,12 @@
 /** The layers of ARCHITECTURE.md as rules: arrows point down, and nothing runs in circles. */
 
-const CORES = 'yamux|gossip|cluster|http|http1|announcement|first-bytes'
+const CORES = 'yamux|gossip|cluster|http|http1|http2|announcement|first-bytes'
 const SHELL = 'net|mux|websocket|config|log|metrics|auth|tracing|workers'
 
 /** Folders within one another's sight, from the lowest up: none imports one that follows it. */
 const STACKS = [
   ['http1/head', 'http1/body'],
+  ['http2/hpack', 'http2/frame', 'http2/stream'],
   [
     'net/loop',
     'net/socket',
@@ -82,9 +83,9 @@ module.exports = {
     ...CORES.split('|').map((core) =>
       forbid(
         `core-${core}`,
-        'A core imports std and itself, and http1 what all versions of HTTP share.',
+        'A core imports std and itself, and http1 and http2 what all versions of HTTP share.',
         { path: inside(core) },
-        { path: `^src/(?!std/|${core}/${core === 'http1' ? '|http/' : ''})` },
+        { path: `^src/(?!std/|${core}/${/^http\d/.test(core) ? '|http/' : ''})` },
       ),
     ),
     ...STACKS.flatMap((stack) =>

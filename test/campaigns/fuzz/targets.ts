@@ -4,8 +4,10 @@ import { configFile, configFlags } from './targets/config.ts'
 import { edgeHttp1 } from './targets/edge-http1.ts'
 import { edgeHttp2 } from './targets/edge-http2.ts'
 import { gossipCodec, gossipNode } from './targets/gossip.ts'
+import { hpack } from './targets/hpack.ts'
 import { http1Body, http1Response } from './targets/http1-body.ts'
 import { http1Head } from './targets/http1-head.ts'
+import { http2 } from './targets/http2.ts'
 import { jwks } from './targets/jwks.ts'
 import { jwt } from './targets/jwt.ts'
 import { websocket } from './targets/websocket.ts'
@@ -16,8 +18,10 @@ export const TARGETS: readonly FuzzTarget[] = [
   http1Head,
   http1Body,
   http1Response,
+  hpack,
   edgeHttp1,
   edgeHttp2,
+  http2,
   clientHello,
   websocket,
   yamux,

@@ -1,0 +1,36 @@
+export type CauseKind =
+  /** The peer sent RST_STREAM. */
+  | 'peer-reset'
+  /** The peer sent GOAWAY, and did not take the stream or did not finish it. */
+  | 'peer-go-away'
+  /** The peer broke a rule of frames, states or windows. */
+  | 'protocol'
+  /** The peer's message broke a rule of RFC 9113 §8. */
+  | 'malformed'
+  | 'head-too-large'
+  /** The peer sent far more cheap frames than programs do. Only this kind suggests an attack. */
+  | 'flood'
+  /** The stream exceeded `heldBytesMax` or the budget. */
+  | 'held-too-much'
+  /** `writeStallTimeoutMs` has passed. */
+  | 'stalled'
+  /** The owner ended it. */
+  | 'local'
+  /** The transport ended. */
+  | 'lost'
+
+/**
+ * The reason for the abnormal end of a stream or a connection. It is no `Error`, because a peer
+ * could make this side pay for stack traces.
+ */
+export interface Cause {
+  readonly kind: CauseKind
+  /** The code of the RST_STREAM or GOAWAY, as sent or received; CANCEL if there was none. */
+  readonly code: number
+  /** A few words for logs. They quote no text of the peer. */
+  readonly detail: string
+  /** Set if the connection ended, and the stream with it. */
+  readonly isOfConnection?: true
+  /** Set if the server certainly did not process the request, so that it may be repeated (§8.7). */
+  readonly isUnprocessed?: true
+}

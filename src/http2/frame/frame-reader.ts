@@ -1,0 +1,137 @@
+import {
+  ErrorCode,
+  Flag,
+  type Frame,
+  FrameType,
+  HEADER_BYTES,
+  NO_BYTES,
+  PAYLOAD_BYTES_MAX,
+  PREFACE,
+  readUint31,
+  readUint32,
+  Violation,
+} from './frame.ts'
+
+interface Shape {
+  readonly name: string
+  /** Where the frame may be sent: on a stream, or with stream id 0. */
+  readonly scope: 'stream' | 'connection' | 'both'
+  readonly fits: (length: number) => boolean
+}
+
+const PRIORITY_BYTES = 5
+const anyLength = (): boolean => true
+
+/** The shape of each frame type, by its number (RFC 9113 §6). */
+const SHAPES: readonly Shape[] = [
+  { name: 'DATA', scope: 'stream', fits: anyLength },
+  { name: 'HEADERS', scope: 'stream', fits: anyLength },
+  { name: 'PRIORITY', scope: 'stream', fits: (length) => length === PRIORITY_BYTES },
+  { name: 'RST_STREAM', scope: 'stream', fits: (length) => length === 4 },
+  { name: 'SETTINGS', scope: 'connection', fits: (length) => length % 6 === 0 },
+  { name: 'PUSH_PROMISE', scope: 'stream', fits: anyLength },
+  { name: 'PING', scope: 'connection', fits: (length) => length === 8 },
+  { name: 'GOAWAY', scope: 'connection', fits: (length) => length >= 8 },
+  { name: 'WINDOW_UPDATE', scope: 'both', fits: (length) => length === 4 },
+  { name: 'CONTINUATION', scope: 'stream', fits: anyLength },
+]
+
+/**
+ * A push parser: bytes in, split anywhere; whole frames of the right shape out.
+ *
+ *     preface ──▶ header ──▶ payload ──▶ Frame
+ *                    ▲──────────╯
+ *
+ * A payload is a view of the pushed bytes. Only one that is split between pushes is copied.
+ */
+export class FrameReader {
+  private chunk: Uint8Array = NO_BYTES
+  private at = 0
+  private prefaceAt: number
+  private readonly header = new Uint8Array(HEADER_BYTES)
+  private headerAt = 0
+  /** A payload that is split, and the number of its bytes that have arrived. */
+  private split: Uint8Array | undefined
+  private splitAt = 0
+
+  constructor(expectsPreface: boolean) {
+    this.prefaceAt = expectsPreface ? 0 : PREFACE.length
+  }
+
+  /** Call `next` until it returns undefined before the next push. */
+  push(chunk: Uint8Array): void {
+    this.chunk = chunk
+    this.at = 0
+  }
+
+  /** The next frame; undefined if it needs more bytes. A violation is the last result. */
+  next(): Frame | Violation | undefined {
+    const { chunk, header } = this
+    while (this.prefaceAt < PREFACE.length && this.at < chunk.length) {
+      if (chunk[this.at++] !== PREFACE[this.prefaceAt++]) {
+        return new Violation(ErrorCode.protocol, 'invalid preface')
+      }
+    }
+    while (this.headerAt < HEADER_BYTES && this.at < chunk.length) {
+      header[this.headerAt++] = chunk[this.at++] as number
+    }
+    if (this.headerAt < HEADER_BYTES) return this.starve()
+    const length = readUint32(header, 0) >>> 8
+    if (length > PAYLOAD_BYTES_MAX) {
+      return new Violation(ErrorCode.frameSize, `a frame of ${length} bytes`)
+    }
+    const payload = this.takePayload(length)
+    if (payload === undefined) return this.starve()
+    this.headerAt = 0
+    return frameOf(header, payload)
+  }
+
+  private takePayload(length: number): Uint8Array | undefined {
+    if (length === 0) return NO_BYTES
+    const piece = this.chunk.subarray(this.at, this.at + length - this.splitAt)
+    this.at += piece.length
+    if (piece.length === length) return piece
+    if (piece.length === 0) return undefined
+    const split = (this.split ??= new Uint8Array(length))
+    split.set(piece, this.splitAt)
+    this.splitAt += piece.length
+    if (this.splitAt < length) return undefined
+    this.split = undefined
+    this.splitAt = 0
+    return split
+  }
+
+  /** An idle connection must not keep its last read alive. */
+  private starve(): undefined {
+    this.push(NO_BYTES)
+    return undefined
+  }
+}
+
+function frameOf(header: Uint8Array, whole: Uint8Array): Frame | Violation {
+  const type = header[3] as number
+  const flags = header[4] as number
+  const streamId = readUint31(header, 5)
+  const { length } = whole
+  const shape = SHAPES[type]
+  if (shape?.scope === (streamId === 0 ? 'stream' : 'connection')) {
+    return new Violation(ErrorCode.protocol, `${shape.name} on stream ${streamId}`)
+  }
+  if (shape?.fits(length) === false) {
+    return new Violation(ErrorCode.frameSize, `${shape.name} of ${length} bytes`)
+  }
+  const mayPad = type === FrameType.data || type === FrameType.headers
+  const padAt = mayPad && (flags & Flag.padded) !== 0 ? 1 : 0
+  const hasPriority =
+    type === FrameType.priority || (type === FrameType.headers && (flags & Flag.priority) !== 0)
+  const start = padAt + (hasPriority ? PRIORITY_BYTES : 0)
+  if (start === 0) return { type, flags, streamId, length, payload: whole }
+  if (start > length) return new Violation(ErrorCode.frameSize, 'a frame too short for its flags')
+  const end = length - (padAt === 0 ? 0 : (whole[0] as number))
+  if (end < start) return new Violation(ErrorCode.protocol, 'more padding than payload')
+  // Priorities are ignored (§5.3.2), but this one is invalid (RFC 7540 §5.3.1).
+  if (hasPriority && readUint31(whole, padAt) === streamId) {
+    return new Violation(ErrorCode.protocol, `stream ${streamId} depends on itself`)
+  }
+  return { type, flags, streamId, length, payload: whole.subarray(start, end) }
+}

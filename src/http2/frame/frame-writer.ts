@@ -1,0 +1,103 @@
+import { Flag, FrameType, HEADER_BYTES, NO_BYTES, PAYLOAD_BYTES_MAX, writeUint32 } from './frame.ts'
+
+/** The transport of a connection. */
+export interface Output {
+  /**
+   * Takes the next bytes for the peer. They never change, so they may be kept until the end of the
+   * turn and written together. The only call allowed from here is `setCongested(true)`.
+   */
+  write(bytes: Uint8Array): void
+}
+
+/** Frame headers are cut from buffers of this size, which costs less than a buffer for each. */
+const SLAB_BYTES = 1_024
+
+/** A frame that waits for the transport takes about this much, besides its payload. */
+const FRAME_MEMORY_BYTES = 256
+
+/** Writes frames (RFC 9113 §6). No payload is copied. */
+export class FrameWriter {
+  /** The memory of all frames so far that flow control does not hold back: all but DATA. */
+  controlBytes = 0
+  private output: Output | undefined
+  private slab = NO_BYTES
+  private slabAt = 0
+
+  constructor(output: Output) {
+    this.output = output
+  }
+
+  /** Drops all further frames. */
+  stop(): void {
+    this.output = undefined
+  }
+
+  data(streamId: number, payload: Uint8Array, isLast: boolean): void {
+    this.frame(FrameType.data, isLast ? Flag.endStream : 0, streamId, payload)
+  }
+
+  /** Writes HEADERS, and as many CONTINUATION frames as the block needs. */
+  headers(streamId: number, block: Uint8Array, isLast: boolean): void {
+    let type: number = FrameType.headers
+    let flags: number = isLast ? Flag.endStream : 0
+    let rest = block
+    while (rest.length > PAYLOAD_BYTES_MAX) {
+      this.frame(type, flags, streamId, rest.subarray(0, PAYLOAD_BYTES_MAX))
+      rest = rest.subarray(PAYLOAD_BYTES_MAX)
+      type = FrameType.continuation
+      flags = 0
+    }
+    this.frame(type, flags | Flag.endHeaders, streamId, rest)
+  }
+
+  reset(streamId: number, code: number): void {
+    this.frame(FrameType.reset, 0, streamId, this.words(code))
+  }
+
+  settings(payload: Uint8Array): void {
+    this.frame(FrameType.settings, 0, 0, payload)
+  }
+
+  settingsAck(): void {
+    this.frame(FrameType.settings, Flag.ack, 0, NO_BYTES)
+  }
+
+  /** The payload is given as two numbers, so that an acknowledgement keeps no read alive. */
+  ping(high: number, low: number, isAck: boolean): void {
+    this.frame(FrameType.ping, isAck ? Flag.ack : 0, 0, this.words(high, low))
+  }
+
+  goAway(lastStreamId: number, code: number): void {
+    this.frame(FrameType.goAway, 0, 0, this.words(lastStreamId, code))
+  }
+
+  windowUpdate(streamId: number, creditBytes: number): void {
+    this.frame(FrameType.windowUpdate, 0, streamId, this.words(creditBytes))
+  }
+
+  private frame(type: number, flags: number, streamId: number, payload: Uint8Array): void {
+    if (type !== FrameType.data) this.controlBytes += FRAME_MEMORY_BYTES + payload.length
+    const header = this.cut(HEADER_BYTES)
+    writeUint32(header, 0, (payload.length << 8) | type)
+    header[4] = flags
+    writeUint32(header, 5, streamId)
+    this.output?.write(header)
+    if (payload.length > 0) this.output?.write(payload)
+  }
+
+  private words(first: number, second?: number): Uint8Array {
+    const bytes = this.cut(second === undefined ? 4 : 8)
+    writeUint32(bytes, 0, first)
+    if (second !== undefined) writeUint32(bytes, 4, second)
+    return bytes
+  }
+
+  private cut(byteCount: number): Uint8Array {
+    if (this.slabAt + byteCount > this.slab.length) {
+      this.slab = new Uint8Array(SLAB_BYTES)
+      this.slabAt = 0
+    }
+    this.slabAt += byteCount
+    return this.slab.subarray(this.slabAt - byteCount, this.slabAt)
+  }
+}

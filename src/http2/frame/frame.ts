@@ -1,0 +1,92 @@
+/**
+ * The layout of a frame (RFC 9113 §4.1). Numbers are big-endian.
+ *
+ *     │ length (24) │ type (8) │ flags (8) │ reserved (1), stream id (31) │ payload … │
+ */
+export const HEADER_BYTES = 9
+
+/** The largest payload in both directions: the least that a peer may ask for (§4.2). */
+export const PAYLOAD_BYTES_MAX = 16_384
+
+/** The largest stream id, and the largest window. */
+export const UINT31_MAX = 0x7f_ff_ff_ff
+
+/** The first bytes of a client (§3.4). */
+export const PREFACE = Uint8Array.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', (c) => c.charCodeAt(0))
+
+export const NO_BYTES = new Uint8Array(0)
+
+/** §6 */
+export const FrameType = {
+  data: 0,
+  headers: 1,
+  priority: 2,
+  reset: 3,
+  settings: 4,
+  pushPromise: 5,
+  ping: 6,
+  goAway: 7,
+  windowUpdate: 8,
+  continuation: 9,
+} as const
+
+export const Flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 32 } as const
+
+/** The codes of RST_STREAM and GOAWAY (§7). A peer may send any other number. */
+export const ErrorCode = {
+  none: 0,
+  protocol: 1,
+  internal: 2,
+  flowControl: 3,
+  settingsTimeout: 4,
+  streamClosed: 5,
+  frameSize: 6,
+  refusedStream: 7,
+  cancel: 8,
+  compression: 9,
+  connect: 10,
+  enhanceYourCalm: 11,
+  inadequateSecurity: 12,
+  http11Required: 13,
+} as const
+
+export interface Frame {
+  readonly type: number
+  readonly flags: number
+  readonly streamId: number
+  /** The length on the wire, which flow control counts. */
+  readonly length: number
+  /** The payload without padding and priority. */
+  readonly payload: Uint8Array
+}
+
+/** A connection error (§5.4.1): the rule that the peer broke, and the code of the GOAWAY. */
+export class Violation {
+  readonly code: number
+  readonly rule: string
+
+  constructor(code: number, rule: string) {
+    this.code = code
+    this.rule = rule
+  }
+}
+
+export function readUint16(bytes: Uint8Array, at: number): number {
+  return ((bytes[at] as number) << 8) | (bytes[at + 1] as number)
+}
+
+export function readUint32(bytes: Uint8Array, at: number): number {
+  return readUint16(bytes, at) * 0x1_00_00 + readUint16(bytes, at + 2)
+}
+
+/** Ignores the reserved bit. */
+export function readUint31(bytes: Uint8Array, at: number): number {
+  return readUint32(bytes, at) & UINT31_MAX
+}
+
+export function writeUint32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24
+  bytes[at + 1] = value >>> 16
+  bytes[at + 2] = value >>> 8
+  bytes[at + 3] = value
+}

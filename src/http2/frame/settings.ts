@@ -1,0 +1,109 @@
+import {
+  ErrorCode,
+  PAYLOAD_BYTES_MAX,
+  readUint16,
+  readUint32,
+  UINT31_MAX,
+  Violation,
+  writeUint32,
+} from './frame.ts'
+
+/** RFC 9113 §6.5.2, RFC 8441 §3 */
+export const Setting = {
+  headerTableSize: 1,
+  enablePush: 2,
+  maxConcurrentStreams: 3,
+  initialWindowSize: 4,
+  maxFrameSize: 5,
+  maxHeaderListSize: 6,
+  enableConnectProtocol: 8,
+} as const
+
+export const SETTING_BYTES = 6
+
+/** Every window begins with this size, unless a setting says otherwise (§6.9.2). */
+export const DEFAULT_WINDOW_BYTES = 65_535
+
+/** The size of HPACK's table in both directions: the default, and the most that is used. */
+export const TABLE_BYTES = 4_096
+
+const FRAME_SIZE_MAX = 0xff_ff_ff
+
+/** The settings of the peer that concern this side. */
+export interface PeerSettings {
+  readonly tableBytes: number
+  /** The lowest `tableBytes` of the last frame, which HPACK must pass through (RFC 7541 §4.2). */
+  readonly lowestTableBytes: number
+  readonly streamsMax: number
+  readonly windowBytes: number
+  /** Advice only: the peer may refuse a larger head. */
+  readonly headBytesMax: number
+  readonly takesExtendedConnect: boolean
+}
+
+export const DEFAULT_SETTINGS: PeerSettings = {
+  tableBytes: TABLE_BYTES,
+  lowestTableBytes: TABLE_BYTES,
+  streamsMax: Number.POSITIVE_INFINITY,
+  windowBytes: DEFAULT_WINDOW_BYTES,
+  headBytesMax: Number.POSITIVE_INFINITY,
+  takesExtendedConnect: false,
+}
+
+/** The payload of a SETTINGS frame. */
+export function encodeSettings(settings: readonly (readonly [number, number])[]): Uint8Array {
+  const payload = new Uint8Array(settings.length * SETTING_BYTES)
+  for (const [index, [id, value]] of settings.entries()) {
+    payload[index * SETTING_BYTES + 1] = id
+    writeUint32(payload, index * SETTING_BYTES + 2, value)
+  }
+  return payload
+}
+
+/** The settings after a SETTINGS frame with this payload. Unknown ones are ignored. */
+export function changedSettings(
+  before: PeerSettings,
+  payload: Uint8Array,
+  isOfServer: boolean,
+): PeerSettings | Violation {
+  const after = { ...before, lowestTableBytes: before.tableBytes }
+  for (let at = 0; at < payload.length; at += SETTING_BYTES) {
+    const value = readUint32(payload, at + 2)
+    switch (readUint16(payload, at)) {
+      case Setting.headerTableSize:
+        after.tableBytes = Math.min(value, TABLE_BYTES)
+        after.lowestTableBytes = Math.min(value, after.lowestTableBytes)
+        break
+      case Setting.enablePush:
+        if (value > (isOfServer ? 0 : 1)) return invalid('ENABLE_PUSH', value)
+        break
+      case Setting.maxConcurrentStreams:
+        after.streamsMax = value
+        break
+      case Setting.initialWindowSize:
+        if (value > UINT31_MAX) return invalid('INITIAL_WINDOW_SIZE', value, ErrorCode.flowControl)
+        after.windowBytes = value
+        break
+      case Setting.maxFrameSize:
+        if (value < PAYLOAD_BYTES_MAX || value > FRAME_SIZE_MAX) {
+          return invalid('MAX_FRAME_SIZE', value)
+        }
+        break
+      case Setting.maxHeaderListSize:
+        after.headBytesMax = value
+        break
+      case Setting.enableConnectProtocol:
+        if (value > 1 || (value === 0 && after.takesExtendedConnect)) {
+          return invalid('ENABLE_CONNECT_PROTOCOL', value)
+        }
+        after.takesExtendedConnect = value === 1
+        break
+      default:
+    }
+  }
+  return after
+}
+
+function invalid(name: string, value: number, code: number = ErrorCode.protocol): Violation {
+  return new Violation(code, `SETTINGS_${name} of ${value}`)
+}

@@ -1,0 +1,82 @@
+import { BAD_PADDING, decodedBytesMax, decodeHuffman, HOLDS_EOS } from './huffman-decoder.ts'
+import { latin1 } from './latin1.ts'
+import { HUFFMAN_STRING, type Representation, startsAs } from './representation.ts'
+
+/** RFC 7541 §5.1 demands limits on integers. These admit every value of a setting. */
+const INTEGER_MAX = 0xff_ff_ff_ff
+const CONTINUATION_BYTES_MAX = 5
+
+/** Holds a decoded string until it is text. All readers share it, since no read is interrupted. */
+const SCRATCH = new Uint8Array(16_384)
+
+/**
+ * Reads the integers and strings of one block (RFC 7541 §5). The first error ends the block: it
+ * stays in `error`, and what is read from then on means nothing.
+ */
+export class BlockReader {
+  readonly #block: Uint8Array
+  #at = 0
+  #error: string | undefined
+
+  constructor(block: Uint8Array) {
+    this.#block = block
+  }
+
+  get error(): string | undefined {
+    return this.#error
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at >= this.#block.length
+  }
+
+  fail(reason: string): void {
+    this.#error ??= reason
+    this.#at = this.#block.length
+  }
+
+  isAt(representation: Representation): boolean {
+    return !this.isAtEnd && startsAs(this.#block[this.#at] as number, representation)
+  }
+
+  /** §5.1 */
+  integer({ prefixMask }: Representation): number {
+    let value = this.#byte() & prefixMask
+    if (value < prefixMask) return value
+    for (let count = 0, weight = 1; count < CONTINUATION_BYTES_MAX; count++, weight *= 128) {
+      const byte = this.#byte()
+      value += (byte & 0x7f) * weight
+      if (byte < 0x80 && value <= INTEGER_MAX) return value
+      if (byte < 0x80) break
+    }
+    this.fail('an integer is too large')
+    return 0
+  }
+
+  /** §5.2. A string of more than `bytesMax` is checked and skipped, and gives `undefined`. */
+  string(bytesMax: number): string | undefined {
+    const isHuffman = this.isAt(HUFFMAN_STRING)
+    const length = this.integer(HUFFMAN_STRING)
+    const start = this.#at
+    if (length > this.#block.length - start) this.fail('the block ends within a string')
+    if (this.#error !== undefined) return undefined
+    this.#at += length
+    if (isHuffman) return this.#huffmanString(start, this.#at, bytesMax)
+    return length > bytesMax ? undefined : latin1(this.#block, start, this.#at)
+  }
+
+  #huffmanString(start: number, end: number, bytesMax: number): string | undefined {
+    const room = Math.min(bytesMax, decodedBytesMax(end - start))
+    const target = room > SCRATCH.length ? new Uint8Array(room) : SCRATCH
+    const length = decodeHuffman(this.#block, start, end, target)
+    if (length === HOLDS_EOS) this.fail('a Huffman string contains EOS')
+    if (length === BAD_PADDING) this.fail('a Huffman string has invalid padding')
+    return length < 0 || length > bytesMax ? undefined : latin1(target, 0, length)
+  }
+
+  #byte(): number {
+    if (!this.isAtEnd) return this.#block[this.#at++] as number
+    this.fail('the block ends within a field')
+    return 0
+  }
+}

@@ -1,0 +1,92 @@
+import { assert } from '../../std/assert.ts'
+import { BlockWriter, INTEGER_BYTES_MAX } from './block-writer.ts'
+import { ENTRY_OVERHEAD_BYTES, entryOf } from './entry.ts'
+import { HeaderTable } from './header-table.ts'
+import { indexingOf } from './indexing.ts'
+import { INCREMENTAL, INDEXED, NEVER_INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation.ts'
+import { staticIndexOf } from './static-table.ts'
+
+/** The size of a table at the start (RFC 9113 §6.5.2). Ours never grows beyond it. */
+const TABLE_BYTES_MAX = 4_096
+
+/** A larger share of the table for one field would evict nearly all others. */
+const ENTRY_SHARE_MAX = 0.75
+
+/**
+ * Encodes the header blocks for one peer (RFC 7541). Each block changes the table, so the peer must
+ * receive every block, in the order of the calls.
+ */
+export class HeaderEncoder {
+  readonly #table = new HeaderTable(TABLE_BYTES_MAX)
+  /** The size of the table from the next block on. */
+  #nextBytes = TABLE_BYTES_MAX
+  /** The smallest size that was set since the last block, or TABLE_BYTES_MAX. */
+  #smallestBytes = TABLE_BYTES_MAX
+
+  /** Takes each SETTINGS_HEADER_TABLE_SIZE of the peer, before it is acknowledged. */
+  setTableBytesMax(bytes: number): void {
+    assert(Number.isInteger(bytes) && bytes >= 0, 'a table size is not a whole number')
+    this.#nextBytes = Math.min(bytes, TABLE_BYTES_MAX)
+    this.#smallestBytes = Math.min(this.#smallestBytes, this.#nextBytes)
+  }
+
+  /** `fields` has names and values in turn, as latin1. The names are in lower case. */
+  encode(fields: readonly string[]): Uint8Array {
+    assert(fields.length % 2 === 0, 'a header field has no value')
+    const writer = new BlockWriter(blockBytesMax(fields))
+    this.#writeSizeUpdates(writer)
+    for (let at = 0; at < fields.length; at += 2) {
+      this.#writeField(writer, fields[at] as string, fields[at + 1] as string)
+    }
+    return writer.finish()
+  }
+
+  /** §4.2: the smallest size since the last block, then the final one. */
+  #writeSizeUpdates(writer: BlockWriter): void {
+    if (this.#smallestBytes < this.#nextBytes) this.#resize(writer, this.#smallestBytes)
+    if (this.#nextBytes !== this.#table.bytesMax) this.#resize(writer, this.#nextBytes)
+    this.#smallestBytes = TABLE_BYTES_MAX
+  }
+
+  #resize(writer: BlockWriter, bytes: number): void {
+    writer.integer(SIZE_UPDATE, bytes)
+    this.#table.resize(bytes)
+  }
+
+  /** §6.1, §6.2 */
+  #writeField(writer: BlockWriter, name: string, value: string): void {
+    const { staticIndex, literal } = indexingOf(name, value)
+    let index = 0
+    if (staticIndex !== 0 && literal !== NEVER_INDEXED) index = staticIndexOf(staticIndex, value)
+    if (index === 0 && literal === INCREMENTAL) index = this.#table.indexOfField(name, value)
+    if (index !== 0) {
+      writer.integer(INDEXED, index)
+      return
+    }
+    const bytes = name.length + value.length + ENTRY_OVERHEAD_BYTES
+    const fits = bytes <= this.#table.bytesMax * ENTRY_SHARE_MAX
+    const representation = literal === INCREMENTAL && !fits ? NOT_INDEXED : literal
+    const nameIndex = staticIndex === 0 ? this.#table.indexOfName(name) : staticIndex
+    writer.integer(representation, nameIndex)
+    if (nameIndex === 0) writer.string(name)
+    // A credential is long, random and in every request: the code saves little and costs much.
+    if (representation === NEVER_INDEXED) writer.plainString(value)
+    else writer.string(value)
+    if (representation !== INCREMENTAL) return
+    this.#table.add(entryOf(this.#table.at(nameIndex)?.name ?? copyOf(name), copyOf(value)))
+  }
+}
+
+/** Room for two size updates, and for each string with its length and an index. */
+function blockBytesMax(fields: readonly string[]): number {
+  let bytes = 2 * INTEGER_BYTES_MAX
+  for (const text of fields) bytes += text.length + 2 * INTEGER_BYTES_MAX
+  return bytes
+}
+
+/** A copy that shares no memory. A slice of a head would keep the whole head alive. */
+function copyOf(text: string): string {
+  const codes: number[] = []
+  for (let at = 0; at < text.length; at++) codes.push(text.charCodeAt(at))
+  return String.fromCharCode(...codes)
+}

@@ -1,0 +1,100 @@
+import { type Entry, entryOf } from './entry.ts'
+import { STATIC_TABLE } from './static-table.ts'
+
+const FIRST_DYNAMIC_INDEX = STATIC_TABLE.length + 1
+
+/**
+ * The static and the dynamic table under one range of indices (RFC 7541 §2.3, §4).
+ *
+ *     1 … 61    62 … 61 + count
+ *     static    newest … oldest → evicted
+ */
+export class HeaderTable {
+  /** The dynamic entries, oldest first from `#oldest`. Its length is a power of two. */
+  #ring: (Entry | undefined)[] = emptyRing(8)
+  #oldest = 0
+  #count = 0
+  /** The size of all dynamic entries, at most `#bytesMax`. */
+  #bytes = 0
+  #bytesMax: number
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax
+  }
+
+  get bytesMax(): number {
+    return this.#bytesMax
+  }
+
+  at(index: number): Entry | undefined {
+    if (index < FIRST_DYNAMIC_INDEX) return index === 0 ? undefined : STATIC_TABLE[index - 1]
+    const age = index - FIRST_DYNAMIC_INDEX
+    return age < this.#count ? this.#dynamic(age) : undefined
+  }
+
+  /** The index of a dynamic entry with this name and value, or 0. */
+  indexOfField(name: string, value: string): number {
+    const { bytes } = entryOf(name, value)
+    for (let age = 0; age < this.#count; age++) {
+      const entry = this.#dynamic(age)
+      if (entry.bytes === bytes && entry.value === value && entry.name === name) {
+        return FIRST_DYNAMIC_INDEX + age
+      }
+    }
+    return 0
+  }
+
+  /** The index of a dynamic entry with this name, or 0. */
+  indexOfName(name: string): number {
+    for (let age = 0; age < this.#count; age++) {
+      if (this.#dynamic(age).name === name) return FIRST_DYNAMIC_INDEX + age
+    }
+    return 0
+  }
+
+  /** §4.3 */
+  resize(bytesMax: number): void {
+    this.#bytesMax = bytesMax
+    this.#evictDownTo(bytesMax)
+  }
+
+  /** An entry that is larger than the table empties it, and is no error (§4.4). */
+  add(entry: Entry): void {
+    this.#evictDownTo(this.#bytesMax - entry.bytes)
+    if (entry.bytes > this.#bytesMax) return
+    if (this.#count === this.#ring.length) this.#grow()
+    this.#ring[(this.#oldest + this.#count) & (this.#ring.length - 1)] = entry
+    this.#count++
+    this.#bytes += entry.bytes
+  }
+
+  clear(): void {
+    this.#evictDownTo(0)
+  }
+
+  /** The newest entry has age 0. */
+  #dynamic(age: number): Entry {
+    return this.#ring[(this.#oldest + this.#count - 1 - age) & (this.#ring.length - 1)] as Entry
+  }
+
+  #evictDownTo(bytes: number): void {
+    while (this.#count > 0 && this.#bytes > bytes) {
+      this.#bytes -= (this.#ring[this.#oldest] as Entry).bytes
+      this.#ring[this.#oldest] = undefined
+      this.#oldest = (this.#oldest + 1) & (this.#ring.length - 1)
+      this.#count--
+    }
+  }
+
+  #grow(): void {
+    const ring = this.#ring
+    this.#ring = ring
+      .slice(this.#oldest)
+      .concat(ring.slice(0, this.#oldest), emptyRing(ring.length))
+    this.#oldest = 0
+  }
+}
+
+function emptyRing(length: number): (Entry | undefined)[] {
+  return Array.from<Entry | undefined>({ length })
+}

@@ -1,0 +1,15 @@
+/** The most arguments of one call: many more would overflow the stack. */
+const PIECE_BYTES = 4_096
+
+/** The text of a range of bytes, one character for each. */
+export function latin1(bytes: Uint8Array, start: number, end: number): string {
+  let text = ''
+  for (let from = start; from < end; from += PIECE_BYTES) {
+    const length = Math.min(PIECE_BYTES, end - from)
+    // oxlint-disable-next-line unicorn/no-new-array -- the fastest way to an array of this length
+    const codes = new Array<number>(length)
+    for (let at = 0; at < length; at++) codes[at] = bytes[from + at] as number
+    text += String.fromCharCode(...codes)
+  }
+  return text
+}

@@ -1,0 +1,169 @@
+import { isAllOfClass, isBlank, TARGET, TEXT, TOKEN, COLON } from '../http/characters.ts'
+import { fieldValues, type Fields } from '../http/fields.ts'
+
+/** The head of a request (RFC 9113 §8.3.1). A CONNECT without `protocol` has no scheme or path. */
+export interface RequestHead {
+  readonly method: string
+  readonly scheme?: string | undefined
+  readonly authority?: string | undefined
+  readonly path?: string | undefined
+  /** The protocol of an extended CONNECT (RFC 8441 §4). */
+  readonly protocol?: string | undefined
+  /** The other fields in their order. Repeated ones stay apart, those of `cookie` too. */
+  readonly fields: Readonly<Fields>
+}
+
+/** The head of a response, final or 1xx (§8.3.2). */
+export interface ResponseHead {
+  readonly status: number
+  readonly fields: Readonly<Fields>
+}
+
+/** The rule that a message breaks (§8.1.1). */
+export class Malformed {
+  readonly rule: string
+
+  constructor(rule: string) {
+    this.rule = rule
+  }
+}
+
+const REQUEST_PSEUDO = [':method', ':scheme', ':authority', ':path', ':protocol']
+const RESPONSE_PSEUDO = [':status']
+
+/** §8.2.2 */
+const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
+  'connection',
+  'keep-alive',
+  'proxy-connection',
+  'transfer-encoding',
+  'upgrade',
+])
+
+const UPPER_CASE = /[A-Z]/
+const SCHEME = /^[a-z][a-z\d+.-]*$/i
+const WEB_SCHEME = /^https?$/i
+const STATUS = /^[1-9]\d\d$/
+/** Fifteen digits are a safe integer. */
+const LENGTH = /^\d{1,15}$/
+
+export function readRequest(list: Fields, takesExtendedConnect: boolean): RequestHead | Malformed {
+  const parts = partsOf(list, REQUEST_PSEUDO)
+  if (parts instanceof Malformed) return parts
+  const [method = '', scheme, authority, path, protocol] = parts.pseudo
+  const head = { method, scheme, authority, path, protocol, fields: parts.fields }
+  if (!isToken(method)) return new Malformed('invalid :method')
+  if (protocol !== undefined && !(takesExtendedConnect && method === 'CONNECT')) {
+    return new Malformed('unexpected :protocol')
+  }
+  const rule = targetError(head) ?? authorityError(head)
+  return rule === undefined ? head : new Malformed(rule)
+}
+
+export function readResponse(list: Fields): ResponseHead | Malformed {
+  const parts = partsOf(list, RESPONSE_PSEUDO)
+  if (parts instanceof Malformed) return parts
+  const [status = ''] = parts.pseudo
+  // HTTP/2 has no upgrades (§8.6).
+  if (!STATUS.test(status) || status === '101') return new Malformed('invalid :status')
+  return { status: Number(status), fields: parts.fields }
+}
+
+export function readTrailers(list: Fields): Fields | Malformed {
+  const parts = partsOf(list, [])
+  return parts instanceof Malformed ? parts : parts.fields
+}
+
+/** The length that a head announces for its body, if it does. */
+export function contentLength(fields: Readonly<Fields>): number | undefined | Malformed {
+  const [value, other] = fieldValues(fields, 'content-length')
+  if (value === undefined) return undefined
+  const isValid = other === undefined && LENGTH.test(value)
+  return isValid ? Number(value) : new Malformed('invalid content-length')
+}
+
+/** The field list of a request to send. */
+export function requestList(head: RequestHead): Fields {
+  const list = [':method', head.method]
+  if (head.scheme !== undefined) list.push(':scheme', head.scheme)
+  if (head.authority !== undefined) list.push(':authority', head.authority)
+  if (head.path !== undefined) list.push(':path', head.path)
+  if (head.protocol !== undefined) list.push(':protocol', head.protocol)
+  return withFields(list, head.fields)
+}
+
+/** Appends fields as HTTP/2 sends them: in lower case, without those of a connection (§8.2). */
+export function withFields(list: Fields, fields: Readonly<Fields>): Fields {
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = (fields[i] as string).toLowerCase()
+    const value = fields[i + 1] as string
+    if (!isOfConnection(name, value)) list.push(name, value)
+  }
+  return list
+}
+
+/** Checks each field, and returns the values of the pseudo-fields in the order of `names`. */
+function partsOf(
+  list: Fields,
+  names: readonly string[],
+): { pseudo: (string | undefined)[]; fields: Fields } | Malformed {
+  const pseudo: (string | undefined)[] = names.map(() => undefined)
+  const fields: Fields = []
+  for (let i = 0; i < list.length; i += 2) {
+    const name = list[i] as string
+    const value = list[i + 1] as string
+    if (!isValue(value)) return new Malformed('invalid field value')
+    if (name.charCodeAt(0) === COLON) {
+      const index = names.indexOf(name)
+      if (index === -1) return new Malformed('unknown pseudo-field')
+      if (fields.length > 0) return new Malformed(`${name} behind a regular field`)
+      if (pseudo[index] !== undefined) return new Malformed(`more than one ${name}`)
+      pseudo[index] = value
+    } else {
+      if (!isToken(name) || UPPER_CASE.test(name)) return new Malformed('invalid field name')
+      if (isOfConnection(name, value)) return new Malformed(`${name} is not allowed in HTTP/2`)
+      fields.push(name, value)
+    }
+  }
+  return { pseudo, fields }
+}
+
+/** §8.3.1, §8.5 */
+function targetError(head: RequestHead): string | undefined {
+  const { method, scheme, path, protocol } = head
+  if (method === 'CONNECT' && protocol === undefined) {
+    const isPlain = scheme === undefined && path === undefined && head.authority !== undefined
+    return isPlain ? undefined : 'CONNECT takes :authority only'
+  }
+  if (protocol !== undefined && !isToken(protocol)) return 'invalid :protocol'
+  if (scheme === undefined || !SCHEME.test(scheme)) return 'invalid :scheme'
+  if (path === undefined || !isAllOfClass(path, TARGET)) return 'invalid :path'
+  const isOriginForm = path.startsWith('/') || (path === '*' && method === 'OPTIONS')
+  return isOriginForm || !WEB_SCHEME.test(scheme) ? undefined : 'invalid :path'
+}
+
+function authorityError({ authority, fields }: RequestHead): string | undefined {
+  const [host, other] = fieldValues(fields, 'host')
+  if (other !== undefined) return 'more than one host'
+  if (authority === undefined) return undefined
+  if (authority === '' || authority.includes('@') || !isAllOfClass(authority, TARGET)) {
+    return 'invalid :authority'
+  }
+  const isSame = host === undefined || host.toLowerCase() === authority.toLowerCase()
+  return isSame ? undefined : 'host and :authority differ'
+}
+
+function isToken(text: string): boolean {
+  return text !== '' && isAllOfClass(text, TOKEN)
+}
+
+/** §8.2.1, with the characters of RFC 9110 §5.5. */
+function isValue(text: string): boolean {
+  if (text === '') return true
+  const hasOuterBlank = isBlank(text.charCodeAt(0)) || isBlank(text.charCodeAt(text.length - 1))
+  return !hasOuterBlank && isAllOfClass(text, TEXT)
+}
+
+function isOfConnection(name: string, value: string): boolean {
+  return name === 'te' ? value.toLowerCase() !== 'trailers' : CONNECTION_FIELDS.has(name)
+}

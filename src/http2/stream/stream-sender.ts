@@ -1,0 +1,138 @@
+import type { Fields } from '../../http/fields.ts'
+import { assert } from '../../std/assert.ts'
+import { ByteQueue } from '../../std/byte-queue.ts'
+import type { FloodGuard } from '../flood-guard.ts'
+import type { FrameWriter } from '../frame/frame-writer.ts'
+import { NO_BYTES, PAYLOAD_BYTES_MAX, UINT31_MAX } from '../frame/frame.ts'
+import { withFields } from '../message.ts'
+import type { Sender, SendScheduler } from './send-scheduler.ts'
+
+/** The services that the senders of a connection share. */
+export interface SenderHost {
+  readonly writer: FrameWriter
+  readonly line: SendScheduler
+  readonly flood: FloodGuard
+  clockMs(): number
+  sendFields(streamId: number, list: Fields, isLast: boolean): void
+}
+
+export interface SenderHandler {
+  readonly id: number
+  drained(): void
+  /** END_STREAM was sent. */
+  sentEnd(): void
+}
+
+/** A frame that a window cuts below this size earns no WINDOW_UPDATE: the peer may be dribbling. */
+const DRIBBLE_BYTES = 256
+
+/** The body that this side sends on a stream: its queue, its window and its end. */
+export class StreamSender implements Sender {
+  private readonly host: SenderHost
+  private readonly stream: SenderHandler
+  private readonly queue = new ByteQueue()
+  /** Negative if the peer lowered its setting (RFC 9113 §6.9.2). */
+  private windowBytes: number
+  /** Set once the message has ended here; empty without trailers. */
+  private trailers: Fields | undefined
+  private needsDrain = false
+  /** The time at which bytes began to wait, or the last ones left. */
+  private movedMs = 0
+
+  constructor(host: SenderHost, stream: SenderHandler, windowBytes: number) {
+    this.host = host
+    this.stream = stream
+    this.windowBytes = windowBytes
+  }
+
+  get queuedBytes(): number {
+    return this.queue.byteLength
+  }
+
+  write(bytes: Uint8Array): boolean {
+    assert(this.trailers === undefined, 'no byte is written behind the end')
+    const { line } = this.host
+    if (this.queuedBytes === 0) {
+      if (bytes.length === 0) return true
+      if (!line.isBusy && bytes.length <= this.roomBytes) {
+        this.send(bytes, false)
+        return true
+      }
+      this.movedMs = this.host.clockMs()
+    }
+    this.queue.push(bytes)
+    this.joinLine()
+    line.run()
+    this.needsDrain = this.queuedBytes > 0
+    return !this.needsDrain
+  }
+
+  end(trailers: Readonly<Fields>): void {
+    assert(this.trailers === undefined, 'a message ends once')
+    this.trailers = withFields([], trailers)
+    if (this.queuedBytes > 0) return
+    if (this.trailers.length === 0) this.host.writer.data(this.stream.id, NO_BYTES, true)
+    this.sendTrailers(this.trailers)
+  }
+
+  /** Changes the window; the caller runs the line. Returns false if it overflows (§6.9.1). */
+  grant(byteCount: number): boolean {
+    this.windowBytes += byteCount
+    this.joinLine()
+    return this.windowBytes <= UINT31_MAX
+  }
+
+  /** For how long bytes have waited in vain. Waiting for a turn on a moving link does not count. */
+  stalledMs(nowMs: number): number {
+    if (this.queuedBytes === 0) return 0
+    const linkMs = this.windowBytes > 0 ? this.host.line.movedMs : this.movedMs
+    return nowMs - Math.max(this.movedMs, linkMs)
+  }
+
+  /** Drops the bytes that wait. */
+  clear(): void {
+    if (this.queuedBytes === 0) return
+    this.queue.clear()
+    this.host.line.leave(this)
+  }
+
+  takeTurn(): void {
+    if (this.windowBytes <= 0) return
+    const { trailers, roomBytes } = this
+    const bytes = this.queue.shift(roomBytes)
+    const isEmpty = this.queuedBytes === 0
+    this.movedMs = this.host.clockMs()
+    this.host.line.movedMs = this.movedMs
+    this.send(bytes, isEmpty && trailers?.length === 0)
+    if (!isEmpty) {
+      this.joinLine()
+    } else if (trailers !== undefined) {
+      this.sendTrailers(trailers)
+    } else if (this.needsDrain) {
+      this.needsDrain = false
+      this.stream.drained()
+    }
+  }
+
+  private get roomBytes(): number {
+    return Math.min(this.windowBytes, this.host.line.windowBytes, PAYLOAD_BYTES_MAX)
+  }
+
+  private joinLine(): void {
+    if (this.queuedBytes > 0 && this.windowBytes > 0) this.host.line.join(this)
+  }
+
+  private send(bytes: Uint8Array, isLast: boolean): void {
+    const { host } = this
+    if (bytes.length >= DRIBBLE_BYTES || bytes.length < this.roomBytes) host.flood.earnUpdates()
+    this.windowBytes -= bytes.length
+    host.line.windowBytes -= bytes.length
+    host.writer.data(this.stream.id, bytes, isLast)
+  }
+
+  /** Without trailers, the last DATA has ended the stream. */
+  private sendTrailers(trailers: Fields): void {
+    if (trailers.length > 0) this.host.sendFields(this.stream.id, trailers, true)
+    this.stream.sentEnd()
+  }
+}

@@ -1,0 +1,143 @@
+import type { Fields } from '../../http/fields.ts'
+import { IdMap } from '../../std/id-map.ts'
+import type { ConnectionConfig } from '../config.ts'
+import { FloodGuard } from '../flood-guard.ts'
+import { FrameWriter, type Output } from '../frame/frame-writer.ts'
+import { ErrorCode } from '../frame/frame.ts'
+import { DEFAULT_SETTINGS, type PeerSettings } from '../frame/settings.ts'
+import { HeaderEncoder } from '../hpack/header-encoder.ts'
+import { Http2Stream, type StreamHost } from './http2-stream.ts'
+import { SendScheduler } from './send-scheduler.ts'
+import { type ClosedState, ClosedStreams, type StreamState } from './stream-state.ts'
+
+/** Windows grow only within this share of `heldBytesMax`: stopped readers cannot use it up. */
+const GROWN_SHARE = 1 / 4
+
+export interface StreamSetHost extends Output {
+  /** The time on the clock of `nowMs`, for calls of a stream. Without it, the last `nowMs`. */
+  clockMs?(): number
+}
+
+/** The streams of a connection, and all that they share. Without push, every id is odd. */
+export class StreamSet implements StreamHost {
+  readonly config: ConnectionConfig
+  readonly isServer: boolean
+  readonly writer: FrameWriter
+  readonly flood: FloodGuard
+  readonly line = new SendScheduler()
+  peerSettings = DEFAULT_SETTINGS
+  nowMs = 0
+  rttMs = 0
+  /** The highest id that the client has used; higher ones are idle. */
+  lastId = -1
+  private readonly host: StreamSetHost
+  private readonly emptied: () => void
+  private readonly encoder = new HeaderEncoder()
+  private readonly streams = new IdMap<Http2Stream>()
+  private readonly closed = new ClosedStreams()
+  private heldBytes = 0
+  private grownBytes = 0
+
+  constructor(
+    config: ConnectionConfig,
+    isServer: boolean,
+    host: StreamSetHost,
+    emptied: () => void,
+  ) {
+    this.config = config
+    this.isServer = isServer
+    this.host = host
+    this.emptied = emptied
+    this.writer = new FrameWriter(host)
+    this.flood = new FloodGuard(config.resetsMax)
+  }
+
+  get size(): number {
+    return this.streams.size
+  }
+
+  get peerWindowBytes(): number {
+    return this.peerSettings.windowBytes
+  }
+
+  get(id: number): Http2Stream | undefined {
+    return this.streams.get(id)
+  }
+
+  /** A copy, in the order of the ids. */
+  members(): Http2Stream[] {
+    return this.streams.members().sort((a, b) => a.id - b.id)
+  }
+
+  stateOf(id: number): StreamState {
+    if (id > this.lastId || id % 2 === 0) return 'idle'
+    return this.streams.get(id)?.state ?? this.closed.stateOf(id)
+  }
+
+  add(id: number, method: string, expectedBytes?: number): Http2Stream {
+    const stream = new Http2Stream(this, id, method, expectedBytes)
+    this.lastId = id
+    this.streams.add(stream)
+    return stream
+  }
+
+  /** Records an id that is closed without a stream, so that its further frames are ignored. */
+  discard(id: number): void {
+    this.lastId = Math.max(id, this.lastId)
+    this.closed.add(id, 'resetLocally')
+  }
+
+  /** Takes new settings of the peer. Returns false if a window overflows (RFC 9113 §6.9.2). */
+  configure(settings: PeerSettings): boolean {
+    const { tableBytes, windowBytes } = this.peerSettings
+    this.peerSettings = settings
+    if (settings.lowestTableBytes < tableBytes || settings.tableBytes !== tableBytes) {
+      this.encoder.setTableBytesMax(settings.lowestTableBytes)
+      this.encoder.setTableBytesMax(settings.tableBytes)
+    }
+    const change = settings.windowBytes - windowBytes
+    return change === 0 || this.members().every(({ sender }) => sender.grant(change))
+  }
+
+  /** Resets the streams whose bytes have waited for too long. */
+  resetStalled(): void {
+    const { writeStallTimeoutMs } = this.config
+    if (writeStallTimeoutMs === 0 || this.size === 0) return
+    for (const stream of this.members()) {
+      if (stream.sender.stalledMs(this.nowMs) < writeStallTimeoutMs) continue
+      stream.abort({ kind: 'stalled', code: ErrorCode.cancel, detail: 'the peer takes no bytes' })
+    }
+  }
+
+  clockMs(): number {
+    return this.host.clockMs?.() ?? this.nowMs
+  }
+
+  sendFields(streamId: number, list: Fields, isLast: boolean): void {
+    this.writer.headers(streamId, this.encoder.encode(list), isLast)
+  }
+
+  hold(byteCount: number, streamBytes: number): boolean {
+    this.heldBytes += byteCount
+    const isInBudget = this.config.budget?.hold(byteCount, streamBytes) ?? true
+    return isInBudget && this.heldBytes <= this.config.heldBytesMax
+  }
+
+  growWindow(byteCount: number): boolean {
+    const { budget, heldBytesMax } = this.config
+    const usedBytes = this.heldBytes + this.grownBytes + byteCount
+    if (byteCount > 0 && usedBytes > heldBytesMax * GROWN_SHARE) return false
+    if (budget?.grow(byteCount) === false && byteCount > 0) return false
+    this.grownBytes += byteCount
+    return true
+  }
+
+  forget(streamId: number, state: ClosedState): void {
+    this.streams.delete(streamId)
+    this.closed.add(streamId, state)
+  }
+
+  forgotten(): void {
+    if (this.size === 0) this.emptied()
+  }
+}
