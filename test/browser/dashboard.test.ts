@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { whyNoChromium } from '../support/browser.ts'
-import { startCluster, startNodeProcess } from '../support/cluster.ts'
+import { startBalancer, startCluster, startNodeProcess } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
 import { openDashboard } from '../support/dashboard-page.ts'
 import { freePorts } from '../../lab/free-ports.ts'
@@ -86,10 +86,10 @@ test('A node is drained from the page under load, and no request fails', async (
   const nodes = (await startCluster(2, { flags: SECRET })) as [ClusterMember, ClusterMember]
   const [first, second] = nodes
   const service = await HttpService.start((_request, response) => void response.end('whole'))
-  const { log } = await startAgent(first.addresses.upstream, service, {
-    flags: ['--connect.tunnels', '2'],
-  })
-  await log.logged('connected')
+  // The agent needs a way to the other node: without one, a drain can cost a request.
+  const balancer = await startBalancer(() => nodes.map(({ addresses }) => addresses.upstream))
+  await startAgent(balancer, service, { flags: ['--connect.tunnels', '2'] })
+  await Promise.all(nodes.map(async ({ log }) => log.logged('upstream connected')))
   const { page } = await openDashboard(`${dashboardOf(second.addresses.admin)}#/nodes`)
   const card = page.locator('[data-node=n1]')
   await card.getByRole('button', { name: 'Drain' }).click()
