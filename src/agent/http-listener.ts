@@ -9,6 +9,7 @@ import { CLIENT_CLOSED } from '../net/http/error-response.ts'
 import { HeadRewrite, type HeadRewriteSettings, ownHost } from '../net/http/head-rewrite.ts'
 import { HealthCheck } from '../net/pool/health-check.ts'
 import { Http2Pool } from '../net/pool/http2-pool.ts'
+import { askOverHttp2 } from '../net/pool/http2-status.ts'
 import { SocketPool } from '../net/pool/socket-pool.ts'
 import type { SocketPoolOptions } from '../net/pool/socket-pool.ts'
 import { InFlightSet } from '../net/loop/in-flight-set.ts'
@@ -286,10 +287,11 @@ function serviceCheck(
 ): HealthCheck | undefined {
   if (healthPath === '') return undefined
   const fields = ['Host', ownHost(service, service.tls)]
+  const isH2c = !service.tls && (http2 === 'on' || (http2 === 'auto' && service.h2c))
   return new HealthCheck({
     address: service,
     dialer: () => (service.tls ? new TlsDialer(serviceTls()) : new SocketDialer()),
-    isH2c: !service.tls && (http2 === 'on' || (http2 === 'auto' && service.h2c)),
+    ask: isH2c ? askOverHttp2 : undefined,
     target: `${service.basePath}${healthPath}`,
     fields: () => rewrite?.request('GET', fields) ?? fields,
     logger: tunnel.logger,

@@ -1,4 +1,3 @@
-import { constants, type ClientHttp2Stream } from 'node:http2'
 import { ENDPOINT_FIELD } from '../announcement/header-fields.ts'
 import type { PooledHttp2Connection } from '../net/pool/pooled-http2-connection.ts'
 import type { Http2Pool } from '../net/pool/http2-pool.ts'
@@ -39,43 +38,41 @@ export class Http2BenchClient {
 
   private request(connection: PooledHttp2Connection, endpointId: string, startedMs: number): void {
     const { authority, body, timeoutMs } = this.options
-    const stream = connection.request(
-      {
-        ':method': 'POST',
-        ':path': '/',
-        ':authority': authority,
-        [ENDPOINT_FIELD]: endpointId,
-        'content-length': body.length,
-      },
-      { endStream: body.length === 0 },
-    )
+    const fields = [ENDPOINT_FIELD, endpointId, 'content-length', String(body.length)]
     let status = 0
     let bodyBytes = 0
-    let isLate = false
-    stream.setTimeout(timeoutMs, () => {
-      isLate = true
-      stream.close(constants.NGHTTP2_CANCEL)
+    let isWhole = false
+    const timeout = setTimeout(() => {
+      connection.cancel(stream)
+      this.fail('timeout')
+    }, timeoutMs)
+    const head = { method: 'POST', authority, path: '/', fields }
+    const stream = connection.request(head, body.length > 0, {
+      head: (response) => (status = response.status),
+      data: ({ length }) => {
+        bodyBytes += length
+        timeout.refresh()
+        stream.consumed(length)
+      },
+      end: () => (isWhole = true),
+      drain: () => {},
+      closed: () => {
+        clearTimeout(timeout)
+        const kind = this.failureOf(status, isWhole, bodyBytes)
+        if (kind !== undefined) return this.fail(kind)
+        this.options.succeeded(performance.now() - startedMs)
+        this.send()
+      },
     })
-    stream.on('response', (headers) => (status = headers[':status'] ?? 0))
-    stream.on('data', (piece: Buffer) => (bodyBytes += piece.length))
-    stream.on('error', () => {})
-    stream.once('close', () => {
-      const kind = isLate ? 'timeout' : this.failureOf(stream, status, bodyBytes)
-      if (kind !== undefined) return this.fail(kind)
-      this.options.succeeded(performance.now() - startedMs)
-      this.send()
-    })
-    if (body.length > 0) stream.end(body)
+    if (body.length === 0) return
+    stream.write(body)
+    stream.end()
   }
 
-  private failureOf(
-    { rstCode }: ClientHttp2Stream,
-    status: number,
-    bodyBytes: number,
-  ): string | undefined {
+  private failureOf(status: number, isWhole: boolean, bodyBytes: number): string | undefined {
     if (status === 0) return 'connection lost'
     if (status !== 200) return `status ${status}`
-    if (rstCode !== constants.NGHTTP2_NO_ERROR) return 'cut off'
+    if (!isWhole) return 'cut off'
     return bodyBytes === this.options.body.length ? undefined : 'wrong length'
   }
 

@@ -65,7 +65,6 @@ export function withHttpOptions(
     new HealthCheck({
       address,
       dialer: () => dialer,
-      isH2c: false,
       target: health.path,
       fields: () => rewrite?.request('GET', ['Host', host]) ?? ['Host', host],
       logger,

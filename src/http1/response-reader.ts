@@ -38,7 +38,7 @@ export interface ResponseReaderOptions {
 const NOTHING = new Uint8Array(0)
 
 /** The maximum number of 1xx heads before the final one. */
-const INFORMATIONAL_MAX = 64
+export const INFORMATIONAL_MAX = 64
 
 /**
  * Reads one response from a byte stream: any number of 1xx heads, the head, the body.

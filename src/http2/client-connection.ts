@@ -25,6 +25,11 @@ export class ClientConnection extends Connection<ConnectionHost> {
     return !this.isClosed && !this.isDraining && size < Math.min(streamsMax, config.streamsMax)
   }
 
+  /** Whether a stream was ever opened. */
+  get hasOpened(): boolean {
+    return this.streams.lastId > 0
+  }
+
   /** Sends the head of a request. Returns undefined unless `canOpen`. */
   open(head: RequestHead, hasBody: boolean, handler: StreamHandler): Stream | undefined {
     if (!this.canOpen) return undefined

@@ -59,10 +59,6 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     this.service.write(this.lastChunk)
   }
 
-  pause(): void {
-    this.service.pause()
-  }
-
   resume(): void {
     this.service.resume()
   }

@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { constants } from 'node:http2'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeStream } from '../../../test/support/fake-stream.ts'
@@ -204,7 +205,7 @@ test('a cancelled request is cancelled at the service', async () => {
   await eventually(() => expect(service.resets).toEqual([NGHTTP2_CANCEL]))
 })
 
-test('a full tunnel stops the response until it drains', async () => {
+test('a response ends when the tunnel has drained', async () => {
   const { request } = await start(({ id }) => [
     frames.head(id, [OK]),
     frames.data(id, 'one'),
@@ -213,7 +214,7 @@ test('a full tunnel stops the response until it drains', async () => {
   const { exchange, stream, done } = request(GET)
   stream.takes = false
   await eventually(() => expect(stream.calls.join('')).toContain('one'))
-  expect(stream.calls.join('')).not.toContain('two')
+  expect(stream.calls).not.toContain('end')
   exchange.drain()
   await done
   expect(stream.calls.join('')).toContain('two')
@@ -268,8 +269,10 @@ test('a whole response that is cancelled while it waits frees its stream', async
 test.each(['end', 'resetAndDestroy'] as const)(
   'a whole response that waits outlasts its connection: %s',
   async (close) => {
-    const { service, stream, done } = await startPaused()
-    service.requests[0]?.socket[close]()
+    const { service, stream, exchange, done } = await startPaused()
+    const { socket } = service.requests[0] as Http2Request
+    await once(socket[close](), 'close')
+    exchange.drain()
     await done
     expect(stream.calls.join('')).toMatch(/one\r\n3\r\ntwo\r\n0\r\nx-sum: 7\r\n\r\nend$/)
   },
@@ -306,7 +309,10 @@ test.each([
   [NGHTTP2_HTTP_1_1_REQUIRED, 1, false],
   [NGHTTP2_REFUSED_STREAM, 0, true],
 ])('GOAWAY with code %i and last stream %i resends a POST: %s', async (code, lastId, isResent) => {
-  const { request } = await start(() => [frames.goAway(lastId, code)])
+  const { request } = await start(({ socket }) => {
+    socket.end(frames.goAway(lastId, code))
+    return []
+  })
   const { exchange, done } = request(EMPTY_POST)
   const resend = vi.spyOn(exchange, 'resend').mockReturnValue(false)
   await done
@@ -321,4 +327,57 @@ test('a request that is refused during its response is not sent again', async ()
   const { stream, done } = request(EMPTY_POST)
   await done
   expect([stream.calls.at(-1), service.requests.length]).toEqual(['reset', 1])
+})
+
+test('repeated fields and trailers of a response stay apart', async () => {
+  const twice = (name) =>
+    [
+      [name, 'a'],
+      [name, 'b'],
+    ] as const
+  const { request } = await start(({ id }) => [
+    frames.head(id, [OK, ...twice('location')]),
+    frames.head(id, twice('x-bin'), { end: true }),
+  ])
+  const { stream, done } = request(GET)
+  await done
+  expect(stream.calls.join('')).toMatch(/location: a\r\nlocation: b\r\n.*x-bin: a\r\nx-bin: b\r\n/s)
+})
+
+test.each([
+  ['a line break in a value', [OK, ['x', 'a\r\nb']], 'invalid field value'],
+  ['a field of a connection', [OK, ['connection', 'close']], 'connection is not allowed in HTTP/2'],
+  ['a length that is no number', [OK, ['content-length', 'x']], 'invalid content-length'],
+  ['no status', [['x', 'a']], 'invalid :status'],
+] as const)('a response with %s is refused, with the reason', async (_, fields, rule) => {
+  const { request } = await start(({ id }) => [frames.head(id, fields)])
+  const { stream, exchange, done } = request(GET)
+  await done
+  expect(stream.calls[0]).toMatch(/^HTTP\/1.1 502 /)
+  expect(exchange.reason).toContain(`malformed HTTP/2 response: ${rule}`)
+})
+
+test.each([
+  [64, 200],
+  [65, 502],
+])('%i interim responses end in a %i', async (length, status) => {
+  const { request } = await start((sent) => [
+    ...Array.from({ length }, () => frames.head(sent.id, [[':status', '103']])),
+    ...WHOLE(sent),
+  ])
+  const { exchange, done } = request(GET)
+  await done
+  expect(exchange.response.status).toBe(status)
+})
+
+test.each([
+  [NGHTTP2_REFUSED_STREAM, true],
+  [NGHTTP2_CANCEL, undefined],
+])('the error of a reset has its code %i, and unprocessed: %s', async (code, isUnprocessed) => {
+  const { request } = await start(({ id }) => [frames.reset(id, code)])
+  const { exchange, done } = request(POST)
+  const lost = vi.spyOn(exchange, 'lost')
+  await done
+  const { ending } = lost.mock.calls[0][0]
+  expect([ending.code, ending.isUnprocessed]).toEqual([code, isUnprocessed])
 })

@@ -1,142 +1,143 @@
-import { type ClientHttp2Stream, constants } from 'node:http2'
 import type { Fields } from '../../http/fields.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
+import { INFORMATIONAL_MAX } from '../../http1/response-reader.ts'
+import type { Cause } from '../../http2/cause.ts'
+import type { ResponseHead } from '../../http2/message.ts'
+import type { Stream, StreamHandler } from '../../http2/stream/stream.ts'
+import { Http2Error, requiresHttp1 } from '../../net/pool/http2-error.ts'
+import { framedResponse, requestHead, responseHead } from '../../net/pool/http2-fields.ts'
 import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
-import {
-  framedResponse,
-  responseHead,
-  sendFields,
-  sendRequestHead,
-} from '../../net/pool/http2-fields.ts'
-import { Http2ResponseBody } from '../../net/pool/http2-response-body.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import type { ServiceRequest } from './service-request.ts'
-
-const { NGHTTP2_FLAG_END_STREAM } = constants
-
-const NO_TRAILERS: Fields = []
 
 /**
  * One request on a stream of an HTTP/2 connection. Requests and responses are HTTP/1.1 in the
  * tunnel, so their heads and trailers are translated here (RFC 9113 §8.3).
+ *
+ * Bytes of the response go to the tunnel as they arrive. The service gets credit for them when the
+ * tunnel has sent them, so at most one window waits there.
  */
 export class Http2Carrier implements ServiceCarrier {
   private readonly handler: ServiceCarrierHandler
   /** Of the request. */
   private readonly method: string
   private readonly connection: PooledHttp2Connection
-  private readonly stream: ClientHttp2Stream
-  private readonly body: Http2ResponseBody
-  private requestTrailers: Fields = NO_TRAILERS
-  private responseTrailers: Fields = NO_TRAILERS
-  private error: Error | undefined
+  private readonly stream: Stream
+  /** Whether the request's body has yet to end. */
+  private isSending: boolean
+  private informationalCount = 0
+  /** The bytes that the response's body must still have. */
+  private missingBytes = Number.POSITIVE_INFINITY
+  /** Bytes of the response that wait in the tunnel. */
+  private owedBytes = 0
+  /** Set when the response is whole. It ends when no bytes are owed. */
+  private trailers: Fields | undefined
   private isOver = false
 
-  /** Throws when node:http2 refuses the request. */
   constructor(
     handler: ServiceCarrierHandler,
-    request: ServiceRequest,
+    { head, framing, target, fields }: ServiceRequest,
     connection: PooledHttp2Connection,
   ) {
     this.handler = handler
-    this.method = request.head.method
+    this.method = head.method
     this.connection = connection
-    const { framing, target, fields } = request
-    const options = {
-      endStream: framing.kind === 'none' || (framing.kind === 'length' && framing.bytes === 0),
-      waitForTrailers: framing.kind === 'chunked',
-    }
-    const stream = sendRequestHead({ method: this.method, target, fields }, (headers) =>
-      connection.request(headers, options),
-    )
-    this.stream = stream
-    this.body = new Http2ResponseBody(stream)
-    stream.on('wantTrailers', () => this.sendTrailers())
-    stream.on('headers', (_headers: unknown, _flags: unknown, lines: Fields) =>
-      this.informational(lines),
-    )
-    stream.on('response', (_headers: unknown, flags: number, lines: Fields) =>
-      this.responded(flags, lines),
-    )
-    stream.on('trailers', (_headers: unknown, _flags: unknown, lines: Fields) => {
-      this.responseTrailers = lines
-    })
-    stream.on('drain', () => handler.drained())
-    stream.on('error', (error) => {
-      this.error = error
-    })
-    stream.on('close', () => this.closed())
+    this.isSending = framing.kind === 'length' ? framing.bytes > 0 : framing.kind !== 'none'
+    const sent = requestHead(head.method, target, fields)
+    this.stream = connection.request(sent, this.isSending, this.events)
   }
 
   get needsDrain(): boolean {
-    return this.stream.writableNeedDrain
+    return this.stream.queuedBytes > 0
   }
 
   data(bytes: Uint8Array): void {
-    if (this.stream.writable) this.stream.write(bytes)
+    this.stream.write(bytes)
   }
 
   end(trailers: Fields): void {
-    this.requestTrailers = trailers
-    if (this.stream.writable) this.stream.end()
-  }
-
-  pause(): void {
-    this.stream.pause()
+    if (!this.isSending) return
+    this.isSending = false
+    this.stream.end(withoutHopByHop(trailers))
   }
 
   resume(): void {
-    this.body.resume()
+    if (this.isOver) return
+    const { owedBytes } = this
+    this.owedBytes = 0
+    if (this.trailers !== undefined) this.handler.response.end(this.trailers)
+    else if (owedBytes > 0) this.stream.consumed(owedBytes)
   }
 
   release(isRequestComplete: boolean): void {
     this.isOver = true
-    if (!isRequestComplete) this.body.cancel()
+    if (isRequestComplete && !this.needsDrain) this.stream.finish()
+    else this.connection.cancel(this.stream)
   }
 
   cancel(): void {
     this.isOver = true
-    this.body.cancel()
+    this.connection.cancel(this.stream)
   }
 
-  private sendTrailers(): void {
-    sendFields(withoutHopByHop(this.requestTrailers), (headers) =>
-      this.stream.sendTrailers(headers),
-    )
+  private readonly events: StreamHandler = {
+    head: (head, hasBody) =>
+      head.status < 200 ? this.informational(head) : this.responded(head, hasBody),
+    data: (bytes) => this.received(bytes),
+    end: (trailers) => this.completed([...trailers]),
+    drain: () => this.handler.drained(),
+    closed: (cause) => this.closed(cause),
   }
 
-  private informational(lines: Fields): void {
-    if (!this.isOver) this.handler.response.informational(responseHead(lines))
-  }
-
-  private responded(flags: number, lines: Fields): void {
-    if (this.isOver) return
+  private informational(head: ResponseHead): void {
     const { handler } = this
-    const { response } = handler
-    const isEmpty = (flags & NGHTTP2_FLAG_END_STREAM) !== 0
-    const framed = framedResponse(responseHead(lines), this.method, isEmpty)
-    if (framed instanceof HttpViolation) return handler.refusedResponse(framed)
-    response.head(framed.head, framed.framing)
-    response.flush()
-    if (this.isOver) return
-    this.body.read(framed.framing, {
-      data: (bytes) => {
-        response.data(bytes)
-        return response.writable
-      },
-      end: () => response.end(this.responseTrailers),
-    })
+    this.informationalCount += 1
+    if (this.informationalCount <= INFORMATIONAL_MAX) {
+      handler.response.informational(responseHead(head))
+    } else {
+      handler.refusedResponse(new HttpViolation('too-many-informational'))
+    }
   }
 
-  private closed(): void {
-    if (this.isOver) return
-    this.isOver = true
-    const { handler, connection, stream } = this
+  private responded(head: ResponseHead, hasBody: boolean): void {
+    const { handler } = this
+    const framed = framedResponse(responseHead(head), this.method, !hasBody)
+    if (framed instanceof HttpViolation) return handler.refusedResponse(framed)
+    const { framing } = framed
+    if (framing.kind === 'none') this.missingBytes = 0
+    if (framing.kind === 'length') this.missingBytes = framing.bytes
+    handler.response.head(framed.head, framing)
+    handler.response.flush()
+  }
+
+  private received(bytes: Uint8Array): void {
+    const { response } = this.handler
+    this.missingBytes -= bytes.length
+    this.owedBytes += bytes.length
+    response.data(bytes)
+    if (response.writable) this.resume()
+  }
+
+  private completed(trailers: Fields): void {
+    this.trailers = trailers
+    if (this.owedBytes === 0) this.resume()
+  }
+
+  private closed(cause: Cause | undefined): void {
+    const { handler, connection } = this
+    connection.streamClosed(cause)
+    if (this.isOver || cause === undefined || this.trailers !== undefined) return
     const hasResponse = handler.response.status !== 0
+    const hasLeft = cause.kind === 'lost' || cause.kind === 'peer-go-away'
+    const isReset = cause.kind === 'peer-reset'
+    if (this.missingBytes === 0 && (hasLeft || isReset)) return this.completed([])
+    this.isOver = true
+    const isRefused = isReset && requiresHttp1(cause) && !hasResponse
+    const ending: Cause = isRefused ? { ...cause, isUnprocessed: true } : cause
     // The service may have closed a connection that was idle before the request arrived.
-    const mayBeUnread = connection.hasServed && handler.isReplayable
-    if (!hasResponse && (connection.hasRefused(stream) || mayBeUnread) && handler.resend()) return
-    handler.lost(this.error)
+    const mayBeUnread = hasLeft && !hasResponse && connection.hasServed && handler.isReplayable
+    if ((ending.isUnprocessed === true || mayBeUnread) && handler.resend()) return
+    handler.lost(cause.kind === 'lost' ? connection.socketError : new Http2Error(ending))
   }
 }

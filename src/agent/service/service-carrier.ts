@@ -11,8 +11,7 @@ export interface ServiceCarrier {
   data(bytes: Uint8Array): void
   /** The request's body is complete. */
   end(trailers: Fields): void
-  /** Stops to read the response until `resume`. */
-  pause(): void
+  /** The tunnel has sent what it had of the response. */
   resume(): void
   /** The response is complete: the connection may serve other requests, if that is safe. */
   release(isRequestComplete: boolean): void

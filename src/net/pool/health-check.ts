@@ -1,12 +1,10 @@
 import { request } from 'node:http'
-import { connect as connectHttp2 } from 'node:http2'
 import { Socket } from 'node:net'
 import { plainReason } from '../../announcement/service-failure.ts'
 import type { Fields } from '../../http/fields.ts'
 import { describeError } from '../../std/errors.ts'
 import { describeServiceFailure } from '../socket/dial-failure.ts'
 import type { ServiceDialer, SocketAddress } from '../socket/socket-dialer.ts'
-import { sendRequestHead } from './http2-fields.ts'
 
 /** How often a service is checked. */
 export const CHECK_INTERVAL_MS = 10_000
@@ -17,8 +15,8 @@ export interface HealthCheckOptions {
   readonly address: SocketAddress
   /** Called for every check. */
   readonly dialer: () => ServiceDialer
-  /** Whether the service speaks HTTP/2 without TLS. */
-  readonly isH2c: boolean
+  /** Sends the GET, and resolves with its status. The default speaks HTTP/1.1. */
+  readonly ask?: typeof askOverHttp1 | undefined
   readonly target: string
   /** With Host. Called for every check. */
   readonly fields: () => Fields
@@ -58,7 +56,7 @@ export class HealthCheck {
   }
 
   private check(): void {
-    const { address } = this.options
+    const { address, ask = askOverHttp1, target, fields } = this.options
     const dialer = this.options.dialer()
     let socket: Socket | undefined
     let isOver = false
@@ -71,7 +69,7 @@ export class HealthCheck {
     const cancelDial = dialer.dial(address, {}, (outcome) => {
       if (!(outcome instanceof Socket)) return end(describeServiceFailure(outcome, address, dialer))
       socket = outcome.on('error', () => {})
-      this.ask(socket).then(
+      ask(socket, target, fields()).then(
         (status) => end(status >= 200 && status < 400 ? undefined : `status ${status}`),
         (error: unknown) => end(describeError(error)),
       )
@@ -82,26 +80,6 @@ export class HealthCheck {
       if (socket === undefined) cancelDial()
       else socket.destroy()
     }
-  }
-
-  /** Resolves with the status of the response. */
-  private async ask(socket: Socket): Promise<number> {
-    const { isH2c, target, fields } = this.options
-    const createConnection = (): Socket => socket
-    return new Promise((resolve, reject) => {
-      if (isH2c) {
-        const session = connectHttp2('http://localhost', { createConnection }).on('error', reject)
-        const head = { method: 'GET', target, fields: fields() }
-        sendRequestHead(head, (headers) => session.request(headers))
-          .on('response', (headers) => resolve(Number(headers[':status'])))
-          .on('error', reject)
-      } else {
-        request({ createConnection, path: target, headers: [...fields(), 'Connection', 'close'] })
-          .on('response', (response) => resolve(response.on('error', reject).statusCode ?? 0))
-          .on('error', reject)
-          .end()
-      }
-    })
   }
 
   private settle(failure: string | undefined): void {
@@ -116,4 +94,13 @@ export class HealthCheck {
     if (failure === undefined) logger?.info('service healthy', { 'endpoint-id': endpointId })
     else logger?.warn('service unhealthy', { 'endpoint-id': endpointId, reason: this.failure })
   }
+}
+
+async function askOverHttp1(socket: Socket, path: string, fields: Fields): Promise<number> {
+  return new Promise((resolve, reject) => {
+    request({ createConnection: () => socket, path, headers: [...fields, 'Connection', 'close'] })
+      .on('response', (response) => resolve(response.on('error', reject).statusCode ?? 0))
+      .on('error', reject)
+      .end()
+  })
 }

@@ -1,10 +1,17 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2'
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  connect,
+  constants,
+  type OutgoingHttpHeaders,
+} from 'node:http2'
 import { Duplex } from 'node:stream'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { type Fields, withoutField } from '../../http/fields.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
-import { framedResponse, responseHead, sendFields, sendRequestHead } from './http2-fields.ts'
+import { errorCode } from '../../std/errors.ts'
+import { framedResponse, requestHead, responseHead } from './http2-fields.ts'
 import { Http2ResponseBody } from './http2-response-body.ts'
 
 const { NGHTTP2_FLAG_END_STREAM } = constants
@@ -14,6 +21,8 @@ const { NGHTTP2_FLAG_END_STREAM } = constants
  * connection in memory:
  *
  *     HTTP/1.1 connections ──▶ node:http ──▶ HTTP/2 session ──accept──▶ server
+ *
+ * It uses node:http2, which that program has loaded already, so that the SDK carries no second one.
  */
 export function createHttp2Bridge(accept: (connection: Duplex) => void): Server {
   let session: ClientHttp2Session | undefined
@@ -73,9 +82,10 @@ function forward(
   response: ServerResponse,
 ): void {
   const { method = 'GET', url: target = '/', rawHeaders } = request
-  const fields = withoutHopByHop(rawHeaders)
-  const stream = sendRequestHead({ method, target, fields }, (headers) =>
-    session.request(headers, { endStream: false, waitForTrailers: true }),
+  const { authority, fields } = requestHead(method, target, withoutHopByHop(rawHeaders))
+  const pseudo = { ':method': method, ':path': target, ':authority': authority }
+  const stream = sendFields(fields, (headers) =>
+    session.request({ ...pseudo, ...headers }, { endStream: false, waitForTrailers: true }),
   )
   stream.on('wantTrailers', () => {
     sendFields(withoutHopByHop(request.rawTrailers), (trailers) => stream.sendTrailers(trailers))
@@ -89,8 +99,10 @@ function passResponse(stream: ClientHttp2Stream, method: string, response: Serve
   stream.on('response', (_headers: unknown, flags: number, lines: Fields) => {
     if (response.destroyed) return
     const isEmpty = (flags & NGHTTP2_FLAG_END_STREAM) !== 0
-    const framed = framedResponse(responseHead(lines), method, isEmpty)
-    if (framed instanceof HttpViolation) {
+    const head = responseHead({ status: Number(lines[1]), fields: lines.slice(2) })
+    const framed = framedResponse(head, method, isEmpty)
+    // nghttp2 accepts any three digits.
+    if (head.status < 200 || framed instanceof HttpViolation) {
       response.destroy()
       return
     }
@@ -111,6 +123,39 @@ function passResponse(stream: ClientHttp2Stream, method: string, response: Serve
   })
   response.on('drain', () => body.resume())
   response.on('close', () => body.cancel())
+}
+
+/** Calls `send` with fields, such as trailers, as node:http2 takes them. */
+function sendFields<Sent>(
+  fields: Readonly<Fields>,
+  send: (headers: OutgoingHttpHeaders) => Sent,
+): Sent {
+  const values = valuesByName(fields)
+  try {
+    return send(Object.fromEntries(values))
+  } catch (error) {
+    // Node refuses several lines of fields such as User-Agent. One line means the same (RFC 9110
+    // §5.2).
+    if (errorCode(error) !== 'ERR_HTTP2_HEADER_SINGLE_VALUE') throw error
+    return send(Object.fromEntries([...values].map(joinLines)))
+  }
+}
+
+function joinLines([name, lines]: readonly [string, string[]]): [string, string] {
+  return [name, lines.join(name === 'cookie' ? '; ' : ', ')]
+}
+
+/** By lower-case name (RFC 9113 §8.2). */
+function valuesByName(fields: Readonly<Fields>): Map<string, string[]> {
+  const values = new Map<string, string[]>()
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = (fields[i] as string).toLowerCase()
+    const value = fields[i + 1] as string
+    const lines = values.get(name)
+    if (lines === undefined) values.set(name, [value])
+    else lines.push(value)
+  }
+  return values
 }
 
 function pairsOf(lines: Fields): [string, string][] {

@@ -7,8 +7,12 @@ import { PooledHttp2Connection } from './pooled-http2-connection.ts'
 import { Http2Pool, type Http2PoolOptions } from './http2-pool.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 
+const MAX_STREAMS = constants.NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS
+
 beforeEach(() => {
-  vi.useFakeTimers({ toFake: ['performance', 'setTimeout', 'clearTimeout'] })
+  vi.useFakeTimers({
+    toFake: ['performance', 'setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'],
+  })
 })
 
 afterEach(() => {
@@ -49,7 +53,11 @@ async function obtain(pool: Http2Pool): Promise<PooledHttp2Connection> {
 }
 
 function request(connection: PooledHttp2Connection) {
-  return connection.request({ ':path': '/' }, { endStream: true }).on('error', () => {})
+  let closed
+  const done = new Promise((resolve) => (closed = resolve))
+  const handler = { data: () => {}, end: () => {}, drain: () => {}, closed }
+  const stream = connection.request({ method: 'GET', path: '/', fields: [] }, false, handler)
+  return { done, cancel: () => connection.cancel(stream) }
 }
 
 test('requests that come during a dial share its connection, and so do later ones', async () => {
@@ -79,7 +87,7 @@ test('a full connection is joined by another one', async () => {
   await eventually(() => expect(streams.length).toBe(1))
   expect((await obtain(pool)) === first).toBe(false)
   streams[0]?.respond({}, { endStream: true })
-  await once(pending.resume(), 'close')
+  await pending.done
   expect((await obtain(pool)) === first).toBe(true)
 })
 
@@ -93,6 +101,7 @@ test('a failed dial is reported to every request, and the next one dials again',
 test('an old connection gets no more requests', async () => {
   const { pool } = await start({ ageMaxMs: 1_000 })
   const first = await obtain(pool)
+  request(first)
   vi.advanceTimersByTime(1_001)
   expect((await obtain(pool)) === first).toBe(false)
 })
@@ -103,12 +112,11 @@ test('a connection that stays silent until a request is cancelled is not used ag
   const complete = request(first)
   await eventually(() => expect(streams.length).toBe(1))
   streams[0]?.respond({}, { endStream: true })
-  await once(complete.resume(), 'close')
+  await complete.done
   const pending = request(first)
   await eventually(() => expect(streams.length).toBe(2))
   vi.advanceTimersByTime(5_000)
-  pending.close(constants.NGHTTP2_CANCEL)
-  await once(pending, 'close')
+  pending.cancel()
   expect((await obtain(pool)) === first).toBe(false)
 })
 
@@ -118,15 +126,14 @@ test('after 500 cancelled requests a connection only completes those in progress
   const pending = request(first)
   const cancelled = Array.from({ length: 500 }, () => request(first))
   await eventually(() => expect(streams.length).toBe(501))
-  for (const stream of cancelled) stream.close(constants.NGHTTP2_CANCEL)
-  await Promise.all(cancelled.map(async (stream) => once(stream, 'close')))
+  for (const stream of cancelled) stream.cancel()
   expect((await obtain(pool)) === first).toBe(false)
   const { session } = streams[0] as ServerHttp2Stream
   // Behind its acknowledgement, the service would know of a GOAWAY.
   await new Promise((resolve) => session?.ping(resolve))
   expect(session?.closed).toBe(false)
   streams[0]?.respond({}, { endStream: true })
-  await once(pending.resume(), 'close')
+  await pending.done
   await eventually(() => expect(session?.closed).toBe(true))
 })
 
@@ -140,25 +147,65 @@ async function startMute() {
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const { port } = server.address() as AddressInfo
   const { pool } = await start({ address: { host: '127.0.0.1', port } })
-  const [first, accepted] = await Promise.all([obtain(pool), once(server, 'connection')])
-  return { pool, first, socket: accepted[0] as Socket }
+  const obtained = obtain(pool)
+  obtained.catch(() => {})
+  const [socket] = (await once(server, 'connection')) as [Socket]
+  await once(socket, 'data')
+  return { pool, obtained, server, socket }
 }
 
-test('without SETTINGS in time the requests fail, and the next one dials again', async () => {
-  const { pool, first } = await startMute()
-  const pending = request(first)
-  first.retire()
-  const waiting = obtain(pool)
+test.each([
+  ['no SETTINGS', []],
+  ['SETTINGS that allow no stream', [frames.settings([[MAX_STREAMS, 0]])]],
+])('with %s in time the requests fail, and the next one dials again', async (_, sent) => {
+  const { pool, obtained, server, socket } = await startMute()
+  for (const frame of sent) {
+    socket.write(frame)
+    await once(socket, 'data')
+  }
   vi.advanceTimersByTime(10_000)
-  await expect(waiting).rejects.toThrow('ETIMEDOUT')
-  expect(pending.destroyed).toBe(true)
-  expect((await obtain(pool)) === first).toBe(false)
+  await expect(obtained).rejects.toThrow('ETIMEDOUT')
+  pool.obtain(() => {})
+  await once(server, 'connection')
+})
+
+test('a request waits until the service allows a stream', async () => {
+  const { obtained, socket } = await startMute()
+  socket.write(frames.settings([[MAX_STREAMS, 0]]))
+  await once(socket, 'data')
+  socket.write(frames.settings([[MAX_STREAMS, 1]]))
+  expect((await obtained).hasRoom).toBe(true)
+})
+
+test.each([
+  ['speaks HTTP/1.1', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), 'may not speak HTTP/2'],
+  ['closes', Buffer.alloc(0), 'may not speak HTTP/2'],
+  ['leaves', Buffer.concat([frames.settings(), frames.goAway(0, 0)]), 'ended the HTTP/2'],
+])('a service that %s at once has processed no request', async (_, bytes, message) => {
+  const { obtained, socket } = await startMute()
+  socket.end(bytes)
+  await expect(obtained).rejects.toThrow(message)
+  await expect(obtained).rejects.toMatchObject({ ending: { isUnprocessed: true } })
+})
+
+test('a connection ends after the idle time, and never under a silent request', async () => {
+  const { pool, streams } = await start({ idleTimeoutMs: 5_000 })
+  const first = await obtain(pool)
+  const pending = request(first)
+  await eventually(() => expect(streams.length).toBe(1))
+  vi.advanceTimersByTime(3_600_000)
+  streams[0]?.respond({}, { endStream: true })
+  expect(await pending.done).toBeUndefined()
+  vi.advanceTimersByTime(4_000)
+  expect(first.hasRoom).toBe(true)
+  vi.advanceTimersByTime(1_000)
+  expect(first.hasRoom).toBe(false)
 })
 
 test.each(['client', 'service'])('a session that the %s ends releases its socket', async (side) => {
-  const { first, socket } = await startMute()
+  const { obtained, socket } = await startMute()
   socket.write(frames.settings())
-  await eventually(() => expect(first.isSettled).toBe(true))
+  const first = await obtained
   vi.advanceTimersByTime(10_000)
   expect(first.hasRoom).toBe(true)
   if (side === 'client') first.retire()

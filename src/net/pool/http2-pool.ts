@@ -1,9 +1,12 @@
 import type { Socket } from 'node:net'
 import { connect as connectTls, TLSSocket } from 'node:tls'
-import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import type { HostPort } from '../../std/host-port.ts'
+import { ownHost } from '../http/head-rewrite.ts'
+import { TurnFlush } from '../loop/turn-flush.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
 import { SocketDialer } from '../socket/socket-dialer.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
+import { GrowthBudget } from './growth-budget.ts'
 import { PooledHttp2Connection } from './pooled-http2-connection.ts'
 
 export interface Http2PoolOptions {
@@ -32,6 +35,8 @@ interface Dial {
 const HTTP1_MEMORY_MS = 10 * 60_000
 /** The share of the maximum age by which connections may expire sooner. */
 const AGE_JITTER = 0.2
+/** The most that the windows of all responses of a service grow together. */
+const GROWTH_BYTES_MAX = 64 * 1024 * 1024
 
 /**
  * The HTTP/2 connections to one service. The first one with room takes each request, so there is
@@ -39,12 +44,14 @@ const AGE_JITTER = 0.2
  * during a dial wait for it together:
  *
  *     obtain ──▶ a connection with room ──────────────────────▶ request
- *        └─▶ waiting ──▶ dial ──ALPN h2─▶ new connection ─────▶ request
+ *        └─▶ waiting ──▶ dial ──ALPN h2─▶ its SETTINGS ───────▶ request
  *                          └─ALPN http/1.1─▶ the pool of HTTP/1.1 connections
  */
 export class Http2Pool {
   private readonly options: Http2PoolOptions
   private readonly dialer = new SocketDialer()
+  private readonly turn = new TurnFlush()
+  private readonly budget = new GrowthBudget(GROWTH_BYTES_MAX)
   private readonly connections = new Set<PooledHttp2Connection>()
   private waiting: Http2Obtained[] = []
   private dialling: Dial | undefined
@@ -74,8 +81,8 @@ export class Http2Pool {
 
   /** Dials for the requests that wait, unless a new connection may still have room for them. */
   private dialIfFull(): void {
-    const isFull = [...this.connections].every(({ isSettled }) => isSettled)
-    if (this.waiting.length > 0 && isFull) this.dialling ??= this.dial()
+    if (this.waiting.length === 0 || this.dialling !== undefined) return
+    if (![...this.connections].some(({ isStarting }) => isStarting)) this.dialling = this.dial()
   }
 
   private dial(): Dial {
@@ -137,20 +144,22 @@ export class Http2Pool {
     const { address, tls, headBytesMax, idleTimeoutMs, ageMaxMs } = this.options
     const ageMs = ageMaxMs * (1 - AGE_JITTER * Math.random())
     const connection = new PooledHttp2Connection(socket, {
-      origin: `${tls === undefined ? 'http' : 'https'}://${formatHostPort(address)}`,
+      scheme: tls === undefined ? 'http' : 'https',
+      authority: ownHost(address, tls !== undefined),
       headBytesMax,
       idleTimeoutMs,
       retireAtMs: ageMaxMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + ageMs,
       requiresHttp1: () => this.useHttp1(),
-      settled: () => this.share(connection),
-      timedOut: () => this.tellWaiting(DIAL_TIMED_OUT),
-      closed: () => {
+      turn: this.turn,
+      budget: this.budget,
+      changed: () => this.share(connection),
+      closed: (error) => {
         this.connections.delete(connection)
+        if (error !== undefined) this.tellWaiting(error)
         this.dialIfFull()
       },
     })
     this.connections.add(connection)
-    this.share(connection)
   }
 
   private share(connection: PooledHttp2Connection): void {

@@ -1,29 +1,19 @@
-import {
-  type ClientHttp2Session,
-  type ClientHttp2Stream,
-  type ClientSessionRequestOptions,
-  connect,
-  constants,
-  type OutgoingHttpHeaders,
-} from 'node:http2'
 import type { Socket } from 'node:net'
+import type { Cause } from '../../http2/cause.ts'
+import { ClientConnection } from '../../http2/client-connection.ts'
+import { DEFAULT_CONNECTION_CONFIG, type HeldBudget } from '../../http2/config.ts'
+import type { ConnectionHost } from '../../http2/connection.ts'
+import { ErrorCode } from '../../http2/frame/frame.ts'
+import type { RequestHead } from '../../http2/message.ts'
+import type { Stream, StreamHandler } from '../../http2/stream/stream.ts'
+import { assert } from '../../std/assert.ts'
+import type { TurnFlush } from '../loop/turn-flush.ts'
+import { DIAL_TIMED_OUT } from '../socket/dial-failure.ts'
+import { Http2Socket } from '../socket/http2-socket.ts'
+import { Http2Error, requiresHttp1 } from './http2-error.ts'
 
 /** The most requests that share a connection, if the service allows as many. */
 const STREAMS_MAX = 1_000
-
-/** The bytes that a service may send of one response before they are taken on. */
-const STREAM_WINDOW_BYTES = 256 * 1024
-/**
- * The window of all responses together. It never holds one up for another: its credit returns when
- * the bytes arrive.
- */
-const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024
-
-/**
- * Node ends requests when a connection buffers more. The windows and the number of streams limit
- * the memory already.
- */
-const MEMORY_MB_MAX = 1_024
 
 const FIELDS_MAX = 2_000
 
@@ -37,156 +27,166 @@ const CANCELLED_MAX = 500
 /** A cancelled request that waited for so long without a byte from the service is a bad sign. */
 const SILENCE_MS = 1_000
 
-/** A service begins with its SETTINGS (RFC 9113 §3.4). */
+/** A service begins with its SETTINGS (RFC 9113 §3.4), which must allow a request. */
 const SETTINGS_TIMEOUT_MS = 10_000
 
-/** How long a service has to close its side of a finished connection. Node would wait for ever. */
-const LINGER_MS = 2_000
-
-const REFUSALS: ReadonlySet<number> = new Set([
-  constants.NGHTTP2_REFUSED_STREAM,
-  constants.NGHTTP2_HTTP_1_1_REQUIRED,
-])
+const TICK_MS = 1_000
 
 export interface Http2ConnectionOptions {
-  /** Such as `https://service:8443`. */
-  readonly origin: string
+  readonly scheme: 'http' | 'https'
+  /** For requests without a host. */
+  readonly authority: string
   readonly headBytesMax: number
-  /** How long it is kept without a request. */
+  /** How long it is kept without a request; 0 is no limit. */
   readonly idleTimeoutMs: number
   /** When it gets no more requests; those in progress are completed. */
   readonly retireAtMs: number
+  readonly turn: TurnFlush
+  readonly budget: HeldBudget
   /** The service refused a request because it was not HTTP/1.1. */
   readonly requiresHttp1: () => void
-  /** The service has said how many requests it takes at once. */
-  readonly settled: () => void
-  /** It has not said so in time. `closed` follows. */
-  readonly timedOut: () => void
-  readonly closed: () => void
+  /** The connection may have room now. */
+  readonly changed: () => void
+  /** The last call, with an error if the connection never had room. */
+  readonly closed: (error: Error | undefined) => void
 }
 
-/** A connection to a service that speaks HTTP/2 (RFC 9113), shared by many requests. */
-export class PooledHttp2Connection {
+/**
+ * A connection to a service that speaks HTTP/2 (RFC 9113), shared by many requests. It takes none
+ * before the service has said how many it allows, so that none is refused for that reason.
+ */
+export class PooledHttp2Connection implements ConnectionHost {
   private readonly options: Http2ConnectionOptions
-  private readonly socket: Socket
-  private readonly session: ClientHttp2Session
-  private streamCount = 0
+  private readonly socket: Http2Socket
+  private readonly core: ClientConnection
+  private readonly ticker: NodeJS.Timeout
+  /** Runs until the connection has room for the first time. */
+  private deadline: NodeJS.Timeout | undefined
+  private isLate = false
   private cancelledCount = 0
-  private isRetired = false
-  private goAway: { readonly code: number; readonly lastStreamId: number } | undefined
-  private linger: NodeJS.Timeout | undefined
-  /** Whether the service has said how many requests it takes at once. Until then they are 100. */
-  isSettled = false
+  private usedMs = performance.now()
+  /** The time of the first request behind the service's last byte. */
+  private silentSinceMs: number | undefined
   /** Whether it has completed a request, so that the service may have closed it meanwhile. */
   hasServed = false
 
   constructor(socket: Socket, options: Http2ConnectionOptions) {
     this.options = options
-    this.socket = socket
-    const { headBytesMax } = options
-    this.session = connect(options.origin, {
-      createConnection: () => socket,
-      maxHeaderListPairs: FIELDS_MAX,
-      maxSendHeaderBlockLength: headBytesMax,
-      maxSessionMemory: MEMORY_MB_MAX,
-      settings: {
-        enablePush: false,
-        initialWindowSize: STREAM_WINDOW_BYTES,
-        maxHeaderListSize: headBytesMax,
-      },
-    })
-    this.session.setLocalWindowSize(CONNECTION_WINDOW_BYTES)
-    this.session.setTimeout(options.idleTimeoutMs, () => {
-      if (this.streamCount === 0) this.retire()
-    })
-    const deadline = setTimeout(() => this.timedOut(), SETTINGS_TIMEOUT_MS).unref()
-    this.session.once('remoteSettings', () => {
-      clearTimeout(deadline)
-      this.isSettled = true
-      options.settled()
-    })
-    this.session.on('goaway', (code: number, lastStreamId: number) => {
-      this.goAway = { code, lastStreamId }
-      this.retire()
-    })
-    // Node 20.19 keeps a session without a socket as long as it has streams.
-    socket.once('close', () => this.session.destroy())
-    // Each request gets the error, too.
-    this.session.on('error', () => {})
-    this.session.on('close', () => {
-      clearTimeout(deadline)
-      clearTimeout(this.linger)
-      options.closed()
-    })
+    this.socket = new Http2Socket(socket, options.turn)
+    const config = {
+      ...DEFAULT_CONNECTION_CONFIG,
+      streamsMax: STREAMS_MAX,
+      headBytesMax: options.headBytesMax,
+      fieldsMax: FIELDS_MAX,
+      // The windows and the budget bound the memory. A slow client is no reason for a reset.
+      heldBytesMax: Number.POSITIVE_INFINITY,
+      budget: options.budget,
+    }
+    this.core = new ClientConnection(config, this, performance.now())
+    this.socket.start(this.core, () => this.received())
+    this.ticker = setInterval(() => this.tick(), TICK_MS).unref()
+    this.deadline = setTimeout(() => {
+      this.isLate = true
+      this.core.close(ErrorCode.none)
+    }, SETTINGS_TIMEOUT_MS).unref()
+  }
+
+  /** Whether it still waits for settings that allow a request. */
+  get isStarting(): boolean {
+    return this.deadline !== undefined
   }
 
   /** Whether it takes another request now. */
   get hasRoom(): boolean {
-    const { session } = this
-    if (performance.now() >= this.options.retireAtMs) this.retire()
-    if (this.isRetired || session.closed || session.destroyed) return false
-    const allowed = session.remoteSettings.maxConcurrentStreams ?? STREAMS_MAX
-    return this.streamCount < Math.min(allowed, STREAMS_MAX)
+    if (this.isStarting) return false
+    // However short its life, a connection serves the requests that waited for it.
+    if (this.core.hasOpened && performance.now() >= this.options.retireAtMs) this.retire()
+    return this.core.canOpen
   }
 
-  /** Sends the head of a request. Throws when node:http2 refuses a field. */
-  request(headers: OutgoingHttpHeaders, options: ClientSessionRequestOptions): ClientHttp2Stream {
-    const stream = this.session.request(headers, options)
-    const sentAtMs = performance.now()
-    const { bytesRead } = this.socket
-    this.streamCount += 1
-    stream.once('close', () => {
-      this.streamCount -= 1
-      if (stream.rstCode === constants.NGHTTP2_NO_ERROR) this.hasServed = true
-      if (stream.rstCode === constants.NGHTTP2_CANCEL) this.cancelled()
-      if (stream.rstCode === constants.NGHTTP2_HTTP_1_1_REQUIRED) this.options.requiresHttp1()
-      // The service may be unreachable by now, and a dead connection must not get every request.
-      const isSilent = this.socket.bytesRead === bytesRead
-      if (isSilent && performance.now() - sentAtMs > SILENCE_MS) this.retire()
-      if (this.isRetired || this.session.destroyed) this.closeIfIdle()
-    })
+  /** Why the socket failed, if it did. */
+  get socketError(): Error | undefined {
+    return this.socket.error
+  }
+
+  /** Sends the head of a request. The connection must have room. */
+  request(head: Omit<RequestHead, 'scheme'>, hasBody: boolean, handler: StreamHandler): Stream {
+    const { scheme } = this.options
+    const { method, authority = this.options.authority, path, fields } = head
+    const stream = this.core.open({ method, scheme, authority, path, fields }, hasBody, handler)
+    assert(stream !== undefined, 'a request gets a connection that has room')
+    this.usedMs = performance.now()
+    this.silentSinceMs ??= this.usedMs
     return stream
   }
 
-  /** Whether the service has certainly not processed a closed stream (RFC 9113 §8.7). */
-  hasRefused({ id = 0, rstCode }: ClientHttp2Stream): boolean {
-    const { goAway } = this
-    // Node copies the code of a GOAWAY to all streams, also to those that the service has taken.
-    const mayBeTaken = goAway?.code === rstCode && id <= goAway.lastStreamId
-    return REFUSALS.has(rstCode) && !mayBeTaken
-  }
-
-  private timedOut(): void {
-    this.destroy(new Error('no HTTP/2 settings received in time'))
-    this.options.timedOut()
-  }
-
-  private cancelled(): void {
+  /** Ends a stream at once, and drops its bytes. Its handler is not called any more. */
+  cancel(stream: Stream): void {
+    const { isClosed } = stream
+    stream.reset(ErrorCode.cancel)
+    if (isClosed) return
     this.cancelledCount += 1
-    if (this.cancelledCount === CANCELLED_MAX) this.retire()
+    // The service may be unreachable by now, and a dead connection must not get every request.
+    const isSilent = performance.now() - (this.silentSinceMs ?? Infinity) > SILENCE_MS
+    if (isSilent || this.cancelledCount === CANCELLED_MAX) this.retire()
   }
 
-  /**
-   * Takes no more requests, and closes when those in progress are complete. The service is told
-   * only then: grpc-js ends all calls of a connection when a ping is due behind a GOAWAY.
-   */
+  /** Learns from the end of a stream, for the requests that follow. */
+  streamClosed(cause: Cause | undefined): void {
+    if (cause === undefined || cause.code === ErrorCode.none) this.hasServed = true
+    else if (requiresHttp1(cause)) this.options.requiresHttp1()
+  }
+
+  /** Takes no more requests, and closes when those in progress are complete. */
   retire(): void {
-    this.isRetired = true
-    this.closeIfIdle()
+    this.core.goAway()
   }
 
-  private closeIfIdle(): void {
-    if (this.streamCount > 0 || this.socket.destroyed) return
-    this.session.close()
-    this.destroySocketLater()
+  destroy(): void {
+    this.core.close(ErrorCode.none)
   }
 
-  private destroySocketLater(): void {
-    this.linger ??= setTimeout(() => this.socket.destroy(), LINGER_MS).unref()
+  // Services for the core.
+
+  write(bytes: Uint8Array): void {
+    this.socket.write(bytes)
   }
 
-  destroy(error?: Error): void {
-    this.session.destroy(error)
-    this.destroySocketLater()
+  clockMs(): number {
+    return performance.now()
+  }
+
+  closed(cause: Cause | undefined): void {
+    clearInterval(this.ticker)
+    clearTimeout(this.deadline)
+    this.socket.close()
+    if (this.isStarting && cause !== undefined && requiresHttp1(cause)) this.options.requiresHttp1()
+    this.options.closed(this.isStarting ? this.startError(cause) : undefined)
+  }
+
+  private startError(cause: Cause | undefined): Error {
+    if (this.isLate) return DIAL_TIMED_OUT
+    if (this.socket.error !== undefined) return this.socket.error
+    const left: Cause = { kind: 'peer-go-away', code: ErrorCode.none, detail: 'going away' }
+    const ending: Cause = { ...(cause ?? left), isUnprocessed: true }
+    if (this.core.peerSettings !== undefined) return new Http2Error(ending)
+    return new Http2Error(ending, 'the service sent no HTTP/2 settings: it may not speak HTTP/2')
+  }
+
+  private received(): void {
+    this.silentSinceMs = undefined
+    if (this.isStarting && this.core.peerSettings !== undefined && this.core.canOpen) {
+      clearTimeout(this.deadline)
+      this.deadline = undefined
+    }
+    this.options.changed()
+  }
+
+  private tick(): void {
+    const nowMs = performance.now()
+    const { idleTimeoutMs } = this.options
+    this.core.tick(nowMs)
+    if (this.core.streamCount > 0 || this.isStarting) this.usedMs = nowMs
+    else if (idleTimeoutMs > 0 && nowMs - this.usedMs >= idleTimeoutMs) this.retire()
   }
 }

@@ -1,0 +1,45 @@
+import type { Cause } from '../../http2/cause.ts'
+import { ErrorCode } from '../../http2/frame/frame.ts'
+
+/** The names of RFC 9113 §7, by their code. */
+const CODE_NAMES = [
+  'NO_ERROR',
+  'PROTOCOL_ERROR',
+  'INTERNAL_ERROR',
+  'FLOW_CONTROL_ERROR',
+  'SETTINGS_TIMEOUT',
+  'STREAM_CLOSED',
+  'FRAME_SIZE_ERROR',
+  'REFUSED_STREAM',
+  'CANCEL',
+  'COMPRESSION_ERROR',
+  'CONNECT_ERROR',
+  'ENHANCE_YOUR_CALM',
+  'INADEQUATE_SECURITY',
+  'HTTP_1_1_REQUIRED',
+]
+
+/** The abnormal end of a request to an HTTP/2 service. */
+export class Http2Error extends Error {
+  /** Its kind, its reset code, and whether the service certainly did not process the request. */
+  readonly ending: Cause
+
+  constructor(ending: Cause, message = describe(ending)) {
+    super(message)
+    this.ending = ending
+  }
+}
+
+/** Whether the service wants the request over HTTP/1.1. */
+export function requiresHttp1({ kind, code }: Cause): boolean {
+  return code === ErrorCode.http11Required && (kind === 'peer-reset' || kind === 'peer-go-away')
+}
+
+function describe({ kind, code, detail }: Cause): string {
+  const name = CODE_NAMES[code] ?? `code ${code}`
+  if (kind === 'peer-reset') return `the service reset the HTTP/2 stream (${name})`
+  if (kind === 'peer-go-away') return `the service ended the HTTP/2 connection (${name})`
+  if (kind === 'malformed') return `malformed HTTP/2 response: ${detail}`
+  if (kind === 'flood') return `too many HTTP/2 frames: ${detail}`
+  return `HTTP/2: ${detail}`
+}

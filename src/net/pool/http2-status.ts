@@ -1,0 +1,31 @@
+import type { Socket } from 'node:net'
+import type { Fields } from '../../http/fields.ts'
+import { ClientConnection } from '../../http2/client-connection.ts'
+import { DEFAULT_CONNECTION_CONFIG } from '../../http2/config.ts'
+import { TurnFlush } from '../loop/turn-flush.ts'
+import { Http2Socket } from '../socket/http2-socket.ts'
+import { Http2Error } from './http2-error.ts'
+import { requestHead } from './http2-fields.ts'
+
+/** Sends a GET over HTTP/2 without TLS, and resolves with its status. The caller closes `tcp`. */
+export async function askOverHttp2(tcp: Socket, target: string, fields: Fields): Promise<number> {
+  const socket = new Http2Socket(tcp, new TurnFlush())
+  const host = { write: (bytes: Uint8Array) => socket.write(bytes), closed: ignore }
+  const core = new ClientConnection(DEFAULT_CONNECTION_CONFIG, host, performance.now())
+  socket.start(core)
+  return new Promise((resolve, reject) => {
+    core.open({ ...requestHead('GET', target, fields), scheme: 'http' }, false, {
+      head: ({ status }) => {
+        if (status >= 200) resolve(status)
+      },
+      data: ignore,
+      end: ignore,
+      drain: ignore,
+      closed: (cause) => {
+        if (cause !== undefined) reject(socket.error ?? new Http2Error(cause))
+      },
+    })
+  })
+}
+
+function ignore(): void {}
