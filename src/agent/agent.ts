@@ -47,6 +47,7 @@ const SUMMARY_MAX_MS = 5_000
 /** How long the further tunnels of a listener take to open in a cluster. */
 const FURTHER_TUNNELS_MS = 300
 const UNREF = { ref: false }
+const HTTP_FEATURES = ['connection-id', 'returns-spans', 'reset-codes', 'late-trailers'] as const
 
 /** The server refused every listener, so the agent ends. */
 export class AgentRefusedError extends CodedError<'refused'> {
@@ -234,7 +235,7 @@ export class Agent implements Reloadable<AgentConfig> {
     const place = `listener: ${config.endpointId}: tls`
     const tls = new ClientTlsFiles(config.tls, place, this.logger.child('tls'))
     return new HttpListener({
-      tunnel: this.tunnelOptions(config, handler.listenerId, ['connection-id', 'returns-spans']),
+      tunnel: this.tunnelOptions(config, handler.listenerId, HTTP_FEATURES),
       service,
       serviceTls: () => tls.current,
       timeoutMs: config.timeoutMs,

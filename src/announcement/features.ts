@@ -36,6 +36,12 @@ export const AGENT_FEATURES = {
   'proxy-header':
     'Its service reads the PROXY protocol: every stream begins with a header of version 2, which ' +
     'names the client of a TCP connection and leaves that of a request open.',
+  'reset-codes':
+    'Reads a reason of RST from 128 on as 128 plus the code with which an HTTP/2 client reset ' +
+    'its request.',
+  'late-trailers':
+    'Reads and removes the options `x-piko-trailers` and `x-piko-takes-trailers` of Connection ' +
+    'in the head of a request, and a trailer section behind a body with a Content-Length.',
   notices: 'Reads `x-piko-notice` in the response to a handshake and logs it as a warning.',
 } as const satisfies Readonly<Record<string, string>>
 
@@ -61,6 +67,12 @@ export const NODE_FEATURES = {
     'Reads `x-piko-hosts` in the handshake of a tunnel: hosts that lead to the endpoint of the ' +
     'listener.',
   'ends-in-order': 'The same as the feature of agents with that name, on relayed streams.',
+  'reset-codes':
+    'Reads a reason of RST from 128 on as 128 plus the code of an HTTP/2 reset, and passes it ' +
+    'on. With 7 (REFUSED_STREAM) no service has processed the request.',
+  'late-trailers':
+    'Reads relayed requests whose kind has the bit 128: they are written for a listener with ' +
+    '`late-trailers`, and the node makes them plain for others.',
   'node-calls':
     'Responds to calls of other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
     'either direction.',

@@ -2,7 +2,8 @@
  * Every header field of Piko's own: who sends it to whom, and what it means. "Listener" stands for
  * agents and SDK programs. Builds of two releases always meet, so each end ignores the fields that
  * it does not know, and a field that the other end has to understand goes only to a peer that
- * announced its feature (features.ts). A name never changes its meaning.
+ * announced its feature (features.ts). A name never changes its meaning. Two options of Connection
+ * are in late-trailers.ts.
  */
 
 // Client → node, in a request to the proxy port. Other ports read the token and the tenant, too.

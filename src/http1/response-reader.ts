@@ -2,6 +2,7 @@ import { BodyDecoder } from './body/body-decoder.ts'
 import type { BodyHandler } from './body/body-decoder.ts'
 import { responseBodyFraming } from './body/body-framing.ts'
 import type { BodyFraming } from './body/body-framing.ts'
+import { readConnection } from '../http/connection.ts'
 import { fieldValue, withoutField } from '../http/fields.ts'
 import type { Fields } from '../http/fields.ts'
 import { parseResponseHead } from './head/head-parser.ts'
@@ -31,6 +32,8 @@ export interface ResponseReaderOptions {
    * HTTP/2, which has no 101, the protocol is the body of a 200, and no other 2xx is accepted.
    */
   readonly mayUpgrade?: boolean | 'as-body'
+  /** The option of Connection which says that trailers follow a body with a length. */
+  readonly trailersOption?: string | undefined
   readonly decodeLatin1: DecodeLatin1
   readonly headBytesMax: number
 }
@@ -151,7 +154,14 @@ export class ResponseReader {
     if (framing instanceof HttpViolation) this.refused = framing
     else if (head.status === 101) this.takeUpgrade(head, framing)
     else if (head.status < 200) this.takeInformational(head)
-    else this.takeAnswer(head, framing)
+    else this.takeAnswer(head, this.withTrailers(head, framing))
+  }
+
+  private withTrailers({ fields }: ResponseHead, framing: BodyFraming): BodyFraming {
+    const { trailersOption } = this.options
+    if (trailersOption === undefined || framing.kind !== 'length') return framing
+    const hasTrailers = readConnection(fields).names.has(trailersOption)
+    return hasTrailers ? { ...framing, hasTrailers } : framing
   }
 
   /**

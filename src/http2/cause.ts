@@ -1,3 +1,5 @@
+import { ErrorCode } from './frame/frame.ts'
+
 export type CauseKind =
   /** The peer sent RST_STREAM. */
   | 'peer-reset'
@@ -33,4 +35,22 @@ export interface Cause {
   readonly isOfConnection?: true
   /** Set if the server certainly did not process the request, so that it may be repeated (§8.7). */
   readonly isUnprocessed?: true
+}
+
+/**
+ * The code that a proxy passes on to the other side of a request; undefined if there is none.
+ * REFUSED_STREAM stands for every end that is certainly unprocessed, and for no other.
+ */
+export function passedCode({ kind, code, isUnprocessed }: Cause): number | undefined {
+  if (isUnprocessed === true) return ErrorCode.refusedStream
+  return kind === 'peer-reset' && isPlainError(code) ? code : undefined
+}
+
+/**
+ * Whether a code only says that a stream failed. Peers take NO_ERROR for the end of a whole body,
+ * and repeat a request after REFUSED_STREAM or HTTP_1_1_REQUIRED; unknown codes mean nothing (§7).
+ */
+export function isPlainError(code: number): boolean {
+  const isKnown = code > ErrorCode.none && code < ErrorCode.http11Required
+  return isKnown && code !== ErrorCode.refusedStream
 }

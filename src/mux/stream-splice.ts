@@ -89,8 +89,8 @@ class SpliceEnd implements StreamHandler {
     this.back.repay()
   }
 
-  reset({ code }: YamuxError): void {
+  reset({ code, resetCode }: YamuxError): void {
     if (code === 'ended') this.ended()
-    else this.out.target.reset()
+    else this.out.target.reset(undefined, resetCode)
   }
 }

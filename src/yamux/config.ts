@@ -75,6 +75,8 @@ export interface SessionConfig {
   readonly peerHalfCloses?: boolean
   /** Whether the peer reads why a stream was reset (reset-text.ts). */
   readonly peerReadsReasons?: boolean
+  /** Whether the peer gets the code of an HTTP/2 reset (RESET_CODE_BASE). */
+  readonly peerReadsResetCodes?: boolean
   /** Streams with unsent bytes are reset after the link carried nothing for this time. */
   readonly writeStallTimeoutMs: number
 }

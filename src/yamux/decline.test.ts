@@ -150,3 +150,39 @@ test('only a peer that reads reasons gets one', () => {
     expect(sent).toEqual([peerReadsReasons ? `${Flag.rst} \u0001why` : `${TypeAndFlags.rst} 1`])
   }
 })
+
+test.each([
+  [{ peerReadsResetCodes: true }, 11],
+  [{ peerReadsResetCodes: true, peerReadsReasons: true }, 11],
+  [{ peerReadsReasons: true }, undefined],
+])('the code of a reset goes only to a peer that reads codes: %j', (peer, resetCode) => {
+  const quiet = { data() {}, end() {}, drain() {}, reset() {} }
+  const sent: number[] = []
+  const header = (typeAndFlags: number, id: number, value: number): void => {
+    const bytes = new Uint8Array(HEADER_BYTES)
+    writeHeader(bytes, 0, typeAndFlags, id, value)
+    sent.push(...bytes)
+  }
+  const host: SessionHost = {
+    control: header,
+    data: (flags, id, payload) => {
+      header(flags, id, payload.length)
+      sent.push(...payload)
+    },
+    accepted: (stream) => {
+      stream.attach(quiet)
+      stream.write(Uint8Array.of(1))
+      stream.reset('why', 11)
+    },
+    peerGoAway: () => {},
+    closed: () => {},
+  }
+  const config = { ...DEFAULT_SESSION_CONFIG, acceptStreams: true }
+  const node = new Session({ ...config, role: 'server' }, host, 0)
+  const agent = new Session({ ...config, ...peer, role: 'client' }, host, 0)
+  const errors: YamuxError[] = []
+  node.open({ ...quiet, reset: (error) => void errors.push(error) }, 0)?.flushOpen()
+  agent.receive(Uint8Array.from(sent.splice(0)), 0)
+  node.receive(Uint8Array.from(sent.splice(0)), 0)
+  expect(errors).toMatchObject([{ code: 'reset', resetCode }])
+})

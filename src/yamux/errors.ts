@@ -43,13 +43,20 @@ export const YAMUX_ERRORS = {
 
 export type YamuxErrorCode = keyof typeof YAMUX_ERRORS
 
+interface YamuxErrorOptions extends ErrorOptions {
+  readonly resetCode?: number | undefined
+}
+
 /** The abnormal end of a stream or a session. Callers distinguish errors by `code`. */
 export class YamuxError extends CodedError<YamuxErrorCode> {
   override readonly name = 'YamuxError'
+  /** With `reset`: the code of the HTTP/2 reset that caused it; see `Stream.reset`. */
+  readonly resetCode: number | undefined
 
   /** The default message is the text of the code. */
-  constructor(code: YamuxErrorCode, message?: string, options?: ErrorOptions) {
+  constructor(code: YamuxErrorCode, message?: string, options?: YamuxErrorOptions) {
     super(code, message ?? YAMUX_ERRORS[code].text, options)
+    this.resetCode = options?.resetCode
   }
 }
 

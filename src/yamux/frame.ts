@@ -34,6 +34,9 @@ export const TypeAndFlags = {
  */
 export const ResetReason = { none: 0, declined: 1, ended: 2 } as const
 
+/** The reasons from here to 255 are this number plus the code of an HTTP/2 reset. */
+export const RESET_CODE_BASE = 128
+
 /**
  * The reason for the end of a session. All codes except 0 end it at once, unknown ones included.
  */

@@ -3,7 +3,7 @@ import type { SessionConfig } from './config.ts'
 import { YamuxError } from './errors.ts'
 import { isMereView, ReceiveWindow } from './flow-control.ts'
 import type { WindowHost } from './flow-control.ts'
-import { Flag, TypeAndFlags, ResetReason } from './frame.ts'
+import { Flag, RESET_CODE_BASE, TypeAndFlags, ResetReason } from './frame.ts'
 import type { FrameWriter } from './frame.ts'
 import type { Opener, AckBacklog } from './ack-backlog.ts'
 import type { SendScheduler } from './send-scheduler.ts'
@@ -93,6 +93,10 @@ export class MuxStream implements Stream, Opener, SenderStream {
     return this.host.config.peerReadsReasons === true
   }
 
+  get peerReadsResetCodes(): boolean {
+    return this.host.config.peerReadsResetCodes === true
+  }
+
   get receivedBytes(): number {
     return this.received
   }
@@ -137,9 +141,10 @@ export class MuxStream implements Stream, Opener, SenderStream {
     this.finishNow()
   }
 
-  reset(text?: string): void {
+  reset(text?: string, resetCode?: number): void {
     if (this.isClosed) return
-    this.sendRst(ResetReason.none, text)
+    const hasCode = resetCode !== undefined && this.peerReadsResetCodes
+    this.sendRst(hasCode ? RESET_CODE_BASE + resetCode : ResetReason.none, text)
     this.leave('aborted')
   }
 
@@ -231,8 +236,10 @@ export class MuxStream implements Stream, Opener, SenderStream {
   peerRst(hasAnswered: boolean, reason: number, text?: string): void {
     const isTaken = hasAnswered || !this.hasSlot
     const code = isTaken ? this.meaningOf(reason) : 'refused'
+    const hasCode = code === 'reset' && reason >= RESET_CODE_BASE && reason < 2 * RESET_CODE_BASE
+    const resetCode = hasCode ? reason - RESET_CODE_BASE : undefined
     this.leave('peerRst')
-    this.handler?.reset(new YamuxError(code, text))
+    this.handler?.reset(new YamuxError(code, text, { resetCode }))
   }
 
   // Calls of the session.

@@ -41,9 +41,10 @@ export interface Stream {
   /**
    * Ends both directions at once: unsent bytes are dropped, the peer gets RST, and the handler is
    * not called any more.
-   * `reason` is a line for people, for peers that read reasons.
+   * `reason` is a line for people, for peers that read reasons. `resetCode` is the code, below
+   * 128, with which an HTTP/2 client or service reset the request.
    */
-  reset(reason?: string): void
+  reset(reason?: string, resetCode?: number): void
 
   /**
    * Like `reset`, and informs the peer that no service processed the stream, so that it may try
@@ -62,6 +63,8 @@ export interface Stream {
 
   /** Whether the peer reads why a stream failed. */
   readonly peerReadsReasons?: boolean
+  /** Whether the peer gets the `resetCode` of a reset. */
+  readonly peerReadsResetCodes?: boolean
   /** Whether both directions ended, or the stream was reset. */
   readonly isClosed: boolean
   /** Whether the peer's FIN arrived. */

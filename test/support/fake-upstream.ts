@@ -29,7 +29,7 @@ export interface FakeStream extends Stream {
   /** The peer reached its service. */
   confirmed(): void
   /** The stream is reset with this error. */
-  fail(code: YamuxErrorCode): void
+  fail(code: YamuxErrorCode, resetCode?: number): void
 }
 
 export function fakeStream(first: StreamHandler): FakeStream {
@@ -80,10 +80,10 @@ export function fakeStream(first: StreamHandler): FakeStream {
     },
     opened: () => handler.opened?.(),
     confirmed: () => handler.confirmed?.(),
-    fail: (code: YamuxErrorCode) => {
+    fail: (code: YamuxErrorCode, resetCode?: number) => {
       if (isClosed) return
       isClosed = true
-      handler.reset(new YamuxError(code))
+      handler.reset(new YamuxError(code, undefined, { resetCode }))
     },
   }
   return stream

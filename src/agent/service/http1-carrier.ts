@@ -6,7 +6,7 @@ import { decodeLatin1 } from '../../net/http/latin1.ts'
 import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-socket.ts'
 import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
-import { formatServiceHead, type ServiceRequest } from './service-request.ts'
+import { formatServiceHead, isSentInChunks, type ServiceRequest } from './service-request.ts'
 
 export interface Http1CarrierOptions {
   readonly pool: Pick<
@@ -25,6 +25,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   private readonly handler: ServiceCarrierHandler
   private readonly request: ServiceRequest
   private readonly options: Http1CarrierOptions
+  private readonly isChunked: boolean
   private service: PooledSocket
   private reader: ResponseReader
   /** The end of a chunked body, once it was written. */
@@ -39,6 +40,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     this.handler = handler
     this.request = request
     this.options = options
+    this.isChunked = isSentInChunks(request)
     this.service = this.takeSocket()
     this.reader = this.responseReader()
     this.sendHead()
@@ -112,10 +114,6 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     this.reader = this.responseReader()
     this.sendHead()
     if (this.lastChunk !== undefined) this.service.write(this.lastChunk)
-  }
-
-  private get isChunked(): boolean {
-    return this.request.framing.kind === 'chunked'
   }
 
   /**

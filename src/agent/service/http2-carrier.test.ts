@@ -163,9 +163,9 @@ test('a request that was refused is sent again, once', async () => {
   expect(other.service.requests.length).toBe(2)
 })
 
-test('a refused request with a body is not sent again', async () => {
+test('a refused request with a long body is not sent again', async () => {
   const { request, service } = await start(({ id }) => [frames.reset(id, NGHTTP2_REFUSED_STREAM)])
-  const { stream, done } = request(POST)
+  const { stream, done } = request(LARGE_POST)
   await done
   expect(stream.calls[0]).toMatch(/^HTTP\/1.1 502 /)
   expect(service.requests.length).toBe(1)

@@ -15,8 +15,8 @@ export interface ServiceCarrier {
   resume(): void
   /** The response is complete: the connection may serve other requests, if that is safe. */
   release(isRequestComplete: boolean): void
-  /** Ends the request at the service at once. */
-  cancel(): void
+  /** Ends the request at the service at once; `resetCode` is that of an HTTP/2 client's reset. */
+  cancel(resetCode?: number): void
 }
 
 /** The exchange that a carrier works for. */
@@ -31,8 +31,11 @@ export interface ServiceCarrierHandler {
   upgraded(service: Socket, rest: Uint8Array): void
   /** The response is invalid. */
   refusedResponse(violation: HttpViolation): void
-  /** Sends the request again, unless that was done before or a part of its body is gone. */
-  resend(): boolean
-  /** The connection has failed: no response will come, or no more of it. */
-  lost(error: Error | undefined): void
+  /**
+   * Sends the request again, unless that was done before or a part of its body is gone.
+   * `isUnprocessed`: the service has certainly not processed it.
+   */
+  resend(isUnprocessed?: boolean): boolean
+  /** No response will come, or no more of it. `resetCode` is for the client (`passedCode`). */
+  lost(error: Error | undefined, resetCode?: number): void
 }

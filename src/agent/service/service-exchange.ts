@@ -6,6 +6,8 @@ import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { HeadReader } from '../../http1/head/head-reader.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import { agentTimeoutMs } from '../../http1/response-timeout.ts'
+import { isPlainError } from '../../http2/cause.ts'
+import { ErrorCode } from '../../http2/frame/frame.ts'
 import {
   badRequest,
   errorResponseBytes,
@@ -26,6 +28,7 @@ import { peerReason, type YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Http1Carrier, type Http1CarrierOptions, needsHttp1 } from './http1-carrier.ts'
 import { Http2Carrier } from './http2-carrier.ts'
+import { KeptBody } from './kept-body.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import { failureResponse, type FailureReasons } from './service-failure.ts'
 import { type ReadOptions, readServiceRequest, type ServiceRequest } from './service-request.ts'
@@ -67,7 +70,11 @@ interface Forwarding {
   held: Uint8Array[]
   /** Set when the request's body is complete. */
   trailers: Fields | undefined
+  /** Set while an HTTP/2 service has the request for the first time. */
+  kept: KeptBody | undefined
   isResent: boolean
+  /** Whether the service may have processed the request before it was sent again. */
+  mayBeProcessed: boolean
 }
 
 type State =
@@ -132,8 +139,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   /** Ends the exchange at once, in every state. */
-  abort(reason?: string): void {
-    this.stream.reset(reason)
+  abort(reason?: string, resetCode?: number): void {
+    this.stream.reset(reason, resetCode)
     if (this.state.kind === 'spliced') this.state.splice.reset()
     this.finish()
   }
@@ -164,7 +171,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
 
   reset(error?: YamuxError): void {
     this.reason = error && peerReason(error)
-    this.finish()
+    const code = error?.resetCode
+    this.finish(code !== undefined && isPlainError(code) ? code : undefined)
   }
 
   // Request.
@@ -201,7 +209,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
       carrier: undefined,
       held: [rest],
       trailers: undefined,
+      kept: undefined,
       isResent: false,
+      mayBeProcessed: false,
     }
     this.setState(state)
     this.renewDeadline()
@@ -240,6 +250,13 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
 
   private carry(state: Forwarding, carrier: ServiceCarrier): void {
     state.carrier = carrier
+    if (state.isResent) {
+      const sent = state.kept?.bytes
+      state.kept = undefined
+      if (sent !== undefined && sent.length > 0) carrier.data(sent)
+    } else if (carrier instanceof Http2Carrier) {
+      state.kept = new KeptBody()
+    }
     if (state.trailers !== undefined) carrier.end(state.trailers)
     for (const bytes of state.held.splice(0)) this.forward(state, bytes)
     if (!this.isServiceFull) this.returnCredit()
@@ -266,6 +283,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     data: (bytes) => {
       this.requestBytes += bytes.length
       this.options.bodyCopy?.push(bytes)
+      if (this.state.kind === 'forwarding') this.state.kept?.push(bytes)
       this.renewDeadline()
       this.carrier?.data(bytes)
     },
@@ -311,17 +329,21 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.fail(this.options.reasons.malformed(violation))
   }
 
-  resend(): boolean {
+  resend(isUnprocessed = false): boolean {
     const { state } = this
-    if (state.kind !== 'forwarding' || state.isResent || !this.hasNoBody(state)) return false
+    if (state.kind !== 'forwarding' || state.kept?.bytes === undefined) return false
     state.isResent = true
+    state.mayBeProcessed = !isUnprocessed
     state.carrier = undefined
     this.findCarrier(state)
     return true
   }
 
-  lost(error: Error | undefined): void {
-    this.fail(this.options.reasons.lost(error))
+  lost(error: Error | undefined, resetCode?: number): void {
+    const { state } = this
+    const mayBeProcessed = state.kind === 'forwarding' && state.mayBeProcessed
+    const isUntrue = mayBeProcessed && resetCode === ErrorCode.refusedStream
+    this.fail(this.options.reasons.lost(error), isUntrue ? undefined : resetCode)
   }
 
   /** No response has begun in time. While the client is awaited, its next bytes start the time. */
@@ -342,15 +364,19 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   /** Tells the node why. If the service was not reached, the node may try another upstream. */
-  private fail(failure: ServiceFailure): void {
+  private fail(failure: ServiceFailure, resetCode?: number): void {
     if (this.isOver) return
     this.options.failed(failure)
     const { stream } = this
     if (this.response.status !== 0) {
       this.reason = failure.reason
-      return this.abort(failure.reason)
+      return this.abort(failure.reason, resetCode)
     }
     const errorResponse = failureResponse(failure, stream.peerReadsReasons === true)
+    if (resetCode !== undefined && stream.peerReadsResetCodes === true) {
+      this.note(errorResponse)
+      return this.abort(failure.reason, resetCode)
+    }
     if (failure.cause !== 'service_unreachable') return this.respond(errorResponse)
     this.note(errorResponse)
     stream.decline(failure.reason)
@@ -408,11 +434,11 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     return body.done && this.requestBytes === 0
   }
 
-  private finish(): void {
+  private finish(resetCode?: number): void {
     const { state } = this
     if (state.kind === 'over') return
     if (state.kind === 'spliced') this.options.connections.remove(state.splice)
-    this.carrier?.cancel()
+    this.carrier?.cancel(resetCode)
     this.setState(OVER)
   }
 

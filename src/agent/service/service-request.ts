@@ -1,4 +1,6 @@
 import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../announcement/header-fields.ts'
+import { HAS_TRAILERS, TAKES_TRAILERS } from '../../announcement/late-trailers.ts'
+import { readConnection } from '../../http/connection.ts'
 import { requestBodyFraming, type BodyFraming } from '../../http1/body/body-framing.ts'
 import { bringsBoundAuth, isConnectionId } from '../../http/connection-bound.ts'
 import { type Fields, fieldValue, withoutField } from '../../http/fields.ts'
@@ -15,6 +17,8 @@ export interface ServiceRequest {
   readonly kind: 'request'
   readonly head: RequestHead
   readonly framing: BodyFraming
+  /** Whether trailers may follow a response with a length. */
+  readonly takesTrailers: boolean
   /** The target and the fields as the service gets them. */
   readonly target: string
   readonly fields: Fields
@@ -60,10 +64,13 @@ export function readServiceRequest(
   const trace = tracer.begin(head, upgrade !== undefined)
   const passed = withoutHopByHop(head.fields)
   const fields = rewrite?.request(head.method, passed) ?? passed
+  const { names } = readConnection(head.fields)
+  const hasTrailers = framing.kind === 'length' && names.has(HAS_TRAILERS)
   return {
     kind: 'request',
     head,
-    framing,
+    framing: hasTrailers ? { ...framing, hasTrailers } : framing,
+    takesTrailers: names.has(TAKES_TRAILERS),
     target: head.target === '*' ? '*' : `${basePath}${head.target}`,
     fields: trace?.fieldsOf(fields) ?? fields,
     upgrade,
@@ -83,19 +90,22 @@ function takeConnectionId(head: RequestHead): string | undefined {
   return isConnectionId(id) ? id : undefined
 }
 
+/** HTTP/1.1 has a length or trailers. The length stays, unless the client announces trailers. */
+export function isSentInChunks({ framing, fields }: ServiceRequest): boolean {
+  if (framing.kind !== 'length') return framing.kind === 'chunked'
+  return framing.hasTrailers === true && fieldValue(fields, 'trailer') !== undefined
+}
+
 /**
  * The head for an HTTP/1.1 service, as Latin-1 text, for a connection that stays open for the next
  * request.
  */
-export function formatServiceHead({
-  head: { method },
-  target,
-  fields,
-  framing,
-  upgrade,
-}: ServiceRequest): string {
-  const lines = [...fields]
-  if (framing.kind === 'chunked') lines.push('Transfer-Encoding', 'chunked')
+export function formatServiceHead(request: ServiceRequest): string {
+  const { target, fields, upgrade } = request
+  const { method } = request.head
+  const isChunked = isSentInChunks(request)
+  const lines = isChunked ? withoutField(fields, 'content-length') : [...fields]
+  if (isChunked) lines.push('Transfer-Encoding', 'chunked')
   if (upgrade !== undefined) lines.push('Connection', 'Upgrade', 'Upgrade', upgrade)
   return formatRequestHead({ method, target, minorVersion: 1, fields: lines })
 }

@@ -1,3 +1,4 @@
+import { HAS_TRAILERS } from '../../announcement/late-trailers.ts'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import { staysOpen } from '../../http/connection.ts'
 import type { Fields } from '../../http/fields.ts'
@@ -5,7 +6,7 @@ import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../http1/head/head-writer.ts'
 import { wantsUpgrade, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import type { ResponseHandler } from '../../http1/response-reader.ts'
-import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
+import { encodeChunk, encodeLastChunk, encodeTrailers } from '../../net/http/chunked-body.ts'
 import { encodeLatin1 } from '../../net/http/latin1.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ServiceTrace } from './service-trace.ts'
@@ -19,6 +20,8 @@ export class ServiceResponse implements ResponseHandler {
   /** Called when the whole body is written to the stream. */
   private readonly completed: () => void
   private chunked = false
+  /** Whether trailers follow a body with a length. */
+  private hasLateTrailers = false
   /** A head that waits for the first bytes of its body, to leave in one frame with them. */
   private headText = ''
   status = 0
@@ -52,6 +55,7 @@ export class ServiceResponse implements ResponseHandler {
     // The end of the stream cannot end a body that spans follow.
     const isEndless = framing.kind === 'until-close' && this.trace?.isReturned === true
     this.chunked = framing.kind === 'chunked' || isEndless
+    this.hasLateTrailers = framing.kind === 'length' && framing.hasTrailers === true
     this.keepsAlive =
       framing.kind !== 'until-close' &&
       head.status !== 101 &&
@@ -78,6 +82,7 @@ export class ServiceResponse implements ResponseHandler {
   end(trailers: Fields): void {
     this.flush()
     if (this.chunked) this.stream.write(encodeLastChunk(trailers))
+    else if (this.hasLateTrailers) this.stream.write(encodeTrailers(trailers))
     const spans = this.trace?.responded({ status: this.status })
     if (spans !== undefined && spans.length > 0) this.stream.write(spans)
     this.completed()
@@ -104,6 +109,7 @@ export class ServiceResponse implements ResponseHandler {
     if (head.status === 101) {
       return ['Connection', 'Upgrade', 'Upgrade', wantsUpgrade(head.fields) ?? '']
     }
+    if (this.hasLateTrailers) return ['Connection', `close, ${HAS_TRAILERS}`]
     return this.chunked
       ? ['Transfer-Encoding', 'chunked', 'Connection', 'close']
       : ['Connection', 'close']

@@ -267,7 +267,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     // Every build of this project sends its node id and supports half-close.
     const halfCloses = this.facts.node !== undefined
     const { features, renewInMs } = this.facts
-    const peerReadsReasons = features.has('failure-reasons')
+    const peerReads = {
+      peerReadsReasons: features.has('failure-reasons'),
+      peerReadsResetCodes: features.has('reset-codes'),
+    }
     const { runtime, windowBytesMax = SESSION_CONFIG.windowBytesMax } = this.options
     const { peerAddress } = transport
     transport.keepAlive(this.keepsAlive)
@@ -284,7 +287,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       },
       {
         runtime,
-        config: { ...SESSION_CONFIG, windowBytesMax, peerReadsReasons, strain: this.dials.strain },
+        config: { ...SESSION_CONFIG, ...peerReads, windowBytesMax, strain: this.dials.strain },
       },
     )
     if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)

@@ -280,3 +280,16 @@ test('BodyDecoder: decodes nothing after a violation', () => {
   expect(decoder.push(Uint8Array.from(Buffer.from('5\r\nhello\r\n')))).toBe(0)
   expect(decoder.finish()).toBe('truncated')
 })
+
+test.each([
+  ['hi', 'a: b\r\n', ['a', 'b']],
+  ['hi', '', []],
+  ['', 'a: b\r\ncontent-length: 9\r\n', ['a', 'b']],
+])('a body %j with a length may have the trailers %j', (body, lines, trailers) => {
+  const framing = { kind: 'length', bytes: body.length, hasTrailers: true } as const
+  const text = `${body}${lines}\r\n`
+  const whole = { body, trailers, consumed: text.length, ending: 'complete' }
+  expect(decode(framing, `${text}more`)).toMatchObject(whole)
+  expect(decode(framing, text, [1, 1, 1])).toMatchObject(whole)
+  expect(decode(framing, text.slice(0, -1))).toMatchObject({ body, ending: 'truncated' })
+})

@@ -33,6 +33,7 @@ type ChunkedState = 'chunk-size' | 'chunk-data' | 'chunk-end' | 'trailers'
  *
  *     none, length 0   empty ───────── first push or finish ─────────▶ done
  *     length           bytes ───────── the last byte ────────────────▶ done
+ *     with trailers    bytes ─ the last byte ─▶ trailers ─ empty line ▶ done
  *     until-close      until-close ─── finish ───────────────────────▶ done
  *     chunked          chunk-size ─0─▶ trailers ─── empty line ──────▶ done
  *                       │      ▲
@@ -49,7 +50,9 @@ export class BodyDecoder {
   private readonly trailerBytesMax: number
   private readonly takesPaddedSizes: boolean
   private readonly decodeLatin1: DecodeLatin1
-  /** For chunked bodies only, created with the first line. */
+  /** Whether trailers follow a body with a length. */
+  private readonly hasTrailers: boolean
+  /** Created with the first line. */
   private lines: LineReader | undefined
   private state: State
   /** Bytes of the body, or of the current chunk, that have not arrived yet. */
@@ -63,6 +66,7 @@ export class BodyDecoder {
     this.takesPaddedSizes = options.takesPaddedSizes === true
     this.decodeLatin1 = options.decodeLatin1
     this.remaining = framing.kind === 'length' ? framing.bytes : 0
+    this.hasTrailers = framing.kind === 'length' && framing.hasTrailers === true
     this.state = firstState(framing)
   }
 
@@ -123,8 +127,9 @@ export class BodyDecoder {
     this.remaining -= end - at
     this.sink.data(at === 0 && end === chunk.length ? chunk : chunk.subarray(at, end))
     if (this.remaining > 0) return end
-    if (this.state === 'bytes') this.complete(NO_TRAILERS)
-    else this.state = 'chunk-end'
+    if (this.state !== 'bytes') this.state = 'chunk-end'
+    else if (this.hasTrailers) this.state = 'trailers'
+    else this.complete(NO_TRAILERS)
     return end
   }
 
@@ -196,7 +201,8 @@ function firstState(framing: BodyFraming): State {
     case 'none':
       return 'empty'
     case 'length':
-      return framing.bytes === 0 ? 'empty' : 'bytes'
+      if (framing.bytes > 0) return 'bytes'
+      return framing.hasTrailers === true ? 'trailers' : 'empty'
     case 'chunked':
       return 'chunk-size'
     case 'until-close':

@@ -5,7 +5,8 @@ import { HttpViolation } from '../head/violation.ts'
 /** How the end of a body is determined (RFC 9112 §6.3). */
 export type BodyFraming =
   | { readonly kind: 'none' }
-  | { readonly kind: 'length'; readonly bytes: number }
+  /** `hasTrailers`: a trailer section follows, which needs an agreement of both ends. */
+  | { readonly kind: 'length'; readonly bytes: number; readonly hasTrailers?: true }
   | { readonly kind: 'chunked' }
   /** Responses only: the body ends with the connection, so truncation cannot be detected. */
   | { readonly kind: 'until-close' }

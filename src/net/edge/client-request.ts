@@ -51,8 +51,11 @@ export interface RequestBody {
 export interface ResponseWriterHandler {
   /** The client takes bytes again after `data` returned false. */
   drained(): void
-  /** The response was sent, or the client is gone. Called once. */
-  closed(): void
+  /**
+   * The response was sent, or the client is gone. Called once. `resetCode` is for the service, if
+   * an HTTP/2 client reset its request.
+   */
+  closed(resetCode?: number): void
 }
 
 /** The response that a client was sent, for metrics and logs. */
@@ -80,8 +83,11 @@ export interface ResponseWriter {
   end(trailers: Fields): void
   /** Sends a whole response of Piko's own. */
   sendErrorResponse(errorResponse: ErrorResponse): SentResponse
-  /** Ends the response so that the client cannot take it for a whole one. */
-  abort(): void
+  /**
+   * Ends the response so that the client cannot take it for a whole one. `why` is the response
+   * that it would have got before the head.
+   */
+  abort(why?: ErrorResponse): void
 }
 
 /** A request on a client's connection, the same for HTTP/1.1 and HTTP/2. */

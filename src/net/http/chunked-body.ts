@@ -1,4 +1,5 @@
 import { CHUNK_TAIL, chunkLead, lastChunk } from '../../http1/body/chunked-encoder.ts'
+import { formatFieldLines } from '../../http1/head/field-lines.ts'
 import type { Fields } from '../../http/fields.ts'
 import { encodeLatin1 } from './latin1.ts'
 
@@ -18,4 +19,9 @@ export function encodeChunk(bytes: Uint8Array): Uint8Array[] {
 /** Encodes the end of a chunked body. */
 export function encodeLastChunk(trailers: Fields): Buffer {
   return encodeLatin1(lastChunk(trailers))
+}
+
+/** Encodes a trailer section that follows a body with a length. */
+export function encodeTrailers(trailers: Fields): Buffer {
+  return encodeLatin1(`${formatFieldLines(trailers)}\r\n`)
 }

@@ -14,6 +14,8 @@ export interface ErrorResponse {
   /** The exact failure, for logs. The client gets it as `reason` if `showsDetail`. */
   readonly detail?: string | undefined
   readonly showsDetail?: boolean
+  /** The service reset the request with this code, which an HTTP/2 client gets in its place. */
+  readonly resetCode?: number | undefined
   /** The body, in place of `error`, for clients that read a format of their own. */
   readonly json?: object
   /** With the kind `empty`: a body of any type, which `fields` name. */

@@ -1,3 +1,4 @@
+import { HAS_TRAILERS, withLateTrailers } from '../../announcement/late-trailers.ts'
 import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
@@ -11,6 +12,7 @@ import type { IncomingBody, SlowBodies } from '../edge/slow-bodies.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { BodyObserver, ClientExchange } from '../routing/client-exchange.ts'
 import { malformedResponse, TRUNCATED_RESPONSE } from '../routing/failure.ts'
+import type { Upstream } from '../upstreams/upstream.ts'
 import { ClientResponse, type ClientResponseHandler } from './client-response.ts'
 import { Upload, type UploadFraming } from './upload.ts'
 
@@ -39,6 +41,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   private readonly reader: ResponseReader
   private readonly attempts: Attempts
   private readonly observer: BodyObserver | undefined
+  /** Whether trailers may follow a body with a length, in both directions. */
+  private readonly hasLateTrailers: boolean
   private upload: Upload | undefined
   /** Bytes of the response whose credit the upstream waits for. */
   private owedBytes = 0
@@ -53,12 +57,14 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     const { shared, request } = attempts
     const { isUpgrade } = options
     this.framing = request.body
+    this.hasLateTrailers = request.protocol === 'HTTP/2.0' && !isUpgrade
     // After an upgrade the bodies are another protocol.
     this.observer = isUpgrade ? undefined : shared.telemetry.bodyObserver(request)
     this.response = new ClientResponse(response, this, this.observer)
     this.reader = new ResponseReader(this.response, {
       requestMethod: request.method,
       mayUpgrade: isUpgrade && 'as-body',
+      trailersOption: this.hasLateTrailers ? HAS_TRAILERS : undefined,
       headBytesMax: options.headBytesMax,
       decodeLatin1,
     })
@@ -96,12 +102,16 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
 
   // Called by Attempts.
 
-  begin(stream: Stream, head: string): void {
-    stream.write(encodeLatin1(head))
+  begin(stream: Stream, head: string, upstream: Upstream): void {
+    const isLate = this.hasLateTrailers && upstream.readsLateTrailers === true
+    const hasTrailers = isLate && this.framing === 'length'
+    const framing = hasTrailers ? 'length-and-trailers' : this.framing
+    stream.write(encodeLatin1(isLate ? withLateTrailers(head, hasTrailers) : head))
+    if (framing === 'none') return
     if (this.upload !== undefined) {
-      this.upload.redirect(stream)
-    } else if (this.framing !== 'none') {
-      this.startUpload(stream, this.framing)
+      this.upload.redirect(stream, framing)
+    } else {
+      this.startUpload(stream, framing)
       this.options.slowBodies.watch(this)
     }
   }
@@ -129,8 +139,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     this.discardUpload()
   }
 
-  breakOff(): void {
-    this.response.truncate()
+  breakOff(why: ErrorResponse): void {
+    this.response.truncate(why)
   }
 
   // Called by the stream.
@@ -202,9 +212,9 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   }
 
   /** The response is over, or its connection. */
-  clientDone(): void {
+  clientDone(resetCode?: number): void {
     if (this.attempts.isClosed) return
-    this.attempts.close()
+    this.attempts.close(resetCode)
     if (this.upload !== undefined) this.options.slowBodies.forget(this)
   }
 

@@ -21,6 +21,19 @@ test('Upload: an end that arrives between two upstreams is kept, also above the 
   expect(upload.rewind()).toBe(true)
   upload.end([])
   const pieces: Uint8Array[] = []
-  upload.redirect(streamInto(pieces))
+  upload.redirect(streamInto(pieces), 'chunked')
   expect(Buffer.concat(pieces).toString()).toMatch(/^fff6\r\n.{65526}\r\n0\r\n\r\n$/)
+})
+
+test.each([
+  ['length', 'length-and-trailers', 'hia: b\r\n\r\n'],
+  ['length-and-trailers', 'length', 'hi'],
+] as const)('Upload: a body sent as %s is sent again as %s', (framing, next, text) => {
+  const upload = new Upload(BODY, streamInto([]), { framing, progress: () => {} })
+  upload.data(Buffer.from('hi'))
+  upload.end(['a', 'b'])
+  upload.rewind()
+  const pieces: Uint8Array[] = []
+  upload.redirect(streamInto(pieces), next)
+  expect(Buffer.concat(pieces).toString()).toBe(text)
 })

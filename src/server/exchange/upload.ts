@@ -1,13 +1,13 @@
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { Fields } from '../../http/fields.ts'
-import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
+import { encodeChunk, encodeLastChunk, encodeTrailers } from '../../net/http/chunked-body.ts'
 import { assert } from '../../std/assert.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { RequestBody } from '../../net/edge/client-request.ts'
 import { forwardedTrailers } from '../edge/forwarded-head.ts'
 
 /** How the upstream finds the end of the body; `until-end` is the end of the stream. */
-export type UploadFraming = 'length' | 'chunked' | 'until-end'
+export type UploadFraming = 'length' | 'length-and-trailers' | 'chunked' | 'until-end'
 
 /** Bytes of a body that are kept to be sent again if the first upstream fails. */
 const KEPT_BYTES_MAX = 64 * 1024
@@ -19,12 +19,12 @@ const KEPT_BYTES_MAX = 64 * 1024
 export class Upload implements BodyHandler {
   private readonly body: RequestBody
   private stream: Stream
-  private readonly framing: UploadFraming
+  private framing: UploadFraming
   private readonly progress: (bytes: Uint8Array) => void
   /** Bytes of the body so far. */
   byteCount = 0
-  /** Whether all of it is on the stream. */
-  done = false
+  /** Set when the body is complete. */
+  private trailers: Fields | undefined
   /** All that was written so far; undefined when that became too much, or is no longer needed. */
   private kept: Uint8Array[] | undefined = []
   private keptBytes = 0
@@ -44,6 +44,11 @@ export class Upload implements BodyHandler {
     body.read(this)
   }
 
+  /** Whether all of the body is on the stream. */
+  get done(): boolean {
+    return this.trailers !== undefined
+  }
+
   /**
    * The stream is lost: reads no more of the body until `redirect`. False when not all that was
    * written is kept.
@@ -55,13 +60,15 @@ export class Upload implements BodyHandler {
     return true
   }
 
-  /** Continues with another stream, from the body's first byte. */
-  redirect(stream: Stream): void {
+  /** Continues with another stream, from the body's first byte. Only its end may differ. */
+  redirect(stream: Stream, framing: UploadFraming): void {
     assert(this.kept !== undefined, 'all that was written is kept')
     this.isRewound = false
     this.stream = stream
+    this.framing = framing
     let writable = true
     for (const piece of this.kept) writable = stream.write(piece)
+    if (this.trailers !== undefined) this.writeEnd(this.trailers)
     if (writable) this.body.resume()
   }
 
@@ -87,9 +94,15 @@ export class Upload implements BodyHandler {
   }
 
   end(trailers: Fields): void {
-    this.done = true
-    if (this.framing === 'chunked') this.write(encodeLastChunk(forwardedTrailers(trailers)))
-    else if (this.framing === 'until-end') this.stream.end()
+    this.trailers = forwardedTrailers(trailers)
+    this.writeEnd(this.trailers)
+  }
+
+  private writeEnd(trailers: Fields): void {
+    const { framing, stream } = this
+    if (framing === 'chunked') stream.write(encodeLastChunk(trailers))
+    else if (framing === 'length-and-trailers') stream.write(encodeTrailers(trailers))
+    else if (framing === 'until-end') stream.end()
   }
 
   private write(piece: Uint8Array): boolean {

@@ -64,6 +64,7 @@ export class RequestRoutes {
       routeKey,
       clientAddress: client.address,
       kind: isTcp ? 'connection' : 'request',
+      hasLateTrailers: protocol === 'HTTP/2.0' && upgrade === undefined,
       proxyHeader: isTcp ? proxyHeaderFor(socket) : undefined,
       triedNodes: new Set(),
       healthyOnly: false,

@@ -4,6 +4,7 @@ import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { DISREGARD } from '../upstreams/connection-pin.ts'
 import type { CarriedKind } from '../upstreams/upstream.ts'
+import { PlainRequest } from './plain-request.ts'
 import { RelayVerdict } from './preamble.ts'
 import type { RelaySpan } from './relay-span.ts'
 import { RelayedConnection, type SplicedHandlers } from './relayed-connection.ts'
@@ -62,13 +63,16 @@ export class FirstResponse implements StreamHandler {
     this.span = options.span
   }
 
-  join(tunnel: Stream, request: Uint8Array): void {
+  /** `makesPlain`: the request is written for `late-trailers`, which the listener lacks. */
+  join(tunnel: Stream, request: Uint8Array, makesPlain: boolean): void {
     const { relay, kind } = this
     const spliced = this.traced(spliceStreams(relay, tunnel))
     this.joined = { tunnel, spliced }
     if (kind === 'connection') this.watchConnection(this.joined)
     tunnel.attach(this)
-    if (request.length > 0) this.joined.spliced.fromA.data(request)
+    const { fromA } = this.joined.spliced
+    const fromRelay = makesPlain ? new PlainRequest(relay, tunnel, fromA) : fromA
+    if (request.length > 0) fromRelay.data(request)
     if (kind === 'connection') tunnel.flushOpen()
   }
 
@@ -101,11 +105,11 @@ export class FirstResponse implements StreamHandler {
     this.connection?.over()
     this.span?.ended(error.message)
     const { refused, sibling, declined } = RelayVerdict
-    const { code, message } = error
+    const { code, message, resetCode } = error
     if (code === 'refused') refuse(this.relay, refused)
     else if (code === 'declined')
       refuse(this.relay, this.hasSibling() ? sibling : declined, message)
-    else this.relay.reset()
+    else this.relay.reset(undefined, resetCode)
   }
 
   private taken(): void {

@@ -22,6 +22,8 @@ export interface RelayPreamble {
   readonly listenerId?: string | undefined
   /** The header that names the client to services with the PROXY protocol. */
   readonly proxyHeader?: Uint8Array | undefined
+  /** The request is written for a listener with `late-trailers`. */
+  readonly hasLateTrailers?: boolean | undefined
 }
 
 /**
@@ -62,6 +64,9 @@ const LISTENER_ID_BYTES = 16
 /** Added to the kind of a TCP connection; only for nodes that announced `proxy-headers`. */
 const PROXIED = 64
 
+/** Added to the kind of an HTTP/2 request; only for nodes that announced `late-trailers`. */
+const LATE_TRAILERS = 128
+
 /** The longest text: its length is one byte. */
 const TEXT_BYTES_MAX = ROUTE_KEY_BYTES_MAX
 
@@ -98,7 +103,8 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   const bits =
     (trace === undefined ? 0 : TRACED) +
     (listenerId === undefined ? 0 : FOR_LISTENER) +
-    (proxyHeader === undefined ? 0 : PROXIED)
+    (proxyHeader === undefined ? 0 : PROXIED) +
+    (preamble.hasLateTrailers === true ? LATE_TRAILERS : 0)
   const header = [RELAY_VERSION, ...texts.map(({ length }) => length), kindOf(preamble) + bits]
   const traceIds = trace === undefined ? '' : trace.traceId + trace.spanId
   const ids = (pinning?.connectionId ?? '') + traceIds + (listenerId ?? '')
@@ -152,7 +158,7 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
   const isTraced = (written & TRACED) !== 0
   const isForListener = (written & FOR_LISTENER) !== 0
   const isProxied = (written & PROXIED) !== 0
-  const kind = written & ~(TRACED | FOR_LISTENER | PROXIED)
+  const kind = written & ~(TRACED | FOR_LISTENER | PROXIED | LATE_TRAILERS)
   if (version !== undefined && version !== RELAY_VERSION) return { kind: 'violation' }
   const textsEnd = HEADER_BYTES + endpoint + tenant + address
   const idEnd = textsEnd + (hasConnectionId(kind) ? CONNECTION_ID_BYTES : 0)
@@ -178,6 +184,7 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
     proxyHeader: isProxied
       ? Uint8Array.from(bytes.subarray(listenerEnd + 1, byteLength))
       : undefined,
+    hasLateTrailers: (written & LATE_TRAILERS) === 0 ? undefined : true,
   }
   return { kind: 'preamble', preamble, byteLength }
 }

@@ -34,7 +34,13 @@ const TIMING = {
   rttIntervalMs: 30_000,
 }
 const DIALER_CONFIG = { ...TIMING, role: 'client', acceptStreams: false } as const
-const OWNER_CONFIG = { ...TIMING, role: 'server', acceptStreams: true } as const
+/** An owner does not know its peer. A node without `reset-codes` reads a code as a plain reset. */
+const OWNER_CONFIG = {
+  ...TIMING,
+  role: 'server',
+  acceptStreams: true,
+  peerReadsResetCodes: true,
+} as const
 
 /** Where a relay session leads. */
 export interface RelayPeer {
@@ -217,12 +223,13 @@ export class RelaySessions {
       return known
     const { runtime, budget, windowBytesMax, dial, limited } = this.options
     const peerReadsEnded = peer.features.has('ends-in-order')
+    const peerReadsResetCodes = peer.features.has('reset-codes')
     const session = new OutgoingSession(
       peer,
       {
         transport: dial(peer.gossipAddress),
         runtime,
-        config: { ...DIALER_CONFIG, budget, windowBytesMax, peerReadsEnded },
+        config: { ...DIALER_CONFIG, budget, windowBytesMax, peerReadsEnded, peerReadsResetCodes },
       },
       { limited, closed: (closed, error) => this.outgoingClosed(closed, error) },
     )

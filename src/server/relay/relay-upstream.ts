@@ -32,6 +32,10 @@ export class RelayUpstream implements Upstream {
     return this.conn.session.canOpen
   }
 
+  get readsLateTrailers(): boolean {
+    return this.preamble.hasLateTrailers === true
+  }
+
   open(handler: StreamHandler): Stream | undefined {
     const response = new RelayedResponse(handler, this.serviceUnreachable)
     const stream = this.conn.open(response)

@@ -156,7 +156,9 @@ export class RelayedRequest implements StreamHandler {
       if (tunnel !== undefined) {
         const cause = kind === 'request' ? (span?.context ?? trace) : undefined
         if (upstream.readsProxyHeader === true) tunnel.write(proxyHeader ?? UNKNOWN_CLIENT)
-        return response.join(tunnel, this.requestFor(upstream, tunnel, { pinning, cause }))
+        const request = this.requestFor(upstream, tunnel, { pinning, cause })
+        const makesPlain = preamble.hasLateTrailers === true && upstream.readsLateTrailers !== true
+        return response.join(tunnel, request, makesPlain)
       }
     }
     span?.ended('no upstream takes the request')

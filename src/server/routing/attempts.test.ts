@@ -482,3 +482,39 @@ describe('end', () => {
     expect(port.outcomes).toMatchObject([{ status: 401, attempts: 0, reason: 'missing token' }])
   })
 })
+
+describe('the code for an HTTP/2 client', () => {
+  const [INTERNAL, REFUSED, CALM] = [2, 7, 11]
+  type End = readonly [code: YamuxErrorCode, resetCode?: number]
+  const refusal: End = ['reset', REFUSED]
+  const refusals = (count: number): End[] => Array.from({ length: count }, () => refusal)
+
+  test.each<[string, string, boolean, End[], number | undefined]>([
+    ['a service that always refuses', 'POST', true, refusals(4), REFUSED],
+    ['a refused body that is not kept', 'POST', false, [refusal], REFUSED],
+    ['a tunnel that refuses such a body', 'POST', false, [['refused']], REFUSED],
+    ['a lost tunnel', 'POST', true, [['session-lost']], undefined],
+    ['refusals behind a lost tunnel', 'PUT', true, [['session-lost'], ...refusals(3)], undefined],
+    ['refusals behind a declined GET', 'GET', true, [['declined'], ...refusals(3)], undefined],
+    ['a reset, which is not retried', 'GET', true, [['reset', CALM]], CALM],
+    ['a reset behind a refusal', 'POST', true, [refusal, ['reset', INTERNAL]], INTERNAL],
+    ['NO_ERROR', 'POST', true, [['reset', 0]], undefined],
+    ['HTTP_1_1_REQUIRED', 'POST', true, [['reset', 13]], undefined],
+  ])('%s', (_, method, canRewind, ends, resetCode) => {
+    const upstream = fakeUpstream()
+    const { exchange } = started([upstream], { method })
+    exchange.canRewind = canRewind
+    for (const end of ends) upstream.stream.fail(...end)
+    expect(upstream.streams).toHaveLength(ends.length)
+    expect(exchange.errorResponses).toMatchObject([{ status: 502, resetCode }])
+  })
+
+  test('a refusal behind a byte of the response is neither retried nor passed on', () => {
+    const upstream = fakeUpstream()
+    const { exchange } = started([upstream], { method: 'POST' })
+    upstream.stream.send('HTTP/1.1 100')
+    upstream.stream.fail(...refusal)
+    expect(upstream.streams).toHaveLength(1)
+    expect(exchange.errorResponses).toMatchObject([{ status: 502, resetCode: undefined }])
+  })
+})

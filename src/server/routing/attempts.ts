@@ -4,6 +4,8 @@ import type { Fields } from '../../http/fields.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { isIdempotent } from '../../http/idempotent.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
+import { isPlainError } from '../../http2/cause.ts'
+import { ErrorCode } from '../../http2/frame/frame.ts'
 import {
   CLIENT_CLOSED,
   ERROR_RESPONSES,
@@ -13,10 +15,9 @@ import {
   UPSTREAM_BROKE_OFF,
 } from '../../net/http/error-response.ts'
 import type { InFlightSet, Timed } from '../../net/loop/in-flight-set.ts'
-import { isDialFailure } from '../../net/socket/dial-failure.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
-import type { YamuxError, YamuxErrorCode } from '../../yamux/errors.ts'
+import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { ConnectionPin } from '../upstreams/connection-pin.ts'
@@ -24,7 +25,7 @@ import { PacedUpstream } from '../upstreams/paced-upstream.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import type { ClientExchange, RequestObserver, Outcome } from './client-exchange.ts'
-import { lateResponse, lostStream } from './failure.ts'
+import { isUnprocessed, lateResponse, lostStream } from './failure.ts'
 import type { BalancedSearch } from './listener-router.ts'
 import type { RequestTrace, RequestTracer } from './request-trace.ts'
 
@@ -102,9 +103,6 @@ const PICKS_MAX = 8
 /** How often a request that waits for its response is checked for bytes that still leave. */
 const QUEUE_CHECK_MS = 1_000
 
-/** A stream that ended so was not acted on. */
-const UNTOUCHED: ReadonlySet<YamuxErrorCode> = new Set(['refused', 'declined'])
-
 /**
  * - searching: no upstream has the request; it may be held until one appears
  * - waiting: an upstream has it, and no byte of a response has come
@@ -140,6 +138,8 @@ export class Attempts implements Timed {
   private upstream: Upstream | undefined
   /** How many upstreams have got the request. */
   private count = 0
+  /** Whether all upstreams that failed have certainly not processed the request. */
+  private isUnprocessed = true
   /** Until when the request may wait for its endpoint; undefined before its first wait. */
   private heldUntilMs: number | undefined
   private reason: string | undefined
@@ -211,13 +211,13 @@ export class Attempts implements Timed {
     if (this.trace?.received(bytes) !== true) this.stream?.reset()
   }
 
-  /** The client's side is over. */
-  close(): void {
+  /** The client's side is over; `resetCode` is that of an HTTP/2 client's reset. */
+  close(resetCode?: number): void {
     if (this.isClosed) return
     if (!this.isOver) {
       this.reason = CLIENT_CLOSED.reason
       this.cause = 'client_closed'
-      this.stream?.reset()
+      this.stream?.reset(undefined, resetCode)
     }
     this.stopDeadline()
     this.state = 'closed'
@@ -228,14 +228,20 @@ export class Attempts implements Timed {
   /** The stream was reset: tries another upstream if that is allowed. */
   failed(error: YamuxError): void {
     if (this.isOver) return
-    const mayRetry = this.state === 'waiting' && this.maySendAgain(error)
-    if (mayRetry && this.exchange.rewind?.() !== false) {
+    const isWaiting = this.state === 'waiting'
+    // An agent may have sent an idempotent request on an old connection before it declined.
+    const mayBeSent = error.code === 'declined' && isIdempotent(this.options.request.method)
+    this.isUnprocessed &&= isWaiting && isUnprocessed(error) && !mayBeSent
+    const mayRetry = isWaiting && this.maySendAgain(error)
+    const isKept = mayRetry && this.exchange.rewind?.() !== false
+    if (isKept) {
       this.stream = undefined
       this.state = 'searching'
       this.trace?.failed(describeError(error))
       if (this.retry(error)) return
     }
-    this.refuse(lostStream(error, this.upstream?.nodeId))
+    const resetCode = this.resetCodeOf(error, isKept)
+    this.refuse({ ...lostStream(error, this.upstream?.nodeId), resetCode })
   }
 
   /** Ends the request with a response of Piko's own, or breaks off the one that has begun. */
@@ -250,7 +256,7 @@ export class Attempts implements Timed {
     this.cause = status < 400 ? undefined : cause
     this.reason = detail === undefined ? text : `${text}: ${detail}`
     this.stream?.reset(this.reason)
-    if (hasBegun) return this.exchange.breakOff?.()
+    if (hasBegun) return this.exchange.breakOff?.(errorResponse)
     const { shared, request } = this.options
     this.exchange.sendErrorResponse({
       ...errorResponse,
@@ -305,19 +311,29 @@ export class Attempts implements Timed {
 
   /**
    * Whether a request that failed before any byte of a response may go to another upstream: it was
-   * surely not acted on, or to act on it twice does no harm.
+   * surely not acted on, or to act on it twice does no harm. A service's reset is its response.
    */
   private maySendAgain(error: YamuxError): boolean {
-    const { method } = this.options.request
-    return UNTOUCHED.has(error.code) || isDialFailure(error) || isIdempotent(method)
+    if (isUnprocessed(error)) return true
+    return error.resetCode === undefined && isIdempotent(this.options.request.method)
+  }
+
+  /**
+   * The code for an HTTP/2 client. With REFUSED_STREAM it repeats the request (RFC 9113 §8.7): one
+   * that the service refused, or that a tunnel refused when only the client had all of the body.
+   */
+  private resetCodeOf({ code, resetCode }: YamuxError, isKept: boolean): number | undefined {
+    const isRefused = resetCode === ErrorCode.refusedStream || (code === 'refused' && !isKept)
+    if (isRefused && this.isUnprocessed) return ErrorCode.refusedStream
+    return resetCode !== undefined && isPlainError(resetCode) ? resetCode : undefined
   }
 
   /**
    * Hands the request to another upstream; false when there is none. The endpoint had one just now,
    * whatever is known of it: its replacement may not be known yet, so the request may wait for it.
-   * Not so if the service cannot be reached.
+   * Not so if the service cannot be reached, or has refused the request.
    */
-  private retry({ code }: YamuxError): boolean {
+  private retry({ code, resetCode }: YamuxError): boolean {
     const { route } = this
     assert(route !== undefined, 'a stream was opened for a route')
     const { pinning, routeKey } = route
@@ -326,6 +342,11 @@ export class Attempts implements Timed {
       // The service is out of reach for the one agent that the client has logged in through.
       if (pinning?.pin !== undefined) return false
       route.healthyOnly = true
+      return this.attempt(route)
+    }
+    if (resetCode !== undefined) {
+      // A service that refuses one request may take the next, so its node stays a choice.
+      route.triedNodes.clear()
       return this.attempt(route)
     }
     if (this.attempt(route)) return true

@@ -24,7 +24,7 @@ export interface ClientExchange extends StreamHandler {
   /** Sends the client a response of Piko's own; no other has begun. */
   sendErrorResponse(errorResponse: ErrorResponse): void
   /** Ends the response that has begun so that the client cannot take it for a whole one. */
-  breakOff?(): void
+  breakOff?(why: ErrorResponse): void
 
   /** Of the response that the client was sent; 0 without one. */
   readonly status: number

@@ -3,14 +3,16 @@ import { parseFailure } from '../../announcement/service-failure.ts'
 import { fieldValue } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
+import { ErrorCode } from '../../http2/frame/frame.ts'
 import {
   ERROR_RESPONSES,
   type ErrorCause,
   type ErrorResponse,
 } from '../../net/http/error-response.ts'
+import { isDialFailure } from '../../net/socket/dial-failure.ts'
 import { describeError } from '../../std/errors.ts'
 import { formatDuration } from '../../std/duration.ts'
-import type { YamuxError, YamuxErrorCode } from '../../yamux/errors.ts'
+import { peerReason, type YamuxError, type YamuxErrorCode } from '../../yamux/errors.ts'
 
 /** Causes that the end of a stream tells; for all others the connection below it failed. */
 const STREAM_CAUSES: Readonly<Partial<Record<YamuxErrorCode, ErrorCause>>> = {
@@ -20,6 +22,13 @@ const STREAM_CAUSES: Readonly<Partial<Record<YamuxErrorCode, ErrorCause>>> = {
   'budget-spent': 'refused',
 }
 
+/** Whether no service has acted on a request whose stream ended so, before any response. */
+export function isUnprocessed(error: YamuxError): boolean {
+  const { code, resetCode } = error
+  if (code === 'refused' || code === 'declined') return true
+  return resetCode === ErrorCode.refusedStream || isDialFailure(error)
+}
+
 /** The response to a request whose stream was lost; `nodeId`: on the way over that node. */
 export function lostStream(error: YamuxError, nodeId: string | undefined): ErrorResponse {
   const connectionCause = nodeId === undefined ? 'tunnel_lost' : 'relay'
@@ -27,8 +36,14 @@ export function lostStream(error: YamuxError, nodeId: string | undefined): Error
   return {
     ...ERROR_RESPONSES.unreachable,
     cause: STREAM_CAUSES[error.code] ?? connectionCause,
-    detail: place + describeError(error),
+    detail: place + describe(error),
   }
+}
+
+/** A relay passes the code of a reset on, but not the agent's text. */
+function describe(error: YamuxError): string {
+  if (error.resetCode === undefined) return describeError(error)
+  return peerReason(error) ?? `the service reset the stream with code ${error.resetCode}`
 }
 
 export function malformedResponse({ message }: HttpViolation): ErrorResponse {

@@ -143,15 +143,18 @@ export class Router {
 
   private send(
     node: ClusterNode,
-    { routeKey, clientAddress, kind, trace: recorded, proxyHeader: header }: UpstreamSearch,
+    search: UpstreamSearch,
     part: Pick<RelayPreamble, 'pinning' | 'listenerId'>,
     serviceUnreachable: ServiceUnreachable,
   ): Upstream {
+    const { routeKey, clientAddress, kind, trace: recorded, proxyHeader: header } = search
     if (!node.isWorker) this.remoteRequests.with(node.id).inc()
     const isTraced = recorded !== undefined && node.features.has('relays-traces')
     const trace = isTraced ? recorded.attempt : undefined
     const proxyHeader = node.features.has('proxy-headers') ? header : undefined
-    const preamble = { routeKey, clientAddress, kind, tenantId: '', ...part, trace, proxyHeader }
+    const hasLateTrailers = search.hasLateTrailers === true && node.features.has('late-trailers')
+    const announced = { trace, proxyHeader, hasLateTrailers }
+    const preamble = { routeKey, clientAddress, kind, tenantId: '', ...part, ...announced }
     return this.relays.upstream(node, preamble, serviceUnreachable)
   }
 }

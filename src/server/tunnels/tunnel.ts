@@ -140,6 +140,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
         acceptStreams: options.acceptsStreams,
         peerReadsEnded: options.agent.features.has('ends-in-order'),
         peerReadsReasons: options.agent.features.has('failure-reasons'),
+        peerReadsResetCodes: options.agent.features.has('reset-codes'),
       },
     })
   }
@@ -150,6 +151,10 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
 
   get readsTrace(): boolean {
     return this.agent.features.has('returns-spans')
+  }
+
+  get readsLateTrailers(): boolean {
+    return this.agent.features.has('late-trailers')
   }
 
   get readsProxyHeader(): boolean {

@@ -87,9 +87,9 @@ class PacedStream implements Stream {
     this.stream.finish()
   }
 
-  reset(reason?: string): void {
+  reset(reason?: string, resetCode?: number): void {
     this.close()
-    this.stream.reset(reason)
+    this.stream.reset(reason, resetCode)
   }
 
   decline(reason?: string): void {

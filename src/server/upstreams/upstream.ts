@@ -15,6 +15,8 @@ export interface Upstream {
   readonly confirms?: boolean | undefined
   /** Whether its agent reads which span a request belongs to, and returns its own spans. */
   readonly readsTrace?: boolean | undefined
+  /** Whether it reads and sends trailers behind a length (announcement/late-trailers.ts). */
+  readonly readsLateTrailers?: boolean | undefined
   /** Whether each of its streams has to begin with a PROXY header. */
   readonly readsProxyHeader?: boolean | undefined
   /** The node that requests are relayed to; undefined for a tunnel of this node. */
@@ -50,6 +52,8 @@ export interface UpstreamSearch {
   readonly routeKey: RouteKey
   readonly clientAddress: string
   readonly kind: CarriedKind
+  /** The client speaks HTTP/2, so that trailers may follow a body with a length. */
+  readonly hasLateTrailers?: boolean
   /** Names the client of a TCP connection to services with the PROXY protocol. */
   readonly proxyHeader?: Uint8Array | undefined
   /** Nodes that have failed for this request, and listeners on a node: `<node>/<listener>`. */

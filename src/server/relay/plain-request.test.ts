@@ -1,0 +1,30 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { fakeStream } from '../../../test/support/fake-upstream.ts'
+import { withLateTrailers } from '../../announcement/late-trailers.ts'
+import { spliceStreams } from '../../mux/stream-splice.ts'
+import { DISREGARD } from '../upstreams/connection-pin.ts'
+import { PlainRequest } from './plain-request.ts'
+
+const POST = 'POST / HTTP/1.1\r\nHost: e\r\n'
+/** Its first line looks like the option, and is the client's. */
+const BODY = 'Connection: x-piko-takes-trailers\r\n\r\n'
+const SIZED = `${POST}X-Content-Length: 1\r\ncontent-length: ${BODY.length}\r\n\r\n`
+
+test.each([
+  ['no body', 'GET / HTTP/1.1\r\nHost: e\r\n\r\n', '', undefined],
+  ['chunks', `${POST}Transfer-Encoding: chunked\r\n\r\n`, '1\r\na\r\n0\r\nb: c\r\n\r\n', undefined],
+  ['a length and trailers', SIZED, BODY, 'b: c\r\n\r\n'],
+  ['a length of 0 and no trailers', `${POST}content-length: 0\r\n\r\n`, '', '\r\n'],
+])('a request with %s is plain, however it is cut', (_, head, body, trailers) => {
+  const sent = withLateTrailers(head, trailers !== undefined) + body + (trailers ?? '')
+  fc.assert(
+    fc.property(fc.integer({ min: 1, max: sent.length }), (size) => {
+      const [relay, tunnel] = [fakeStream(DISREGARD), fakeStream(DISREGARD)]
+      relay.attach(new PlainRequest(relay, tunnel, spliceStreams(relay, tunnel).fromA))
+      for (let at = 0; at < sent.length; at += size) relay.send(sent.slice(at, at + size))
+      expect(tunnel.written).toBe(head + body)
+      expect(relay.consumedBytes).toBe(sent.length)
+    }),
+  )
+})

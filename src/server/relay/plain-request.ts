@@ -1,0 +1,66 @@
+import { withoutLateTrailers } from '../../announcement/late-trailers.ts'
+import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
+import type { YamuxError } from '../../yamux/errors.ts'
+import type { Stream, StreamHandler } from '../../yamux/session.ts'
+
+/** Far beyond any head that the other node accepts from a client. */
+const HEAD_BYTES_MAX = 16 * 1024 * 1024
+const HEAD_END = '\r\n\r\n'
+
+/**
+ * Makes plain HTTP/1.1 of a relayed request, for a listener without `late-trailers`: the node that
+ * relays cannot know which listener gets it. Stands before the splice of the two streams.
+ */
+export class PlainRequest implements StreamHandler {
+  private readonly relay: Stream
+  private readonly tunnel: Stream
+  private readonly splice: StreamHandler
+  /** The part of the head that has come; undefined behind the head. */
+  private head: string | undefined = ''
+  /** Bytes of the body that are still to pass. */
+  private bodyBytes = 0
+
+  constructor(relay: Stream, tunnel: Stream, splice: StreamHandler) {
+    this.relay = relay
+    this.tunnel = tunnel
+    this.splice = splice
+    relay.attach(this)
+  }
+
+  data(bytes: Uint8Array): void {
+    const rest = this.head === undefined ? bytes : this.readHead(this.head, bytes)
+    const body = rest.length > this.bodyBytes ? rest.subarray(0, this.bodyBytes) : rest
+    this.bodyBytes -= body.length
+    if (body.length < bytes.length) this.relay.consumed(bytes.length - body.length)
+    if (body.length > 0) this.splice.data(body)
+  }
+
+  end(): void {
+    this.splice.end()
+  }
+
+  drain(): void {
+    this.splice.drain()
+  }
+
+  reset(error: YamuxError): void {
+    this.splice.reset(error)
+  }
+
+  /** Returns the bytes behind the head. */
+  private readHead(before: string, bytes: Uint8Array): Uint8Array {
+    const text = before + decodeLatin1(bytes, 0, bytes.length)
+    const at = text.indexOf(HEAD_END, before.length - HEAD_END.length)
+    if (at < 0) {
+      this.head = text
+      if (text.length > HEAD_BYTES_MAX) for (const each of [this.relay, this.tunnel]) each.reset()
+      return bytes.subarray(bytes.length)
+    }
+    const end = at + HEAD_END.length
+    const { head, bodyBytes } = withoutLateTrailers(text.slice(0, end))
+    this.head = undefined
+    this.bodyBytes = bodyBytes
+    this.tunnel.write(encodeLatin1(head))
+    return bytes.subarray(end - before.length)
+  }
+}
