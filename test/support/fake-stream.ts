@@ -11,6 +11,9 @@ export class FakeStream implements Stream {
   readonly calls: string[] = []
   consumedBytes = 0
   takes = true
+  peerReadsResetCodes = false
+  /** Of its reset. */
+  resetCode: number | undefined
 
   attach(): void {}
   flushOpen(): void {}
@@ -33,7 +36,8 @@ export class FakeStream implements Stream {
     this.calls.push('finish')
   }
 
-  reset(): void {
+  reset(_reason?: string, resetCode?: number): void {
+    this.resetCode = resetCode
     this.calls.push('reset')
   }
 

@@ -171,6 +171,34 @@ test('a refused request with a long body is not sent again', async () => {
   expect(service.requests.length).toBe(1)
 })
 
+test('a refusal is reported only if no earlier attempt may have been processed', async () => {
+  const { request, service } = await start(({ id, socket }) => {
+    const count = service.requests.length
+    if (count === 1) return WHOLE({ id, socket, connection: 0 })
+    if (count === 2) socket.destroy()
+    return [frames.reset(id, NGHTTP2_REFUSED_STREAM)]
+  })
+  await request(GET).done
+  for (const resetCode of [undefined, NGHTTP2_REFUSED_STREAM]) {
+    const { stream, done } = request(GET)
+    stream.peerReadsResetCodes = true
+    await done
+    expect(stream.resetCode).toBe(resetCode)
+  }
+  expect(service.requests.length).toBe(5)
+})
+
+test('a gRPC response with a length has its status for a node without late trailers', async () => {
+  const { request } = await start(({ id }) => [
+    frames.head(id, [OK, ['content-type', 'application/grpc'], ['content-length', '2']]),
+    frames.data(id, 'hi'),
+    frames.head(id, [['grpc-status', '0']], { end: true }),
+  ])
+  const { stream, done } = request(POST)
+  await done
+  expect(stream.calls.join('')).toMatch(/chunked.*\r\nhi\r\n0\r\ngrpc-status: 0\r\n\r\nend$/s)
+})
+
 test('requests that a leaving service has not read go to another connection', async () => {
   const { request, service } = await start((sent) =>
     sent.connection === 0 ? [frames.goAway(0, NGHTTP2_NO_ERROR)] : WHOLE(sent),

@@ -1,12 +1,19 @@
 import type { Fields } from '../../http/fields.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
+import { responseBodyFraming } from '../../http1/body/body-framing.ts'
+import type { ResponseHead as Http1ResponseHead } from '../../http1/head/head-parser.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import { INFORMATIONAL_MAX } from '../../http1/response-reader.ts'
-import type { Cause } from '../../http2/cause.ts'
+import { type Cause, passedCode } from '../../http2/cause.ts'
 import type { ResponseHead } from '../../http2/message.ts'
 import type { Stream, StreamHandler } from '../../http2/stream/stream.ts'
 import { Http2Error, requiresHttp1 } from '../../net/pool/http2-error.ts'
-import { framedResponse, requestHead, responseHead } from '../../net/pool/http2-fields.ts'
+import {
+  framedResponse,
+  promisesTrailers,
+  requestHead,
+  responseHead,
+} from '../../net/pool/http2-fields.ts'
 import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import type { ServiceRequest } from './service-request.ts'
@@ -22,12 +29,14 @@ export class Http2Carrier implements ServiceCarrier {
   private readonly handler: ServiceCarrierHandler
   /** Of the request. */
   private readonly method: string
+  /** Whether the tunnel takes trailers behind a response with a length. */
+  private readonly takesTrailers: boolean
   private readonly connection: PooledHttp2Connection
   private readonly stream: Stream
   /** Whether the request's body has yet to end. */
   private isSending: boolean
   private informationalCount = 0
-  /** The bytes that the response's body must still have. */
+  /** The bytes that the response must still have, if its length alone can show that it is whole. */
   private missingBytes = Number.POSITIVE_INFINITY
   /** Bytes of the response that wait in the tunnel. */
   private owedBytes = 0
@@ -37,13 +46,15 @@ export class Http2Carrier implements ServiceCarrier {
 
   constructor(
     handler: ServiceCarrierHandler,
-    { head, framing, target, fields }: ServiceRequest,
+    { head, framing, takesTrailers, target, fields }: ServiceRequest,
     connection: PooledHttp2Connection,
   ) {
     this.handler = handler
     this.method = head.method
     this.connection = connection
-    this.isSending = framing.kind === 'length' ? framing.bytes > 0 : framing.kind !== 'none'
+    this.takesTrailers = takesTrailers
+    const isEmpty = framing.kind === 'length' && framing.bytes === 0 && !framing.hasTrailers
+    this.isSending = framing.kind !== 'none' && !isEmpty
     const sent = requestHead(head.method, target, fields)
     this.stream = connection.request(sent, this.isSending, this.events)
   }
@@ -76,9 +87,9 @@ export class Http2Carrier implements ServiceCarrier {
     else this.connection.cancel(this.stream)
   }
 
-  cancel(): void {
+  cancel(resetCode?: number): void {
     this.isOver = true
-    this.connection.cancel(this.stream)
+    this.connection.cancel(this.stream, resetCode)
   }
 
   private readonly events: StreamHandler = {
@@ -102,13 +113,23 @@ export class Http2Carrier implements ServiceCarrier {
 
   private responded(head: ResponseHead, hasBody: boolean): void {
     const { handler } = this
-    const framed = framedResponse(responseHead(head), this.method, !hasBody)
+    const framed = this.framed(responseHead(head), hasBody)
     if (framed instanceof HttpViolation) return handler.refusedResponse(framed)
     const { framing } = framed
     if (framing.kind === 'none') this.missingBytes = 0
-    if (framing.kind === 'length') this.missingBytes = framing.bytes
+    if (framing.kind === 'length' && !promisesTrailers(head.fields))
+      this.missingBytes = framing.bytes
     handler.response.head(framed.head, framing)
     handler.response.flush()
+  }
+
+  private framed(head: Http1ResponseHead, hasBody: boolean): ReturnType<typeof framedResponse> {
+    if (this.takesTrailers && hasBody) {
+      const framing = responseBodyFraming(head, this.method)
+      const hasLength = !(framing instanceof HttpViolation) && framing.kind === 'length'
+      if (hasLength) return { head, framing: { ...framing, hasTrailers: true } }
+    }
+    return framedResponse(head, this.method, !hasBody)
   }
 
   private received(bytes: Uint8Array): void {
@@ -133,11 +154,14 @@ export class Http2Carrier implements ServiceCarrier {
     const isReset = cause.kind === 'peer-reset'
     if (this.missingBytes === 0 && (hasLeft || isReset)) return this.completed([])
     this.isOver = true
-    const isRefused = isReset && requiresHttp1(cause) && !hasResponse
+    const isRefused =
+      isReset && requiresHttp1(cause) && !hasResponse && this.informationalCount === 0
     const ending: Cause = isRefused ? { ...cause, isUnprocessed: true } : cause
     // The service may have closed a connection that was idle before the request arrived.
     const mayBeUnread = hasLeft && !hasResponse && connection.hasServed && handler.isReplayable
-    if ((ending.isUnprocessed === true || mayBeUnread) && handler.resend()) return
-    handler.lost(cause.kind === 'lost' ? connection.socketError : new Http2Error(ending))
+    const isUnprocessed = ending.isUnprocessed === true
+    if ((isUnprocessed || mayBeUnread) && handler.resend(isUnprocessed)) return
+    const error = cause.kind === 'lost' ? connection.socketError : new Http2Error(ending)
+    handler.lost(error, passedCode(ending))
   }
 }

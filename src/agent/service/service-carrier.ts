@@ -35,7 +35,7 @@ export interface ServiceCarrierHandler {
    * Sends the request again, unless that was done before or a part of its body is gone.
    * `isUnprocessed`: the service has certainly not processed it.
    */
-  resend(isUnprocessed?: boolean): boolean
+  resend(isUnprocessed: boolean): boolean
   /** No response will come, or no more of it. `resetCode` is for the client (`passedCode`). */
   lost(error: Error | undefined, resetCode?: number): void
 }

@@ -329,7 +329,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.fail(this.options.reasons.malformed(violation))
   }
 
-  resend(isUnprocessed = false): boolean {
+  resend(isUnprocessed: boolean): boolean {
     const { state } = this
     if (state.kind !== 'forwarding' || state.kept?.bytes === undefined) return false
     state.isResent = true

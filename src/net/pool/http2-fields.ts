@@ -1,6 +1,7 @@
 import { STATUS_CODES } from 'node:http'
 import { type BodyFraming, responseBodyFraming } from '../../http1/body/body-framing.ts'
 import { type Fields, fieldValue, withoutField } from '../../http/fields.ts'
+import { isGrpc } from '../../http/grpc.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import type { RequestHead, ResponseHead as Http2ResponseHead } from '../../http2/message.ts'
@@ -18,6 +19,11 @@ export function responseHead({ status, fields }: Http2ResponseHead): ResponseHea
   return { status, reason: STATUS_CODES[status] ?? '', minorVersion: 1, fields: [...fields] }
 }
 
+/** Whether a response is not whole without its trailers. Any other may have some, too. */
+export function promisesTrailers(fields: Readonly<Fields>): boolean {
+  return fieldValue(fields, 'trailer') !== undefined || isGrpc(fields)
+}
+
 /** A final head with what HTTP/1.1 needs in order to find the end of the body. */
 export function framedResponse(
   head: ResponseHead,
@@ -28,8 +34,7 @@ export function framedResponse(
   if (framing instanceof HttpViolation) return framing
   if (framing.kind === 'none' && head.status !== 204) return { head, framing }
   // Only a chunked body can have trailers.
-  const hasTrailers = fieldValue(head.fields, 'trailer') !== undefined
-  if (framing.kind === 'length' && !hasTrailers) return { head, framing }
+  if (framing.kind === 'length' && !promisesTrailers(head.fields)) return { head, framing }
   const fields = withoutField(head.fields, 'content-length')
   if (framing.kind === 'none') return { head: { ...head, fields }, framing }
   if (!isEmpty) return { head: { ...head, fields }, framing: { kind: 'chunked' } }

@@ -121,9 +121,9 @@ export class PooledHttp2Connection implements ConnectionHost {
   }
 
   /** Ends a stream at once, and drops its bytes. Its handler is not called any more. */
-  cancel(stream: Stream): void {
+  cancel(stream: Stream, code: number = ErrorCode.cancel): void {
     const { isClosed } = stream
-    stream.reset(ErrorCode.cancel)
+    stream.reset(code)
     if (isClosed) return
     this.cancelledCount += 1
     // The service may be unreachable by now, and a dead connection must not get every request.
