@@ -118,6 +118,11 @@ export abstract class Connection<Host extends ConnectionHost> {
     return this.hasSettings ? this.streams.peerSettings : undefined
   }
 
+  /** The stream whose head or trailers have begun to arrive, for the owner's timer. */
+  get incompleteHeadId(): number | undefined {
+    return this.block?.streamId ?? this.reader.incompleteHeadersId
+  }
+
   /**
    * Processes the next bytes of the peer, split anywhere. Handlers get views of them, so they must
    * not change later.
@@ -160,6 +165,13 @@ export abstract class Connection<Host extends ConnectionHost> {
   /** Ends the connection and all its streams at once, with a GOAWAY of this `ErrorCode`. */
   close(code: number): void {
     this.fail({ kind: 'local', code, detail: 'closed by this side' })
+  }
+
+  /** Closes as `close` does, for a cause that the owner has found. */
+  fail(cause: Cause): void {
+    if (this.isOver) return
+    this.streams.writer.goAway(this.lastTakenId, cause.code)
+    this.end(cause)
   }
 
   /** Reports that the transport has ended. */
@@ -424,12 +436,6 @@ export abstract class Connection<Host extends ConnectionHost> {
 
   private flooded(detail: string): void {
     this.fail({ kind: 'flood', code: ErrorCode.enhanceYourCalm, detail })
-  }
-
-  private fail(cause: Cause): void {
-    if (this.isOver) return
-    this.streams.writer.goAway(this.lastTakenId, cause.code)
-    this.end(cause)
   }
 
   private end(cause: Cause | undefined): void {

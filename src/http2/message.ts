@@ -1,5 +1,5 @@
 import { isAllOfClass, isBlank, TARGET, TEXT, TOKEN, COLON } from '../http/characters.ts'
-import { fieldValues, type Fields } from '../http/fields.ts'
+import { fieldCount, fieldValues, type Fields } from '../http/fields.ts'
 
 /** The head of a request (RFC 9113 §8.3.1). A CONNECT without `protocol` has no scheme or path. */
 export interface RequestHead {
@@ -142,15 +142,11 @@ function targetError(head: RequestHead): string | undefined {
   return isOriginForm || !WEB_SCHEME.test(scheme) ? undefined : 'invalid :path'
 }
 
+/** The owner, which can respond with 400, checks that this is a host and agrees with `host`. */
 function authorityError({ authority, fields }: RequestHead): string | undefined {
-  const [host, other] = fieldValues(fields, 'host')
-  if (other !== undefined) return 'more than one host'
+  if (fieldCount(fields, 'host') > 1) return 'more than one host'
   if (authority === undefined) return undefined
-  if (authority === '' || authority.includes('@') || !isAllOfClass(authority, TARGET)) {
-    return 'invalid :authority'
-  }
-  const isSame = host === undefined || host.toLowerCase() === authority.toLowerCase()
-  return isSame ? undefined : 'host and :authority differ'
+  return authority !== '' && isAllOfClass(authority, TARGET) ? undefined : 'invalid :authority'
 }
 
 function isToken(text: string): boolean {

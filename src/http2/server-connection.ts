@@ -56,6 +56,13 @@ export class ServerConnection extends Connection<ServerHost> {
     writer.ping(0, LEAVING_PING, false)
   }
 
+  /** Sends the second GOAWAY now. Later requests are refused, and clients may repeat them. */
+  stopTaking(): void {
+    this.sendLastGoAway()
+    this.isDraining = true
+    this.closeIfDrained()
+  }
+
   override tick(nowMs: number): void {
     super.tick(nowMs)
     if (this.leaving.step === 'announced' && nowMs >= this.leaving.untilMs) this.stopTaking()
@@ -115,11 +122,5 @@ export class ServerConnection extends Connection<ServerHost> {
     if (!this.count('refusal')) return
     this.refuse(id, ErrorCode.protocol)
     if (!this.isClosed) this.host.malformed(rule)
-  }
-
-  private stopTaking(): void {
-    this.sendLastGoAway()
-    this.isDraining = true
-    this.closeIfDrained()
   }
 }

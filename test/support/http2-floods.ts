@@ -9,8 +9,8 @@ export interface Http2Flood {
   readonly first: Uint8Array
   /** Sent next, endlessly. `index` counts from 0. */
   readonly next: (index: number) => Uint8Array
-  /** The node notices it by its rate, after some seconds. */
-  readonly isSlow?: boolean
+  /** A browser with too many cookies begins alike, so the node closes without a ban. */
+  readonly mayBeAccident?: boolean
 }
 
 /** The frames or streams of one write, which is about the size of one read of a node. */
@@ -85,14 +85,15 @@ export function http2Floods(endpoint = ENDPOINT): readonly Http2Flood[] {
     },
     {
       name: 'header list size',
+      mayBeAccident: true,
       first: frames.head(1, post, { continues: true }),
       next: same(frames.continuation(1, [['x', 'y'.repeat(1_000)]], { continues: true })),
     },
     { name: 'PING', first: none, next: same(frames.ping()) },
     { name: 'SETTINGS', first: none, next: same(frames.settings([[4, 65_535]])) },
     { name: 'empty DATA', first: open, next: same(frames.data(1, '')) },
-    { name: 'PRIORITY', first: open, next: same(frames.priority(1, 3)), isSlow: true },
-    { name: 'WINDOW_UPDATE', first: open, next: same(frames.windowUpdate(1, 1)), isSlow: true },
-    { name: 'RST_STREAM', first: open, next: same(frames.reset(1, 8)), isSlow: true },
+    { name: 'PRIORITY', first: open, next: same(frames.priority(1, 3)) },
+    { name: 'WINDOW_UPDATE', first: open, next: same(frames.windowUpdate(1, 1)) },
+    { name: 'RST_STREAM', first: open, next: same(frames.reset(1, 8)) },
   ]
 }

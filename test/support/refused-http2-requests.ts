@@ -26,16 +26,11 @@ const TO: Http2Field = ['x-piko-endpoint', ENDPOINT]
 const INSIDE = 'GET /inside HTTP/1.1\r\nHost: a.example\r\n\r\n'
 const PROTOCOL_ERROR = 'reset 1'
 
-/** A later nghttp2 is stricter than that of Node.js 20; RFC 9113 allows both. */
-const IS_STRICTER = Number(process.versions['nghttp2']?.split('.')[1]) >= 69
-
 const post = (...more: readonly Http2Field[]) => [METHOD, SCHEME, PATH, AUTHORITY, TO, ...more]
 const to = (path: string) => [METHOD, SCHEME, [':path', path], AUTHORITY, TO] as const
 const at = (authority: string) => [METHOD, SCHEME, PATH, [':authority', authority], TO] as const
 
-const USER_IN_AUTHORITY: Head = ['a user in :authority', at('u@a.example')]
-
-/** Heads for which nghttp2 resets the stream. */
+/** Heads whose stream is reset. */
 const RESET: readonly Head[] = [
   ['both framings', post(['content-length', '5'], ['transfer-encoding', 'chunked'])],
   ['two Content-Lengths', post(['content-length', '0'], ['content-length', '5'])],
@@ -53,7 +48,6 @@ const RESET: readonly Head[] = [
   ['no :method', [SCHEME, PATH, AUTHORITY, TO]],
   ['no :scheme', [METHOD, PATH, AUTHORITY, TO]],
   ['no :path', [METHOD, SCHEME, AUTHORITY, TO]],
-  ['neither :authority nor Host', [METHOD, SCHEME, PATH, TO]],
   ['two Hosts', [METHOD, SCHEME, PATH, TO, ['host', 'a.example'], ['host', 'b.example']]],
   ['a pseudo-field behind a field', [METHOD, SCHEME, TO, PATH, AUTHORITY]],
   ['an unknown pseudo-field', [METHOD, SCHEME, PATH, AUTHORITY, [':x', 'y'], TO]],
@@ -63,24 +57,22 @@ const RESET: readonly Head[] = [
   ['Proxy-Connection', post(['proxy-connection', 'close'])],
   ['Transfer-Encoding', post(['transfer-encoding', 'chunked'])],
   ['Upgrade', post(['upgrade', 'websocket'])],
-  ...(IS_STRICTER ? [USER_IN_AUTHORITY] : []),
-]
-
-/** Heads that Piko refuses. */
-const REFUSED: readonly Head[] = [
-  ['another scheme', [METHOD, [':scheme', 'ftp'], PATH, AUTHORITY, TO]],
-  ['CONNECT', [[':method', 'CONNECT'], AUTHORITY, TO]],
-  ['Host against :authority', post(['host', 'b.example'])],
-  ...(IS_STRICTER ? [] : [USER_IN_AUTHORITY]),
-]
-
-/** Heads without whose last field nghttp2 passes the request on. */
-const DROPPED: readonly Head[] = [
   ['CR LF in a value', post(['x', `y\r\n\r\n${INSIDE}`])],
   ['LF in a value', post(['x', `y\n\n${INSIDE}`])],
   ['NUL in a value', post(['x', 'y\0z'])],
   ['CR LF in a name', post([`x: y\r\n\r\n${INSIDE.toLowerCase()}`, 'z'])],
   ['a colon in a name', post(['host: b.example\r\nx', 'y'])],
+  ['a blank before a value', post(['if-match', ' "a"'])],
+  ['a blank behind a value', post(['if-match', '"a"\t'])],
+]
+
+/** Heads that get a 400. */
+const REFUSED: readonly Head[] = [
+  ['another scheme', [METHOD, [':scheme', 'ftp'], PATH, AUTHORITY, TO]],
+  ['CONNECT', [[':method', 'CONNECT'], AUTHORITY, TO]],
+  ['Host against :authority', post(['host', 'b.example'])],
+  ['a user in :authority', at('u@a.example')],
+  ['neither :authority nor Host', [METHOD, SCHEME, PATH, TO]],
 ]
 
 type Body = Omit<Http2Attempt, 'frames'> & {
@@ -99,8 +91,7 @@ const TOO_LONG: Body = {
 
 /** Bodies with their heads and trailers. */
 const BODIES: readonly Body[] = [
-  // The stricter one ends the whole connection for it, with all other requests.
-  ...(IS_STRICTER ? [] : [TOO_LONG]),
+  TOO_LONG,
   {
     name: 'a body that is shorter than its length',
     head: [['content-length', '99']],
@@ -118,8 +109,8 @@ const BODIES: readonly Body[] = [
     name: 'CR LF in a trailer',
     body: 'hi',
     trailers: [['x', `y\r\n\r\n${INSIDE}`]],
-    outcome: '200',
-    reachesService: 'always',
+    outcome: PROTOCOL_ERROR,
+    reachesService: 'perhaps',
   },
   {
     name: 'a framing in the trailers',
@@ -140,7 +131,6 @@ const BODIES: readonly Body[] = [
 export const HTTP2_ATTEMPTS: readonly Http2Attempt[] = [
   ...attempts(RESET, { outcome: PROTOCOL_ERROR, reachesService: 'never' }),
   ...attempts(REFUSED, { outcome: '400', reachesService: 'never' }),
-  ...attempts(DROPPED, { outcome: '200', reachesService: 'always' }),
   ...BODIES.map(({ name, head = [], body, trailers, outcome, reachesService }) => ({
     name,
     outcome,

@@ -5,10 +5,11 @@ import type { HostPort } from '../../src/std/host-port.ts'
 import { metricOf } from '../support/cluster.ts'
 import { http2Floods, openingOf } from '../support/http2-floods.ts'
 import type { Http2Flood } from '../support/http2-floods.ts'
-import { frames } from '../support/http2-frames.ts'
+import { frames, type Http2Field } from '../support/http2-frames.ts'
 import { dialHttp2 } from '../support/http2-wire.ts'
 import { HttpService } from '../support/http-service.ts'
 import { startAgent, startServer } from '../support/piko.ts'
+import { http2Head } from '../support/refused-http2-requests.ts'
 
 /** The loopback gets the limits of a public network. */
 const NONE_EXEMPT = ['--proxy.limits.exempt', '192.0.2.1']
@@ -39,8 +40,8 @@ test('HTTP/2: a flood ends its connection, is counted, and bans its address', as
   await node.log.logged('upstream connected')
   const count = async (limit: string) =>
     metricOf(node, `piko_limits_exceeded_total{limit="${limit}"}`)
-  const sudden = http2Floods().filter(({ isSlow }) => isSlow !== true)
-  for (const [i, flood] of sudden.entries()) {
+  const attacks = http2Floods().filter(({ mayBeAccident }) => mayBeAccident !== true)
+  for (const [i, flood] of attacks.entries()) {
     const address = `127.0.1.${i + 1}`
     await pour(dialFrom(address, proxy), flood)
     await expect.poll(async () => [flood.name, await count('flood')]).toEqual([flood.name, i + 1])
@@ -49,7 +50,37 @@ test('HTTP/2: a flood ends its connection, is counted, and bans its address', as
   }
 })
 
-test('HTTP/2: a connection whose frames node:http2 refuses without a word is closed', async () => {
+test('HTTP/2: large heads and broken frames are counted, and ban nobody', async () => {
+  const node = await startServer(NONE_EXEMPT)
+  const { proxy } = node.addresses
+  const count = async (limit: string) =>
+    metricOf(node, `piko_limits_exceeded_total{limit="${limit}"}`)
+  const endless = http2Floods().find(({ mayBeAccident }) => mayBeAccident) as Http2Flood
+  await pour(dialFrom('127.0.0.1', proxy), endless)
+  const broken = await Promise.all(Array.from({ length: 30 }, async () => dialHttp2(proxy)))
+  for (const client of broken) client.send(frames.data(5, 'of no stream'))
+  await Promise.all(broken.map(async (client) => client.responseTo(5)))
+  const page = await dialHttp2(proxy)
+  onTestFinished(() => void page.socket.destroy())
+  const ids = Array.from({ length: 150 }, (_, i) => 2 * i + 1)
+  const cookies = Array.from({ length: 20 }, (): Http2Field => ['cookie', 'c'.repeat(4_000)])
+  for (const id of ids) {
+    page.send(frames.head(id, http2Head('GET', '/'), { end: true, continues: true }))
+    for (const cookie of cookies) page.send(frames.continuation(id, [cookie], { continues: true }))
+    page.send(frames.continuation(id, []))
+  }
+  const responses = await Promise.all(ids.map(async (id) => page.responseTo(id)))
+  // Only the first status is sent as text; later ones are in the table.
+  expect(responses[0]?.outcome).toBe('431')
+  await expect.poll(async () => count('proxy.http.max_header_bytes')).toBe(1 + ids.length)
+  const later = await dialHttp2(proxy)
+  onTestFinished(() => void later.socket.destroy())
+  later.send(frames.head(1, http2Head('GET', '/'), { end: true }))
+  expect((await later.responseTo(1)).outcome).toBe('502')
+  expect([await count('flood'), await count('proxy.limits.flood_ban')]).toEqual([0, 0])
+})
+
+test('HTTP/2: a connection with a frame that is not allowed is closed', async () => {
   const node = await startServer()
   const client = await dialHttp2(node.addresses.proxy)
   const closed = new Promise((resolve) => client.socket.once('close', resolve))

@@ -6,8 +6,6 @@ import { dialHttp2 } from '../support/http2-wire.ts'
 import { pikoWithRawService } from '../support/piko.ts'
 import { http2Head } from '../support/refused-http2-requests.ts'
 
-/** node:http2 throws, or ends a connection, for several responses that HTTP/1.1 can carry. */
-
 const NAMES = [
   'Date',
   'ETag',
@@ -23,7 +21,7 @@ const line = fc
   .tuple(fc.constantFrom(...NAMES), fc.constantFrom('', 'a', 'a\tb', '\xff'))
   .map(([name, value]) => `${name}: ${value}\r\n`)
 const lines = fc.array(line, { maxLength: 6 }).map((all) => all.join(''))
-/** Close to the limit of a head in HTTP/1.1, and above 64 KiB as nghttp2 counts it. */
+/** Close to the limit of a head in HTTP/1.1, and above 64 KiB as HTTP/2 counts it. */
 const MANY = Array.from({ length: 900 }, (_, i) => `X-${i}: ${'v'.repeat(60)}\r\n`).join('')
 
 const responses = fc

@@ -24,9 +24,6 @@ async function started(listener: ServiceListener, flags: readonly string[] = [])
   return { node, service, session: await connectHttp2(node.addresses.proxy) }
 }
 
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-const hasResetOptions = major > 22 || (major === 22 && minor >= 11)
-
 const RESET_CODES = [constants.NGHTTP2_NO_ERROR, constants.NGHTTP2_CANCEL]
 
 const empty: ServiceListener = (_request, response) => void response.end()
@@ -146,9 +143,7 @@ test('HTTP/2: a leaving node finishes requests, and asks for another connection'
   await stopped
 })
 
-test('HTTP/2: cancelled requests never end another one', async ({ skip }) => {
-  if (!hasResetOptions)
-    skip('nghttp2 of this Node ends the connection: install Node 22.11 or later')
+test('HTTP/2: cancelled requests never end another one', async () => {
   const { node } = await started(
     (request, response) => {
       response.flushHeaders()

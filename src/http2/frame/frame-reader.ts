@@ -58,6 +58,12 @@ export class FrameReader {
     this.prefaceAt = expectsPreface ? 0 : PREFACE.length
   }
 
+  /** The stream of a HEADERS frame whose payload has not arrived in full. */
+  get incompleteHeadersId(): number | undefined {
+    const isHeaders = this.headerAt === HEADER_BYTES && this.header[3] === FrameType.headers
+    return isHeaders ? readUint31(this.header, 5) : undefined
+  }
+
   /** Call `next` until it returns undefined before the next push. */
   push(chunk: Uint8Array): void {
     this.chunk = chunk

@@ -1,7 +1,7 @@
 import type { Fields } from '../../http/fields.ts'
 import { assert } from '../../std/assert.ts'
 import type { Cause } from '../cause.ts'
-import { ErrorCode, Flag, type Frame } from '../frame/frame.ts'
+import { ErrorCode, Flag, type Frame, NO_BYTES } from '../frame/frame.ts'
 import {
   contentLength,
   Malformed,
@@ -107,10 +107,10 @@ export class Http2Stream implements Stream, SenderHandler {
     return this.sender.write(bytes)
   }
 
-  end(trailers: Readonly<Fields> = NO_FIELDS): void {
+  end(trailers: Readonly<Fields> = NO_FIELDS, last: Uint8Array = NO_BYTES): void {
     if (this.isClosed) return
     assert(this.hasSentHead && this.state !== 'localEnded', 'a message has one head and one end')
-    this.sender.end(trailers)
+    this.sender.end(trailers, last)
   }
 
   finish(): void {

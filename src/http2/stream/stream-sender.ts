@@ -51,27 +51,25 @@ export class StreamSender implements Sender {
 
   write(bytes: Uint8Array): boolean {
     assert(this.trailers === undefined, 'no byte is written behind the end')
-    const { line } = this.host
-    if (this.queuedBytes === 0) {
-      if (bytes.length === 0) return true
-      if (!line.isBusy && bytes.length <= this.roomBytes) {
-        this.send(bytes, false)
-        return true
-      }
-      this.movedMs = this.host.clockMs()
+    if (this.queuedBytes === 0 && bytes.length === 0) return true
+    if (this.maySend(bytes)) {
+      this.send(bytes, false)
+      return true
     }
-    this.queue.push(bytes)
-    this.joinLine()
-    line.run()
+    this.enqueue(bytes)
     this.needsDrain = this.queuedBytes > 0
     return !this.needsDrain
   }
 
-  end(trailers: Readonly<Fields>): void {
+  end(trailers: Readonly<Fields>, last: Uint8Array): void {
     assert(this.trailers === undefined, 'a message ends once')
     this.trailers = withFields([], trailers)
-    if (this.queuedBytes > 0) return
-    if (this.trailers.length === 0) this.host.writer.data(this.stream.id, NO_BYTES, true)
+    const hasTrailers = this.trailers.length > 0
+    if (last.length > 0) {
+      if (!this.maySend(last)) return this.enqueue(last)
+      this.send(last, !hasTrailers)
+    } else if (this.queuedBytes > 0) return
+    else if (!hasTrailers) this.host.writer.data(this.stream.id, NO_BYTES, true)
     this.sendTrailers(this.trailers)
   }
 
@@ -116,6 +114,18 @@ export class StreamSender implements Sender {
 
   private get roomBytes(): number {
     return Math.min(this.windowBytes, this.host.line.windowBytes, PAYLOAD_BYTES_MAX)
+  }
+
+  /** Whether the bytes are one frame that need not wait. */
+  private maySend({ length }: Uint8Array): boolean {
+    return this.queuedBytes === 0 && !this.host.line.isBusy && length <= this.roomBytes
+  }
+
+  private enqueue(bytes: Uint8Array): void {
+    if (this.queuedBytes === 0) this.movedMs = this.host.clockMs()
+    this.queue.push(bytes)
+    this.joinLine()
+    this.host.line.run()
   }
 
   private joinLine(): void {

@@ -31,8 +31,11 @@ export interface Stream {
    */
   write(bytes: Uint8Array): boolean
 
-  /** Ends this direction behind the last written byte, with trailers if there are any. */
-  end(trailers?: Readonly<Fields>): void
+  /**
+   * Ends this direction behind the last written byte, with trailers if there are any. `last` saves
+   * a frame against a `write` of its own.
+   */
+  end(trailers?: Readonly<Fields>, last?: Uint8Array): void
 
   /**
    * Drops the rest of the peer's message. Once this direction has ended, a peer that still sends is

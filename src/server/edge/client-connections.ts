@@ -7,10 +7,9 @@ import type { TurnFlush } from '../../net/loop/turn-flush.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import type { Http1Connection, Http1Handler } from '../../net/edge/http1-connection.ts'
 import { Http1Connections } from '../../net/edge/http1-connections.ts'
-import type { Http2ConnectionHandler, Http2Limits } from './http2/http2-connection.ts'
+import type { Http2ConnectionHandler } from './http2/http2-connection.ts'
 import { Http2Connections } from './http2/http2-connections.ts'
-import { readHttp2Head } from './http2/http2-head.ts'
-import { Http2Request } from './http2/http2-request.ts'
+import type { Http2Limits, UploadMemory } from './http2/http2-limits.ts'
 
 /** The settings in `proxy.http` and `proxy.http2` that limit connections. */
 export interface ConnectionSettings {
@@ -29,19 +28,16 @@ export interface ConnectionSettings {
 }
 
 export interface ClientConnectionsHandler
-  extends
-    Pick<Http1Handler, 'upgrade' | 'malformed' | 'endless'>,
-    Pick<Http2ConnectionHandler, 'flooded' | 'stalled'> {
+  extends Pick<Http1Handler, 'upgrade' | 'malformed' | 'endless'>, Http2ConnectionHandler {
   /** A request has arrived, in either protocol. */
   request(request: ClientRequest): void
   /** The response to a head that did not arrive in time. */
   late(socket: Socket): ErrorResponse
-  /** A client sent frames that are not HTTP/2. */
-  malformedHttp2(socket: Socket): void
 }
 
 export interface ClientConnectionsOptions {
   readonly settings: ConnectionSettings
+  readonly memory: UploadMemory
   readonly turn: TurnFlush
   readonly isLeaving: () => boolean
   readonly handler: ClientConnectionsHandler
@@ -50,10 +46,12 @@ export interface ClientConnectionsOptions {
 /** The open connections of the proxy port, in both protocols. */
 export class ClientConnections implements Ticking {
   private settings: ConnectionSettings
+  private readonly memory: UploadMemory
   private readonly http1: Http1Connections
   private readonly http2: Http2Connections
 
-  constructor({ settings, turn, isLeaving, handler }: ClientConnectionsOptions) {
+  constructor({ settings, memory, turn, isLeaving, handler }: ClientConnectionsOptions) {
+    this.memory = memory
     this.settings = settings
     // Thousands of heads may be late at the same moment, and their clients connect again at once.
     const late = new PerTurnQueue((connection: Http1Connection) => {
@@ -74,23 +72,12 @@ export class ClientConnections implements Ticking {
         endless: (socket) => handler.endless(socket),
       },
     })
-    this.http2 = new Http2Connections(http2Limits(settings), {
-      turn,
-      handler: {
-        request: (connection, received) => {
-          const head = readHttp2Head(received.fields, received.hasBody)
-          handler.request(new Http2Request(connection, { received, head, turn }))
-        },
-        malformed: (socket) => handler.malformedHttp2(socket),
-        flooded: (socket) => handler.flooded(socket),
-        stalled: () => handler.stalled(),
-      },
-    })
+    this.http2 = new Http2Connections(http2Limits(settings, memory), { turn, handler })
   }
 
   configure(settings: ConnectionSettings): void {
     this.settings = settings
-    this.http2.configure(http2Limits(settings))
+    this.http2.configure(http2Limits(settings, this.memory))
   }
 
   readonly acceptHttp1 = (socket: Socket): void => this.http1.accept(socket)
@@ -138,12 +125,14 @@ export class ClientConnections implements Ticking {
   }
 }
 
-function http2Limits({ http, http2 }: ConnectionSettings): Http2Limits {
+function http2Limits({ http, http2 }: ConnectionSettings, memory: UploadMemory): Http2Limits {
   return {
+    ...memory,
     maxConcurrentStreams: http2.maxConcurrentStreams,
     maxResets: http2.maxResets,
     headBytesMax: http.maxHeaderBytes,
     fieldsMax: http.maxHeaders,
+    headMs: http.readHeaderTimeoutMs,
     idleMs: http.idleTimeoutMs,
     writeMs: http.writeTimeoutMs,
     takesWebSockets: http2.websocket,

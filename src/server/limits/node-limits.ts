@@ -67,7 +67,7 @@ export class NodeLimits {
     this.budget = new BufferBudget(bufferedBytesMax(config.limits.maxBufferedBytes))
     metrics.gauge(
       'piko_buffered_bytes',
-      'Bytes of responses that wait for clients, on all tunnels and relay sessions.',
+      'Bytes of responses that wait for clients, and of HTTP/2 uploads that wait for services.',
       () => this.budget.heldBytes,
     )
   }

@@ -17,9 +17,9 @@ export const limitsSection = section(
         min: MIB,
         reload: 'workers',
         help:
-          'Bytes of responses that the whole node may hold while clients do not read them. Near ' +
-          'the limit, streams that hold more than 64 KiB are reset first. auto: 512MiB, or a ' +
-          'quarter of the memory limit of the container if that is less.',
+          'Bytes of responses and HTTP/2 uploads that the whole node may hold while nobody reads ' +
+          'them. Near the limit, streams that hold more than 64 KiB are reset first. auto: ' +
+          '512MiB, or a quarter of the memory limit of the container if that is less.',
       }),
     ),
   },

@@ -174,6 +174,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       turn: runtime.turn,
       timer: runtime.timer,
       ...this.limits.forPort('proxy'),
+      windowBytesMax: config.stream.maxWindowSize,
       metrics,
       logger: logger.child('proxy'),
       telemetry: this.telemetry,

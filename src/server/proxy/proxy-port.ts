@@ -16,6 +16,7 @@ import type { ListenerChoices } from '../balancing/listener-choices.ts'
 import { ClientConnections } from '../edge/client-connections.ts'
 import { ClientTimeouts } from '../edge/client-timeouts.ts'
 import type { EdgeSettings } from '../edge/edge-request.ts'
+import type { UploadMemory } from '../edge/http2/http2-limits.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
@@ -32,7 +33,7 @@ import type { ProxyConfig } from './settings.ts'
 import { TlsPassthrough } from './tls-passthrough.ts'
 import { TokenConnections } from './token-connections.ts'
 
-export interface ProxyPortOptions {
+export interface ProxyPortOptions extends UploadMemory {
   readonly config: ProxyConfig
   /** The port speaks TLS. */
   readonly security?: PortSecurity | undefined
@@ -195,20 +196,22 @@ export class ProxyPort {
   }
 
   private createConnections(refused: RefusedRequests): ClientConnections {
-    const { config, turn, guard, exceeded } = this.options
+    const { config, turn, guard, exceeded, budget, windowBytesMax } = this.options
     return new ClientConnections({
       settings: config,
+      memory: { budget, windowBytesMax },
       turn,
       isLeaving: () => this.isLeaving,
       handler: {
         request: (request) => this.dispatch.request(request),
         upgrade: (request) => this.dispatch.upgrade(request),
         malformed: (request) => refused.malformed(request),
-        malformedHttp2: (socket) => refused.malformedHttp2(socket),
+        refused: (socket, cause) => refused.http2(socket, cause),
         late: (socket) => refused.late(socket),
         endless: (socket) => guard.ban(peerAddress(socket)),
         flooded: (socket) => guard.flooded(peerAddress(socket)),
         stalled: () => exceeded.note('proxy.http.write_timeout'),
+        heldTooMuch: (socket) => exceeded.note('limits.max_buffered_bytes', peerAddress(socket)),
       },
     })
   }

@@ -4,6 +4,7 @@ import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { HttpViolationCode } from '../../http1/head/violation.ts'
+import type { Cause } from '../../http2/cause.ts'
 import type { ReceivedHead } from '../../net/edge/client-request.ts'
 import { receivedHead } from '../../net/edge/http1-request.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
@@ -102,10 +103,16 @@ export class RefusedRequests {
     return ERROR_RESPONSES.requestTimeout
   }
 
-  /** An HTTP/2 connection ended because its frames were malformed. */
-  malformedHttp2(socket: Socket): void {
-    this.count('malformed http/2 frames', peerAddress(socket), true)
-    this.options.guard.sentMalformed(socket)
+  /** Counts an HTTP/2 request or connection that the core refused. None of them leads to a ban. */
+  http2(socket: Socket, { kind, detail }: Pick<Cause, 'kind' | 'detail'>): void {
+    const address = peerAddress(socket)
+    if (kind === 'head-too-large') {
+      this.options.exceeded.note('proxy.http.max_header_bytes', address)
+      this.count(violationResponse(kind).error, address, false)
+    } else {
+      // The detail of a broken frame may have numbers in it.
+      this.count(kind === 'malformed' ? detail : 'malformed http/2 frames', address, true)
+    }
   }
 
   /** An exceeded limit is logged by ExceededLimits, and not a second time here. */

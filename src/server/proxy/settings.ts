@@ -162,14 +162,14 @@ export const proxySection = section(
         default: 65_536,
         min: 1_024,
         reload: 'workers',
-        help: 'Largest head of a request or a response; a larger request gets a 431 or a reset.',
+        help: 'Largest head of a request or a response; a larger request gets a 431.',
       }),
       maxHeaders: integer({
         default: RECEIVED_FIELDS_MAX,
         min: 1,
         max: RECEIVED_FIELDS_MAX,
         reload: 'workers',
-        help: 'Headers of a request; one with more gets a 431, or in HTTP/2 a reset.',
+        help: 'Headers of a request; one with more gets a 431.',
       }),
       minBodyRate: bytes({
         default: 0,

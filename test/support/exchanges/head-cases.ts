@@ -54,11 +54,11 @@ export const HEAD_CASES: ExchangeCases = {
     }
   },
 
-  'a status above 599 is an error with its body': async ({ open }) => {
+  'a status above 599 passes with its body': async ({ open }) => {
     for (const status of [600, 999]) {
       const seen = await responds(await open('GET'), `HTTP/1.1 ${status} X\r\n\r\nhi`)
       expect(seen).toMatchObject({ ending: 'whole', body: 'hi' })
-      expect(seen.status).toBe(':status' in seen.headers ? 502 : status)
+      expect(seen.status).toBe(status)
     }
   },
 
@@ -110,13 +110,11 @@ export const HEAD_CASES: ExchangeCases = {
     expect([status, service.accepted]).toEqual([431, 0])
   },
 
-  'a request with too large a head or too many fields is refused': async (scene) => {
+  'a request with too large a head or too many fields is a 431': async (scene) => {
     const large = 'v'.repeat(HEAD_BYTES_MAX / 2)
     for (const headers of [{ x: large, y: large }, fieldsOf(2_000)]) {
       const client = scene.send('GET', headers)
-      // node:http2 resets the stream before Piko sees it.
-      if (scene.protocol === 'HTTP/2') expect((await client.rest()).ending).toBe('cut')
-      else expect((await client.response()).status).toBe(431)
+      expect((await client.response()).status).toBe(431)
     }
     expect(scene.service.accepted).toBe(0)
   },

@@ -1,280 +1,372 @@
-import { constants, type ServerHttp2Stream } from 'node:http2'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeSocket, settled } from '../../../../test/support/fake-socket.ts'
-import { frames, PREFACE } from '../../../../test/support/http2-frames.ts'
+import {
+  frames,
+  FrameType,
+  type Http2Field,
+  PREFACE,
+  readFrame,
+} from '../../../../test/support/http2-frames.ts'
 import { http2Head } from '../../../../test/support/refused-http2-requests.ts'
+import type { Fields } from '../../../http/fields.ts'
+import { HeaderDecoder } from '../../../http2/hpack/header-decoder.ts'
+import { BufferBudget } from '../../../mux/buffer-budget.ts'
+import type { ClientRequest } from '../../../net/edge/client-request.ts'
+import { ERROR_RESPONSES } from '../../../net/http/error-response.ts'
 import { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { Http2Connection } from './http2-connection.ts'
-import { Http2RequestBody } from './http2-request-body.ts'
-import { receiveStream } from './received-stream.ts'
+import type { Http2Limits } from './http2-limits.ts'
 
+const KIB = 1024
+const MIB = 1024 * KIB
 const LIMITS = {
   maxConcurrentStreams: 250,
   maxResets: 500,
-  headBytesMax: 65_536,
-  fieldsMax: 100,
-  idleMs: 0,
-  writeMs: 0,
+  headBytesMax: 4_096,
+  fieldsMax: 10,
+  headMs: 10_000,
+  idleMs: 300_000,
+  writeMs: 300_000,
   takesWebSockets: false,
+  windowBytesMax: 16 * MIB,
+}
+const NO_LIMITS = { listBytesMax: Infinity, fieldsMax: Infinity }
+const LAST_ID = 2 ** 31 - 1
+
+const nextTurn = async () => new Promise((resolve) => setImmediate(resolve))
+const get = (id: number, ...more: Http2Field[]) =>
+  frames.head(id, [...http2Head('GET', '/'), ...more], { end: true })
+const post = (id: number) => frames.head(id, http2Head('POST', '/'))
+const reset = (id: number) => frames.reset(id, 8)
+const upload = (id: number, kibs: number) =>
+  Array.from({ length: kibs / 16 }, () => frames.data(id, 'x'.repeat(16 * KIB)))
+
+/** The frames in `bytes` as text, without those that only set the connection up. */
+function described(bytes: Buffer, decoder: HeaderDecoder): string[] {
+  const texts: string[] = []
+  for (let read = readFrame(bytes); read !== undefined; read = readFrame(read.rest)) {
+    const { type, flags, id, payload } = read.frame
+    const end = (flags & 1) === 0 ? '' : ' END'
+    if (type === FrameType.headers) {
+      const { fields } = decoder.decode(payload, NO_LIMITS) as { fields: Fields }
+      texts.push(`HEADERS ${id} ${fields.join(' ').replace(/ date .* GMT/, ' date')}${end}`)
+    } else if (type === FrameType.data) texts.push(`DATA ${id} ${payload.length}${end}`)
+    else if (type === FrameType.reset) texts.push(`RST ${id} ${payload.readUInt32BE()}`)
+    else if (type === FrameType.goAway) texts.push(`GOAWAY ${payload.readUInt32BE()}`)
+    else if (type === FrameType.ping) texts.push('PING')
+    else if (id !== 0) texts.push(`WINDOW ${id} ${payload.readUInt32BE()}`)
+  }
+  return texts
 }
 
-const nextTick = async () => new Promise((resolve) => setImmediate(resolve))
-const get = (id: number) => frames.head(id, http2Head('GET', '/'), { end: true })
-const reset = (id: number) => frames.reset(id, 8)
-const goAway = (lastId: number) => frames.goAway(lastId, 0).toString('latin1')
-
-/** A connection in memory, with node:http2 behind it. */
-function connected({ isRead = true } = {}) {
+/** A connection in memory, on a clock that the test moves. */
+function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames.settings()]) {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
   const socket = new FakeSocket()
-  if (!isRead) socket.stopReading()
-  onTestFinished(() => void socket.destroy())
-  const streams: ServerHttp2Stream[] = []
-  const flooded = vi.fn<() => void>()
-  const connection = new Http2Connection(socket.asSocket, LIMITS, {
-    turn: new TurnFlush(),
-    handler: {
-      request: (_connection, { stream }) => void streams.push(stream),
-      flooded,
-      malformed: () => {},
-      stalled: () => {},
-    },
+  onTestFinished(() => {
+    socket.destroy()
+    clock.mockRestore()
   })
-  const send = (sent: readonly Uint8Array[]) => void socket.push(Buffer.concat(sent))
-  let lastId = -1
-  const newIds = (length: number) => Array.from({ length }, () => (lastId += 2))
+  const budget = new BufferBudget(64 * MIB)
+  const requests: ClientRequest[] = []
+  const heard: string[] = []
+  const connection = new Http2Connection(
+    socket.asSocket,
+    { ...LIMITS, budget, ...limits },
+    {
+      turn: new TurnFlush(),
+      handler: {
+        request: (request) => {
+          requests.push(request)
+          request.begin({
+            clientDone: () => void heard.push('done'),
+            refuse: ({ error }) => void heard.push(`ended: ${error}`),
+          })
+        },
+        refused: (_socket, { detail }) => void heard.push(`refused: ${detail}`),
+        late: () => heard.push('late'),
+        flooded: () => void heard.push('flooded'),
+        stalled: () => void heard.push('stalled'),
+        heldTooMuch: () => void heard.push('held too much'),
+      },
+    },
+  )
+  const decoder = new HeaderDecoder(4_096)
+  const send = async (...sent: readonly Uint8Array[]): Promise<void> => {
+    socket.push(Buffer.concat(sent))
+    await settled()
+  }
+  /** The frames since the last call. */
+  const sent = async (): Promise<string[]> => {
+    await settled()
+    const bytes = Buffer.from(socket.sent, 'latin1')
+    socket.sent = ''
+    return described(bytes, decoder)
+  }
+  const pass = async (ms: number): Promise<void> => {
+    for (let left = ms; left > 0; left -= 1_000) connection.tick((nowMs += Math.min(left, 1_000)))
+    await settled()
+  }
+  const last = () => requests.at(-1) as ClientRequest
+  socket.push(Buffer.concat(opening))
+  return { socket, connection, budget, requests, heard, send, sent, pass, last }
+}
+
+function respond({ response }: ClientRequest, ...fields: Fields): ClientRequest['response'] {
+  response.head({ minorVersion: 1, status: 200, reason: 'OK', fields }, { kind: 'none' })
+  return response
+}
+
+const idsFrom = (first: number, length: number) => Array.from({ length }, (_, i) => first + 2 * i)
+
+test('Http2Connection: a small response is two frames; repeated fields stay apart', async () => {
+  const { send, sent, last, heard } = connected()
+  await send(get(1))
+  const response = respond(last(), 'Location', '/a', 'Location', '/b')
+  response.data(Buffer.from('hi'))
+  response.end([])
+  expect(heard).toEqual([])
+  expect(await sent()).toEqual([
+    'HEADERS 1 :status 200 location /a location /b date',
+    'DATA 1 2 END',
+  ])
+  expect(heard).toEqual(['done'])
+})
+
+test('Http2Connection: trailers follow a body with a length', async () => {
+  const { send, sent, last } = connected()
+  await send(get(1))
+  const response = respond(last(), 'Content-Length', '2')
+  response.data(Buffer.from('hi'))
+  response.end(['Grpc-Status', '0'])
+  expect((await sent()).slice(1)).toEqual(['DATA 1 2', 'HEADERS 1 grpc-status 0 END'])
+})
+
+test('Http2Connection: the end of a response waits for the window with its bytes', async () => {
+  const { send, sent, last } = connected({}, [PREFACE, frames.settings([[4, 1]])])
+  await send(get(1))
+  const response = respond(last())
+  response.data(Buffer.from('abc'))
+  response.end([])
+  expect((await sent()).slice(1)).toEqual(['DATA 1 1'])
+  await send(frames.windowUpdate(1, 9))
+  expect(await sent()).toEqual(['DATA 1 2 END'])
+})
+
+test('Http2Connection: a refusal has no body for HEAD, and stops an upload', async () => {
+  const { send, sent, last } = connected()
+  await send(frames.head(1, http2Head('HEAD', '/')))
+  last().refuse(ERROR_RESPONSES.missingEndpoint)
+  expect(await sent()).toEqual([expect.stringMatching(/:status 400 .* END$/), 'RST 1 0'])
+})
+
+test('Http2Connection: the parts of a cookie are one field, and count as one', async () => {
+  const { send, last } = connected()
+  await send(get(1, ...Array.from({ length: 20 }, (): Http2Field => ['cookie', 'a=b'])))
+  expect(last().head.fields.slice(4)).toEqual(['cookie', Array(20).fill('a=b').join('; ')])
+})
+
+test('Http2Connection: a head beyond the limit gets a 431, also as the first one', async () => {
+  const { send, sent, requests, heard } = connected()
+  await send(get(1, ['x', 'y'.repeat(4_096)]), get(3))
+  expect(await sent()).toEqual(['HEADERS 1 :status 431 date END'])
+  expect([requests.length, heard]).toEqual([1, ['refused: request head too large']])
+})
+
+test('Http2Connection: responses raise the requests per turn, and resets lower them', async () => {
+  const { socket, requests, send } = connected()
+  await settled()
   /** Sends requests at once. Returns how many of them began in one turn at most. */
-  const burst = async (count: number): Promise<number> => {
-    send(newIds(count).map(get))
-    let most = 0
-    while (streams.at(-1)?.id !== lastId) {
-      const before = streams.length
-      await nextTick()
-      most = Math.max(most, streams.length - before)
+  const burst = async (ids: number[]): Promise<number> => {
+    requests.length = 0
+    socket.push(Buffer.concat(ids.map((id) => get(id))))
+    let most = requests.length
+    while (requests.length < ids.length) {
+      const before = requests.length
+      await nextTurn()
+      most = Math.max(most, requests.length - before)
     }
     return most
   }
-  send([PREFACE, frames.settings()])
-  return { socket, connection, streams, flooded, send, newIds, burst }
-}
-
-test('Http2Connection: responses raise the requests per turn, and resets lower them', async () => {
-  const { connection, streams, send, burst } = connected()
-  expect(await burst(40)).toBe(1)
-  for (const stream of streams.splice(0)) stream.respond({}, { endStream: true })
-  await expect.poll(() => connection.requestCount).toBe(0)
-  expect(await burst(100)).toBe(32)
-  send(streams.map(({ id }) => reset(id as number)))
-  await expect.poll(() => connection.requestCount).toBe(0)
-  expect(await burst(10)).toBe(1)
+  expect(await burst(idsFrom(1, 40))).toBe(1)
+  for (const request of requests) respond(request).end([])
+  await settled()
+  expect(await burst(idsFrom(101, 100))).toBe(32)
+  await send(...idsFrom(101, 100).map(reset))
+  expect(await burst(idsFrom(401, 10))).toBe(1)
 })
 
-test('Http2Connection: cancelled requests up to the limit are no flood', async () => {
-  const { streams, flooded, send, newIds, burst } = connected()
-  for (const ids of [newIds(250), newIds(250)]) send([...ids.map(get), ...ids.map(reset)])
-  await burst(1)
-  expect(streams).toHaveLength(1)
-  expect(flooded).not.toHaveBeenCalled()
+test('Http2Connection: a request that is reset in its read reaches nobody', async () => {
+  const { requests, heard, send } = connected()
+  for (const ids of [idsFrom(1, 250), idsFrom(501, 250)]) {
+    await send(...ids.map((id) => get(id)), ...ids.map(reset))
+  }
+  expect([requests, heard]).toEqual([[], []])
 })
 
 test.each([
   ['resets', 501, (id: number) => [get(id), reset(id)]],
-  ['streams', 351, (id: number) => [get(id)]],
-  ['empty DATA', 1_001, () => [frames.data(1, '')]],
-  ['PINGs', 1_001, () => [frames.ping()]],
+  ['streams', 2_251, (id: number) => [get(id)]],
+  ['PINGs', 10_001, () => [frames.ping()]],
 ])('Http2Connection: a flood of %s ends before its first request', async (_name, count, one) => {
-  const { socket, streams, flooded, send, newIds } = connected()
-  send(newIds(count).flatMap(one))
-  await nextTick()
-  expect(flooded).toHaveBeenCalledTimes(1)
-  await expect.poll(() => socket.destroyed).toBe(true)
-  expect(streams).toEqual([])
+  const { socket, requests, heard, send } = connected()
+  await send(...idsFrom(1, count).flatMap(one))
+  expect([requests, heard, socket.destroyed]).toEqual([[], ['flooded'], true])
 })
 
-test('Http2Connection: PINGs of several reads add up to a flood', async () => {
-  const { flooded, send } = connected()
+test('Http2Connection: a quiet client with a request is sent nothing, and stays', async () => {
+  const { socket, send, sent, pass } = connected()
+  await send(get(1))
+  await pass(3_600_000)
+  expect([await sent(), socket.destroyed, socket.hasEnded]).toEqual([[], false, false])
+  expect(socket.keepAliveMs).toBe(60_000)
+})
+
+test('Http2Connection: an idle connection closes after its time', async () => {
+  const { socket, send, sent, pass, last } = connected()
+  await send(get(1))
+  await pass(100_000)
+  respond(last()).end([])
+  await sent()
+  await pass(LIMITS.idleMs - 1_000)
+  expect(await sent()).toEqual([])
+  await pass(6_000)
+  expect(await sent()).toEqual([`GOAWAY ${LAST_ID}`, 'PING', 'GOAWAY 1'])
+  expect(socket.hasEnded).toBe(true)
+})
+
+test.each([
+  ['SETTINGS', [PREFACE]],
+  ['a frame', [PREFACE, frames.settings(), get(1).subarray(0, 12)]],
+  ['CONTINUATION', [PREFACE, frames.settings(), frames.head(1, [], { continues: true })]],
+])('Http2Connection: a head that waits for %s ends in time', async (_name, opening) => {
+  const { socket, heard, pass } = connected({}, opening)
   await settled()
-  for (let i = 0; i < 11; i++) send(Array.from({ length: 1_000 }, frames.ping))
-  await expect.poll(() => flooded).toHaveBeenCalledTimes(1)
+  await pass(LIMITS.headMs - 1_000)
+  expect(heard).toEqual([])
+  await pass(2_000)
+  expect([heard, socket.hasEnded]).toEqual([['late'], true])
 })
 
-test('Http2Connection: requests end when the socket closes during a write', async () => {
-  const { socket, connection, streams, send } = connected()
-  send([frames.head(1, http2Head('POST', '/')), frames.data(1, 'unread')])
-  await expect.poll(() => streams).toHaveLength(1)
+test('Http2Connection: a stream without credit ends alone, by the write timeout', async () => {
+  const { socket, connection, budget, heard, send, sent, pass, last } = connected()
+  await send(get(1))
+  connection.configure({ ...LIMITS, budget, writeMs: 5_000 })
+  expect(respond(last()).data(Buffer.alloc(100 * KIB))).toBe(false)
+  await sent()
+  await pass(5_000)
+  expect(await sent()).toEqual(['RST 1 8'])
+  expect([heard, socket.destroyed]).toEqual([['stalled', 'ended: write timeout', 'done'], false])
+})
+
+test('Http2Connection: a client that reads nothing holds little, and is closed', async () => {
+  const windows = [frames.settings([[4, 2 ** 30]]), frames.windowUpdate(0, 2 ** 30)]
+  const { socket, heard, send, pass, last } = connected({}, [PREFACE, ...windows])
+  await send(get(1))
   socket.stopReading()
-  streams[0]?.write('unsent')
-  await expect.poll(() => socket.writableLength).toBeGreaterThan(0)
+  expect(respond(last()).data(Buffer.alloc(4 * MIB))).toBe(false)
+  await pass(LIMITS.writeMs - 1_000)
+  expect(socket.writableLength).toBeLessThan(256 * KIB)
+  await pass(1_000)
+  expect([heard, socket.destroyed]).toEqual([['stalled', 'ended: write timeout', 'done'], true])
+})
+
+test('Http2Connection: a closed connection whose last bytes are not read ends', async () => {
+  const { socket, send, pass } = connected()
+  await settled()
+  socket.stopReading()
+  await send(frames.goAway(0, 0))
+  await pass(LIMITS.writeMs)
+  expect(socket.destroyed).toBe(true)
+})
+
+test('Http2Connection: a request hears why the node ended it', async () => {
+  const { heard, send, socket } = connected()
+  await send(post(1), post(3), post(5), post(7))
+  await settled()
+  await send(frames.head(1, [['x', 'a\nb']], { end: true }))
+  const many = Array.from({ length: 11 }, (): Http2Field => ['x', 'y'])
+  await send(frames.head(3, many, { end: true }))
+  expect(heard.splice(0)).toEqual([
+    'ended: malformed request',
+    'done',
+    'ended: request head too large',
+    'done',
+  ])
+  await send(reset(5))
   socket.destroy()
-  await expect.poll(() => connection.requestCount).toBe(0)
-})
-
-test('Http2Connection: a client that reads nothing is read only so far', async () => {
-  const { socket, send } = connected({ isRead: false })
-  await expect.poll(() => socket.writableLength).toBeGreaterThan(0)
-  send(Array.from({ length: 20_000 }, () => frames.priority(1, 3)))
-  await expect.poll(() => socket.isPaused()).toBe(true)
-})
-
-test('Http2Connection: a flooding client that does not read its GOAWAY is closed', async () => {
-  const { socket, connection, flooded, send, newIds } = connected({ isRead: false })
-  send(newIds(351).map(get))
-  await expect.poll(() => flooded).toHaveBeenCalled()
-  connection.tick(0)
-  expect(socket.destroyed).toBe(true)
-})
-
-test('Http2Connection: a client that sent GOAWAY and reads nothing is closed in time', async () => {
-  const { socket, connection, send, burst } = connected()
-  await burst(1)
-  socket.stopReading()
-  send([frames.goAway(0, 0), reset(1)])
   await settled()
-  send(Array.from({ length: 10_001 }, frames.ping))
-  await expect.poll(() => connection.requestCount).toBe(0)
-  connection.tick(performance.now() + 5 * 60_000)
-  expect(socket.destroyed).toBe(true)
+  expect(heard).toEqual(['done', 'done'])
 })
 
-test('Http2Connection: a quiet request goes on while the connection is closing', async () => {
-  const { socket, connection, burst } = connected()
-  await burst(1)
-  connection.close()
-  for (let second = 0; second < 100; second++) {
-    socket.sent = ''
-    await settled()
-    // The client acknowledges PINGs: the same frame with the flag ACK.
-    if (socket.sent.startsWith('\0\0\x08\x06')) {
-      socket.receive(`\0\0\x08\x06\x01${socket.sent.slice(5)}`)
-      await settled()
-    }
-    connection.tick(performance.now())
-  }
-  expect([socket.destroyed, connection.requestCount]).toEqual([false, 1])
+test('Http2Connection: a body waits within the budget, and earns credit when read', async () => {
+  const { budget, send, sent, last } = connected()
+  await send(post(1), ...upload(1, 256))
+  expect([await sent(), budget.heldBytes]).toEqual([[], 256 * KIB])
+  last().body.read({ data: () => {}, end: () => {} })
+  expect([await sent(), budget.heldBytes]).toEqual([Array(2).fill('WINDOW 1 131072'), 0])
 })
 
-test('Http2Connection: blocked responses that are reset with NO_ERROR are freed', async () => {
-  const { connection, streams, send, burst } = connected()
-  send([frames.settings([[constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 0]])])
-  for (let round = 0; round < 3; round++) {
-    await burst(200)
-    for (const stream of streams) stream.end('blocked')
-    await settled()
-    expect(connection.requestCount).toBeLessThanOrEqual(LIMITS.maxConcurrentStreams)
-    send(streams.map(({ id }) => frames.reset(id as number, 0)))
-    await expect.poll(() => streams.every(({ closed }) => closed)).toBe(true)
-    streams.length = 0
+test('Http2Connection: a whole body that nobody reads returns to the budget', async () => {
+  const { budget, send, last } = connected()
+  await send(post(1), frames.data(1, 'unread', { end: true }))
+  respond(last()).end([])
+  expect(budget.heldBytes).toBe(0)
+})
+
+test('Http2Connection: a body beyond the budget is reset', async () => {
+  const { heard, send } = connected({ budget: new BufferBudget(256 * KIB) })
+  await send(post(1))
+  await send(...upload(1, 256))
+  expect(heard).toEqual(['held too much', 'ended: too many buffered bytes', 'done'])
+})
+
+test('Http2Connection: the window of an upload grows on a far link, up to its limit', async () => {
+  const { send, sent, pass, last } = connected({ windowBytesMax: 2 * MIB })
+  await pass(100)
+  await send(frames.settingsAck(), post(1))
+  last().body.read({ data: () => {}, end: () => {} })
+  let creditBytes = 256 * KIB
+  let mostBytes = 0
+  for (let trip = 0; trip < 8; trip++) {
+    const kibs = 16 * Math.floor(creditBytes / (16 * KIB))
+    await pass(100)
+    await send(...upload(1, kibs))
+    creditBytes -= kibs * KIB
+    for (const text of await sent()) creditBytes += Number(text.split(' ')[2])
+    mostBytes = Math.max(mostBytes, creditBytes)
   }
-  connection.tick(performance.now())
-  await expect.poll(() => connection.requestCount).toBe(0)
+  expect(mostBytes).toBeGreaterThan(MIB)
+  expect(mostBytes).toBeLessThanOrEqual(2 * MIB)
 })
 
 test('Http2Connection: a small piece of a body does not keep its whole read', async () => {
-  const { connection, streams, send } = connected()
-  send([frames.head(1, http2Head('POST', '/')), frames.head(3, http2Head('POST', '/'))])
-  await expect.poll(() => streams).toHaveLength(2)
-  const received = receiveStream(streams[0] as ServerHttp2Stream, [], true)
+  const { requests, send } = connected()
+  await send(post(1), post(3))
   const sizes: number[] = []
-  const data = ({ buffer }: Uint8Array): void => void sizes.push(buffer.byteLength)
-  new Http2RequestBody(connection, received, true).read({ data, end: () => {} })
-  send([frames.data(1, 'a'), frames.data(3, 'b'.repeat(16_000))])
-  await expect.poll(() => sizes).toEqual([1])
+  requests[0]?.body.read({ data: ({ buffer }) => sizes.push(buffer.byteLength), end: () => {} })
+  await send(frames.data(1, 'a'), frames.data(3, 'b'.repeat(16_000)))
+  expect(sizes).toEqual([1])
 })
 
-test('Http2Connection: a request behind a frame that ends the session is dropped', async () => {
-  const { socket, connection, streams, send, burst } = connected()
-  await burst(1)
-  streams.pop()?.respond({}, { endStream: true })
-  await expect.poll(() => connection.requestCount).toBe(0)
-  const post = [frames.head(3, http2Head('POST', '/')), frames.data(3, 'a', { end: true })]
-  send([frames.goAway(0, constants.NGHTTP2_INTERNAL_ERROR), ...post])
-  await expect.poll(() => socket.destroyed).toBe(true)
-  expect(streams).toEqual([])
-})
-
-test('Http2Connection: a request that crosses the notice of a leaving node is served', async () => {
-  const { socket, connection, streams, send, burst } = connected()
-  await burst(1)
+test('Http2Connection: a leaving node serves a first request, and one that crosses', async () => {
+  const { connection, requests, send, sent } = connected()
   connection.leave()
-  await expect.poll(() => socket.sent).toContain(goAway(2 ** 31 - 1))
-  send([get(3)])
-  await expect.poll(() => streams).toHaveLength(2)
+  expect(await sent()).toEqual([])
+  await send(get(1))
+  expect(await sent()).toEqual([`GOAWAY ${LAST_ID}`, 'PING'])
+  await send(get(3))
+  expect(requests).toHaveLength(2)
 })
 
-test('Http2Connection: a new connection of a leaving node serves its first request', async () => {
-  const { socket, connection, burst } = connected()
-  connection.leave()
-  await settled()
-  expect(socket.sent).not.toContain(goAway(2 ** 31 - 1))
-  await burst(1)
-  await expect.poll(() => socket.sent).toContain(goAway(2 ** 31 - 1))
-})
-
-test.each(['node', 'client'])('Http2Connection: the %s closes behind a response', async (side) => {
-  const { socket, connection, streams, send, burst } = connected()
-  await burst(1)
-  if (side === 'node') connection.close()
-  else send([frames.goAway(0, 0)])
-  await expect.poll(() => socket.sent).toContain(goAway(1))
-  send([get(3)])
-  await settled()
-  // Node 20 cannot read a new stream safely on a session that is closed.
-  expect(streams.map(({ session }) => session?.closed)).toEqual([false])
-  streams[0]?.end('whole')
-  await expect.poll(() => socket.hasEnded).toBe(true)
-  expect(socket.sent).toContain('whole')
-})
-
-test('Http2Connection: the last frames of a closing connection are sent', async ({ skip }) => {
-  if (process.version.startsWith('v20.19.')) skip('this Node drops them: install 20.20 or later')
-  const { socket, connection, streams, burst } = connected()
-  await burst(1)
-  socket.stopReading()
-  streams[0]?.write('a part')
-  await expect.poll(() => socket.writableLength).toBeGreaterThan(0)
+test('Http2Connection: when closing, it refuses requests and ends behind the last', async () => {
+  const { socket, connection, send, sent, last } = connected()
+  await send(get(1))
   connection.close()
-  connection.abort(streams[0] as ServerHttp2Stream)
-  await expect.poll(() => connection.requestCount).toBe(0)
-  socket.readOn()
-  await expect.poll(() => socket.hasEnded).toBe(true)
-  expect(socket.sent).toContain(goAway(1))
-  expect(socket.sent).toContain(frames.reset(1, 2).toString('latin1'))
-})
-
-/** Loses a client within its trailers and within a write. Nothing else refers to the socket. */
-async function lostInTrailers(isAborted: boolean): Promise<WeakRef<FakeSocket>> {
-  const socket = new FakeSocket()
-  const post = frames.head(1, http2Head('POST', '/'))
-  const trailers = frames.head(1, [['x-part', 'one']], { end: true, continues: true })
-  socket.push(Buffer.concat([PREFACE, frames.settings(), post, trailers]))
-  const streams: ServerHttp2Stream[] = []
-  void new Http2Connection(socket.asSocket, LIMITS, {
-    turn: new TurnFlush(),
-    handler: {
-      request: (_connection, { stream }) => void streams.push(stream),
-      flooded: () => {},
-      malformed: () => {},
-      stalled: () => {},
-    },
-  })
-  while (streams.length === 0) await nextTick()
-  const stream = streams.pop() as ServerHttp2Stream
-  socket.stopReading()
-  stream.write('unsent')
-  while (socket.writableLength === 0) await nextTick()
-  if (isAborted) stream.destroy()
-  await settled()
-  return new WeakRef(socket.destroy())
-}
-
-test.each([false, true])('Http2Connection: a lost session is collected (%s)', async (isAborted) => {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
-  const socket = await lostInTrailers(isAborted)
-  const isCollected = (): boolean => {
-    collect()
-    return socket.deref() === undefined
-  }
-  await expect.poll(isCollected).toBe(true)
+  await send(get(3))
+  expect([await sent(), socket.hasEnded]).toEqual([['GOAWAY 1', 'RST 3 7'], false])
+  respond(last()).abort()
+  expect(await sent()).toEqual(['HEADERS 1 :status 200 date', 'RST 1 2'])
+  expect(socket.hasEnded).toBe(true)
 })

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
-import { closeGently } from '../../../net/socket/close-gently.ts'
 import { Http2Connection } from './http2-connection.ts'
-import type { Http2ConnectionOptions, Http2Limits } from './http2-connection.ts'
+import type { Http2ConnectionOptions } from './http2-connection.ts'
+import type { Http2Limits } from './http2-limits.ts'
 
 /** How long clients of a leaving node may still send requests that are on their way. */
 const NOTICE_MS = 500
@@ -35,8 +35,6 @@ export class Http2Connections implements Ticking {
     socket.on('error', () => socket.destroy())
     // A client without its side could not even take responses: it could give no credit for them.
     socket.once('end', () => socket.destroy())
-    // node:http2 waits for ever until the client has ended its side, too.
-    socket.once('finish', () => closeGently(socket))
     const connection = new Http2Connection(socket, this.limits, this.options)
     this.connections.add(connection)
     socket.once('close', () => this.connections.delete(connection))

@@ -1,77 +1,81 @@
-import { constants, type ServerHttp2Stream } from 'node:http2'
+import type { Fields } from '../../../http/fields.ts'
 import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
+import type { Stream } from '../../../http2/stream/stream.ts'
 import type { RequestBody } from '../../../net/edge/client-request.ts'
-import type { ReceivedStream } from './received-stream.ts'
 
 /** Pieces that are a smaller share of their read are copied. */
 const VIEW_SHARE_MIN = 1 / 8
 
-/** The connection that a body arrives on. */
-interface BodyConnection {
-  receivedBody(byteCount: number): void
-}
-
-/**
- * The body of a request on an HTTP/2 stream. While it is paused the client gets no credit for more
- * than the stream's window.
- *
- * A stream without a body is never read: node:http2 would then destroy it before its last write has
- * completed, which creates an error with a stack trace for each response.
- */
+/** The body of a request on an HTTP/2 stream. The client gets credit for bytes that are read. */
 export class Http2RequestBody implements RequestBody {
-  private readonly connection: BodyConnection
-  private readonly received: ReceivedStream
-  private readonly stream: ServerHttp2Stream
-  private readonly hasBody: boolean
+  private readonly stream: Stream
+  private handler: BodyHandler | undefined
+  /** Bytes that arrived while nothing read them. */
+  private held: Uint8Array[] = []
+  /** Set from the end of the body until the handler has heard of it. */
+  private trailers: Fields | undefined
+  private isPassing = false
   private isDiscarded = false
+  isComplete: boolean
+  isPaused = false
 
-  constructor(connection: BodyConnection, received: ReceivedStream, hasBody: boolean) {
-    this.connection = connection
-    this.received = received
-    this.stream = received.stream
-    this.hasBody = hasBody
-  }
-
-  get isComplete(): boolean {
-    return !this.hasBody || this.stream.readableEnded
-  }
-
-  get isPaused(): boolean {
-    return this.stream.isPaused()
+  constructor(stream: Stream, hasBody: boolean) {
+    this.stream = stream
+    this.isComplete = !hasBody
+    if (!hasBody) this.trailers = []
   }
 
   read(handler: BodyHandler): void {
-    this.stream.on('data', (bytes: Buffer) => {
-      this.connection.receivedBody(bytes.length)
-      if (!this.isDiscarded) handler.data(compacted(bytes))
-    })
-    // node:http2 also ends the body of a stream that the client resets with NO_ERROR.
-    const ended = (): void => {
-      if (!this.isDiscarded && !this.stream.aborted) handler.end(this.received.trailers)
-    }
-    // An empty body ends without a reader.
-    if (this.stream.readableEnded) process.nextTick(ended)
-    else this.stream.once('end', ended)
+    this.handler = handler
+    this.resume()
   }
 
   pause(): void {
-    this.stream.pause()
+    this.isPaused = true
   }
 
   resume(): void {
-    this.stream.resume()
+    this.isPaused = false
+    this.pass()
   }
 
   /** Asks the client to stop, when it has the whole response (RFC 9113 §8.1). */
   discard(): void {
-    const { stream } = this
+    if (this.isDiscarded) return
     this.isDiscarded = true
-    stream.resume()
-    // node:http2 asks for trailers after `finish`, and sends them in a `setImmediate`.
-    const stop = (): void => void setImmediate(() => stream.close(constants.NGHTTP2_NO_ERROR))
-    if (stream.listenerCount('wantTrailers') > 0) stream.once('wantTrailers', stop)
-    else if (stream.writableFinished) stop()
-    else stream.once('finish', stop)
+    this.held = []
+    this.trailers = undefined
+    this.stream.finish()
+  }
+
+  // Called by the request.
+
+  data(bytes: Uint8Array): void {
+    this.held.push(bytes)
+    this.pass()
+  }
+
+  end(trailers: Readonly<Fields>): void {
+    this.isComplete = true
+    this.trailers = [...trailers]
+    this.pass()
+  }
+
+  /** The handler and the stream may call back, so only the outermost call passes bytes on. */
+  private pass(): void {
+    const { handler } = this
+    if (handler === undefined || this.isPassing) return
+    this.isPassing = true
+    while (!this.isPaused && this.held.length > 0) {
+      const bytes = this.held.shift() as Uint8Array
+      handler.data(compacted(bytes))
+      this.stream.consumed(bytes.length)
+    }
+    this.isPassing = false
+    const { trailers } = this
+    if (trailers === undefined || this.held.length > 0) return
+    this.trailers = undefined
+    handler.end(trailers)
   }
 }
 

@@ -1,167 +1,129 @@
-import type {
-  OutgoingHttpHeaders,
-  ServerHttp2Stream,
-  ServerStreamResponseOptions,
-} from 'node:http2'
-import type { BodyFraming } from '../../../http1/body/body-framing.ts'
-import type { Fields } from '../../../http/fields.ts'
-import type { ResponseHead } from '../../../http1/head/head-parser.ts'
-import { renderErrorResponse, type ErrorResponse } from '../../../net/http/error-response.ts'
-import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
+import { fieldValue, type Fields } from '../../../http/fields.ts'
+import { ErrorCode, NO_BYTES } from '../../../http2/frame/frame.ts'
+import type { ResponseHead } from '../../../http2/message.ts'
+import type { Stream } from '../../../http2/stream/stream.ts'
 import type {
   ResponseWriter,
   ResponseWriterHandler,
   SentResponse,
 } from '../../../net/edge/client-request.ts'
+import { renderErrorResponse, type ErrorResponse } from '../../../net/http/error-response.ts'
+import type { Flushable } from '../../../net/loop/turn-flush.ts'
 import { grpcErrorFields } from './grpc-error.ts'
 
-/** node:http2 throws for a higher status, which counts as a server error (RFC 9110 §15). */
-const STATUS_MAX = 599
-
-/** A head that waits for the end of the turn: a response without a body is one frame. */
-interface WaitingHead {
-  readonly headers: OutgoingHttpHeaders
-  /** Trailers may follow the body. */
-  readonly mayTrail: boolean
-}
+/** A piece up to this size waits for the end of the turn: its frame may be the last one. */
+const HELD_BYTES_MAX = 4_096
 
 export interface Http2ResponseWriterOptions {
-  readonly turn: TurnFlush
+  readonly turn: { later(flushable: Flushable): void }
   /** The request is a gRPC call. */
   readonly isGrpc: boolean
-  /** Resets the stream. */
-  readonly abort: () => void
+  /** The method of the request is HEAD. */
+  readonly isHead: boolean
+  /** Resets the stream with this `ErrorCode`. */
+  readonly reset: (code: number) => void
 }
 
-/** Writes a response on an HTTP/2 stream. */
+/**
+ * Writes a response on an HTTP/2 stream. The head and a first small piece wait for the end of the
+ * turn, so that a response without a body is one frame, and a small one two.
+ */
 export class Http2ResponseWriter implements ResponseWriter, Flushable {
-  private readonly stream: ServerHttp2Stream
+  private readonly stream: Stream
   private readonly options: Http2ResponseWriterOptions
-  private waitingHead: WaitingHead | undefined
-  private trailers: Fields = []
-  private isDue = false
+  private handler: ResponseWriterHandler | undefined
+  private heldHead: ResponseHead | undefined
+  private heldBytes: Uint8Array = NO_BYTES
   hasBegun = false
 
-  constructor(stream: ServerHttp2Stream, options: Http2ResponseWriterOptions) {
+  constructor(stream: Stream, options: Http2ResponseWriterOptions) {
     this.stream = stream
     this.options = options
   }
 
   attach(handler: ResponseWriterHandler): void {
-    this.stream.on('drain', () => handler.drained())
-    this.stream.once('close', () => handler.closed())
+    this.handler = handler
   }
 
-  informational({ status, fields }: ResponseHead): void {
-    if (this.isOpen) this.stream.additionalHeaders(headersOf(fields, status))
+  informational(head: ResponseHead): void {
+    this.stream.respond(head, false)
   }
 
-  head({ status, fields }: ResponseHead, framing: BodyFraming): void {
+  head({ status, fields }: ResponseHead): void {
     this.hasBegun = true
-    const headers = headersOf(fields, status > STATUS_MAX ? 502 : status)
-    this.waitingHead = { headers, mayTrail: framing.kind === 'chunked' }
-    this.flushSoon()
+    this.heldHead = { status, fields: withDate(fields) }
+    this.options.turn.later(this)
   }
 
   data(bytes: Uint8Array): boolean {
-    if (!this.isOpen) return false
-    if (this.waitingHead !== undefined) this.sendHead({ waitForTrailers: true })
-    this.flushSoon()
+    const isFirst = this.heldHead !== undefined && this.heldBytes.length === 0
+    if (isFirst && bytes.length <= HELD_BYTES_MAX) {
+      this.heldBytes = bytes
+      return true
+    }
+    this.flushTurn()
     return this.stream.write(bytes)
   }
 
-  end(trailers: Fields): void {
-    if (!this.isOpen) return
-    this.trailers = trailers
-    if (this.waitingHead === undefined) this.stream.end()
-    else if (trailers.length === 0) this.sendHead({ endStream: true })
-    else {
-      this.sendHead({ waitForTrailers: true })
-      this.stream.end()
-    }
-  }
-
-  private sendHead(options: ServerStreamResponseOptions): void {
-    const { waitingHead, stream } = this
-    if (waitingHead === undefined) return
-    this.waitingHead = undefined
-    const waitForTrailers = waitingHead.mayTrail && options.waitForTrailers === true
-    if (waitForTrailers) {
-      stream.once('wantTrailers', () => stream.sendTrailers(headersOf(this.trailers)))
-    }
-    stream.respond(waitingHead.headers, { ...options, waitForTrailers })
-  }
-
-  /** All pieces of a turn go to node:http2 in one call. */
-  private flushSoon(): void {
-    if (this.isDue) return
-    this.isDue = true
-    this.stream.cork()
-    this.options.turn.add(this)
-  }
-
-  flushTurn(): void {
-    this.isDue = false
-    // The body may take minutes.
-    if (this.isOpen) this.sendHead({ waitForTrailers: true })
-    this.stream.uncork()
+  /** The rest of the request has no reader any more. */
+  end(trailers: Readonly<Fields>): void {
+    const { stream, heldBytes } = this
+    const isBare = this.heldHead !== undefined && heldBytes.length === 0 && trailers.length === 0
+    this.heldBytes = NO_BYTES
+    this.sendHead(isBare)
+    if (!isBare) stream.end(trailers, heldBytes)
+    stream.finish()
   }
 
   sendErrorResponse(errorResponse: ErrorResponse): SentResponse {
-    const { stream } = this
     const { status } = errorResponse
-    this.hasBegun = true
     if (this.options.isGrpc) {
       const fields = grpcErrorFields(errorResponse)
-      if (this.isOpen) stream.respond(headersOf(fields, 200), { endStream: true })
+      this.head({ status: 200, fields })
+      this.end([])
       return { status, fields, byteCount: 0 }
     }
     const { fields, body } = renderErrorResponse(errorResponse)
-    if (this.isOpen) {
-      stream.respond(headersOf(fields, status))
-      // node:http2 has ended a response to HEAD, a 204 and a 304.
-      if (!stream.writableEnded) stream.end(body)
-    }
+    this.head({ status, fields })
+    if (!this.options.isHead) this.data(body)
+    this.end([])
     return { status, fields, byteCount: body.length }
   }
 
   abort(): void {
-    this.options.abort()
+    this.flushTurn()
+    this.options.reset(ErrorCode.internal)
   }
 
-  /** node:http2 throws when something is written to a closed stream. */
-  private get isOpen(): boolean {
-    return !this.stream.closed && !this.stream.destroyed
+  /** The body may take minutes. */
+  flushTurn(): void {
+    const { heldBytes } = this
+    this.heldBytes = NO_BYTES
+    this.sendHead(false)
+    if (heldBytes.length > 0) this.stream.write(heldBytes)
+  }
+
+  // Called by the request.
+
+  drained(): void {
+    this.handler?.drained()
+  }
+
+  closed(): void {
+    const { handler } = this
+    this.handler = undefined
+    handler?.closed()
+  }
+
+  private sendHead(isLast: boolean): void {
+    const { heldHead } = this
+    this.heldHead = undefined
+    if (heldHead !== undefined) this.stream.respond(heldHead, isLast)
   }
 }
 
-/** Fields that only HTTP/1.1 connections have; node:http2 throws if it is given one of them. */
-const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
-  'connection',
-  'http2-settings',
-  'keep-alive',
-  'proxy-connection',
-  'te',
-  'transfer-encoding',
-  'upgrade',
-])
-
-/**
- * Fields as node:http2 takes them. It throws if some fields appear twice, so that values of the
- * same name are joined (RFC 9110 §5.3); only Set-Cookie cannot be joined. Trailers have no status.
- */
-function headersOf(fields: Readonly<Fields>, status?: number): OutgoingHttpHeaders {
-  const headers = Object.create(null) as OutgoingHttpHeaders
-  if (status !== undefined) headers[':status'] = status
-  const cookies: string[] = []
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = (fields[i] as string).toLowerCase()
-    const value = fields[i + 1] as string
-    if (CONNECTION_FIELDS.has(name)) continue
-    const before = headers[name]
-    if (name === 'set-cookie') cookies.push(value)
-    else headers[name] = typeof before === 'string' ? `${before}, ${value}` : value
-  }
-  if (cookies.length > 0) headers['set-cookie'] = cookies
-  return headers
+/** A response that is passed on must have a Date (RFC 9110 §6.6.1). */
+export function withDate(fields: Readonly<Fields>): Readonly<Fields> {
+  if (fieldValue(fields, 'date') !== undefined) return fields
+  return [...fields, 'date', new Date().toUTCString()]
 }
