@@ -3,10 +3,17 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { TestAuthority } from '../support/certificates.ts'
-import { knowsEndpoint, startCluster, type ClusterMember } from '../support/cluster.ts'
+import {
+  knowsEndpoint,
+  startCluster,
+  startMember,
+  startNodeProcess,
+  type ClusterMember,
+} from '../support/cluster.ts'
 import { GrpcClient } from '../support/grpc-client.ts'
 import { GrpcService } from '../support/grpc-service.ts'
-import { startAgent, startServer } from '../support/piko.ts'
+import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 
 /** gRPC clients of services behind agents. */
 
@@ -159,6 +166,24 @@ describe.each([
     await expect.poll(() => service.cancelCount).toBe(1)
   })
 
+  test('no call fails while the service rotates its connections', LONG, async () => {
+    const { client, service } = await start({ 'grpc.max_connection_age_ms': 50 })
+    const callOn = async (): Promise<void> => {
+      while (service.peers.size < 10) {
+        expect(await client.call('Unary').send('hi').end().ending()).toMatchObject({ code: 0 })
+      }
+    }
+    await Promise.all(Array.from({ length: 16 }, callOn))
+  })
+
+  test('a stream whose service dies ends UNAVAILABLE', async () => {
+    const { client, service } = await start()
+    const chat = client.call('Chat')
+    await chat.send('ping').text()
+    await service.restart()
+    expect(await chat.ending()).toMatchObject({ code: 14 })
+  })
+
   test('calls share one connection, and use a new one when the service restarts', async () => {
     const { client, service } = await start()
     const messages = Array.from({ length: 100 }, (_value, i) => `message ${i}`)
@@ -173,4 +198,33 @@ describe.each([
     expect(await lost).toMatchObject({ code: 14 })
     expect(await client.call('Unary').send('again').end().text()).toBe('again')
   })
+})
+
+test('a stream whose agent or owner node is killed ends UNAVAILABLE', LONG, async () => {
+  const service = await GrpcService.start(h2c)
+  const owner = await startNodeProcess('n1')
+  const other = await startMember('n2', [`--cluster.join=127.0.0.1:${owner.gossip.port}`])
+  const plain = ChannelCredentials.createInsecure()
+  const atOwner = new GrpcClient(owner.proxy, plain)
+  const atOther = new GrpcClient(other.addresses.proxy, plain)
+  const endingsAfter = async (killed: RunningProgram, clients: readonly GrpcClient[]) => {
+    const chats = clients.map((client) => client.call('Chat'))
+    for (const chat of chats) await chat.send('ping').text()
+    await killed.stop('SIGKILL')
+    return Promise.all(chats.map(async (chat) => (await chat.ending()).code))
+  }
+  const agent = new RunningProgram([
+    BUNDLE,
+    'agent',
+    'http',
+    ENDPOINT,
+    `h2c://127.0.0.1:${service.port}`,
+    `--connect.url=http://127.0.0.1:${owner.upstream.port}`,
+  ])
+  await knowsEndpoint(other, 'n1')
+  expect(await endingsAfter(agent, [atOwner, atOther])).toEqual([14, 14])
+  await startAgent(owner.upstream, service, { scheme: 'h2c://' })
+  const status = async () => (await atOther.call('Unary').send('hi').end().ending()).code
+  await expect.poll(status).toBe(0)
+  expect(await endingsAfter(owner.program, [atOther])).toEqual([14])
 })

@@ -28,8 +28,8 @@ export type Expectation = 'none' | 'continue' | 'unknown'
 
 /** A request whose response is in progress. */
 export interface InFlight {
-  /** The connection has closed. */
-  clientDone(): void
+  /** The connection has closed, or the stream: `resetCode` is for the service. */
+  clientDone(resetCode?: number): void
   /** The rest of the request is malformed. Sends this response unless another one has begun. */
   refuse(answer: ErrorResponse): void
 }
@@ -51,11 +51,8 @@ export interface RequestBody {
 export interface ResponseWriterHandler {
   /** The client takes bytes again after `data` returned false. */
   drained(): void
-  /**
-   * The response was sent, or the client is gone. Called once. `resetCode` is for the service, if
-   * an HTTP/2 client reset its request.
-   */
-  closed(resetCode?: number): void
+  /** The response was sent, or the client is gone. Called once. */
+  closed(): void
 }
 
 /** The response that a client was sent, for metrics and logs. */

@@ -116,10 +116,14 @@ function withOneId(fields: Readonly<Fields>, id: string | undefined): Fields {
   return id === undefined ? others : [...others, 'X-Request-Id', id]
 }
 
-/** In HTTP/2 a body may have neither a length nor a coding; it is forwarded in chunks. */
+/**
+ * In HTTP/2 a body may have neither a length nor a coding; it is forwarded in chunks. One with the
+ * length 0 may still have trailers.
+ */
 function bodyOf(deciding: DecidingFields, hasBody: boolean | undefined): EdgeRequest['body'] {
-  if (hasBody === false) return 'none'
-  return hasBody === true && deciding.contentLength === undefined ? 'chunked' : deciding.body
+  if (hasBody === undefined) return deciding.body
+  if (!hasBody) return 'none'
+  return deciding.contentLength === undefined ? 'chunked' : 'length'
 }
 
 /** The response to a well-formed request that is refused in any case. */

@@ -17,8 +17,8 @@ export interface ClientResponseHandler {
   drained(): void
   /** The upstream's response is complete, and all of it was written. */
   responded(): void
-  /** The client has its response, or is gone; see ResponseWriterHandler.closed. */
-  clientDone(resetCode?: number): void
+  /** The client has its response, or is gone. */
+  clientDone(): void
 }
 
 /** Passes an upstream's response on to the client, and counts what the client was sent. */
@@ -93,7 +93,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
     this.handler.drained()
   }
 
-  closed(resetCode?: number): void {
-    this.handler.clientDone(resetCode)
+  closed(): void {
+    this.handler.clientDone()
   }
 }

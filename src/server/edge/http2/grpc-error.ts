@@ -1,4 +1,4 @@
-import { fieldValue, type Fields } from '../../../http/fields.ts'
+import type { Fields } from '../../../http/fields.ts'
 import type { ErrorResponse } from '../../../net/http/error-response.ts'
 
 /** The gRPC status of each HTTP status with which Piko refuses requests. */
@@ -15,25 +15,18 @@ const GRPC_STATUSES: ReadonlyMap<number, number> = new Map([
 ])
 const UNKNOWN = 2
 
-/** Whether a request is a gRPC call. gRPC-Web has statuses in bodies, and takes HTTP errors. */
-export function isGrpc(fields: Readonly<Fields>): boolean {
-  const type = fieldValue(fields, 'content-type')
-  return type !== undefined && /^application\/grpc(?:[+;]|$)/i.test(type)
-}
-
 /**
  * An error response in the form that gRPC clients read: a head that is also the trailers, with
  * status 200 (the "Trailers-Only" of the gRPC protocol over HTTP/2).
  */
-export function grpcErrorFields({ status, error }: ErrorResponse): Fields {
-  return [
-    'content-type',
-    'application/grpc',
-    'grpc-status',
-    String(GRPC_STATUSES.get(status) ?? UNKNOWN),
-    'grpc-message',
-    percentEncoded(error),
-  ]
+export function grpcErrorFields(errorResponse: ErrorResponse): Fields {
+  return ['content-type', 'application/grpc', ...grpcStatusFields(errorResponse)]
+}
+
+/** An error response as the trailers of a response that has begun. */
+export function grpcStatusFields({ status, error }: ErrorResponse): Fields {
+  const grpcStatus = String(GRPC_STATUSES.get(status) ?? UNKNOWN)
+  return ['grpc-status', grpcStatus, 'grpc-message', percentEncoded(error)]
 }
 
 /** Printable ASCII except `%` stands for itself. */

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import { fieldValue, type Fields } from '../../../http/fields.ts'
-import type { Cause, CauseKind } from '../../../http2/cause.ts'
+import { isGrpc } from '../../../http/grpc.ts'
+import { type Cause, type CauseKind, passedCode } from '../../../http2/cause.ts'
 import { ErrorCode } from '../../../http2/frame/frame.ts'
 import type { RequestHead } from '../../../http2/message.ts'
 import type { Stream } from '../../../http2/stream/stream.ts'
@@ -18,7 +19,7 @@ import {
   type ErrorResponse,
 } from '../../../net/http/error-response.ts'
 import type { Flushable } from '../../../net/loop/turn-flush.ts'
-import { isGrpc } from './grpc-error.ts'
+import { GrpcResponseWriter } from './grpc-response-writer.ts'
 import { readHttp2Head } from './http2-head.ts'
 import { Http2RequestBody } from './http2-request-body.ts'
 import { Http2ResponseWriter } from './http2-response-writer.ts'
@@ -74,9 +75,9 @@ export class Http2Request implements ClientRequest, Flushable {
     this.fieldsMax = fieldsMax
     this.head = readHttp2Head(head, hasBody)
     this.body = new Http2RequestBody(stream, hasBody)
-    this.response = new Http2ResponseWriter(stream, {
+    const Writer = isGrpc(head.fields) ? GrpcResponseWriter : Http2ResponseWriter
+    this.response = new Writer(stream, {
       turn: connection,
-      isGrpc: isGrpc(head.fields),
       isHead: head.method === 'HEAD',
       reset: (code) => this.reset(code),
     })
@@ -112,7 +113,8 @@ export class Http2Request implements ClientRequest, Flushable {
   /** Reports the end. It waits for this call, since the exchange's own write may have caused it. */
   flushTurn(): void {
     if (this.ending !== undefined) this.inFlight?.refuse(this.ending)
-    this.inFlight?.clientDone()
+    const { cause } = this.stream
+    this.inFlight?.clientDone(cause && passedCode(cause))
     this.response.closed()
   }
 

@@ -9,15 +9,12 @@ import type {
 } from '../../../net/edge/client-request.ts'
 import { renderErrorResponse, type ErrorResponse } from '../../../net/http/error-response.ts'
 import type { Flushable } from '../../../net/loop/turn-flush.ts'
-import { grpcErrorFields } from './grpc-error.ts'
 
 /** A piece up to this size waits for the end of the turn: its frame may be the last one. */
 const HELD_BYTES_MAX = 4_096
 
 export interface Http2ResponseWriterOptions {
   readonly turn: { later(flushable: Flushable): void }
-  /** The request is a gRPC call. */
-  readonly isGrpc: boolean
   /** The method of the request is HEAD. */
   readonly isHead: boolean
   /** Resets the stream with this `ErrorCode`. */
@@ -76,13 +73,9 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   }
 
   sendErrorResponse(errorResponse: ErrorResponse): SentResponse {
-    const { status } = errorResponse
-    if (this.options.isGrpc) {
-      const fields = grpcErrorFields(errorResponse)
-      this.head({ status: 200, fields })
-      this.end([])
-      return { status, fields, byteCount: 0 }
-    }
+    const { status, resetCode = ErrorCode.internal } = errorResponse
+    // INTERNAL_ERROR says no more than a 502, which browsers can show.
+    if (resetCode !== ErrorCode.internal) return this.sendReset(status, resetCode)
     const { fields, body } = renderErrorResponse(errorResponse)
     this.head({ status, fields })
     if (!this.options.isHead) this.data(body)
@@ -90,9 +83,9 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     return { status, fields, byteCount: body.length }
   }
 
-  abort(): void {
+  abort(why?: ErrorResponse): void {
     this.flushTurn()
-    this.options.reset(ErrorCode.internal)
+    this.options.reset(why?.resetCode ?? ErrorCode.internal)
   }
 
   /** The body may take minutes. */
@@ -113,6 +106,13 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     const { handler } = this
     this.handler = undefined
     handler?.closed()
+  }
+
+  /** Passes the service's reset on, in place of a response. The logs get `status`. */
+  protected sendReset(status: number, code: number): SentResponse {
+    this.hasBegun = true
+    this.options.reset(code)
+    return { status, fields: [], byteCount: 0 }
   }
 
   private sendHead(isLast: boolean): void {

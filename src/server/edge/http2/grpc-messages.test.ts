@@ -1,0 +1,57 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { GrpcMessages, HELD_MESSAGE_BYTES_MAX } from './grpc-messages.ts'
+
+const LONGEST = HELD_MESSAGE_BYTES_MAX - 5
+
+function message(length: number): Buffer {
+  const bytes = Buffer.alloc(5 + length, length)
+  bytes[0] = length % 2
+  bytes.writeUInt32BE(length, 1)
+  return bytes
+}
+
+const lengths = fc.array(fc.oneof(fc.nat(9), fc.constantFrom(LONGEST, LONGEST + 1)), {
+  maxLength: 6,
+})
+const sizes = fc.array(
+  fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 99_999 })),
+)
+
+/** How many of the first `count` bytes of these messages may pass. */
+function passing(messages: readonly Buffer[], count: number): number {
+  let start = 0
+  for (const { length } of messages) {
+    const isLong = length > HELD_MESSAGE_BYTES_MAX && count >= start + 5
+    if (start + length > count) return isLong ? count : start
+    start += length
+  }
+  return start
+}
+
+test('whole messages pass at once, and a part only of a long one', () => {
+  fc.assert(
+    fc.property(lengths, sizes, (messageLengths, pieceSizes) => {
+      const messages = messageLengths.map(message)
+      const body = Buffer.concat(messages)
+      const passed: Uint8Array[] = []
+      const filter = new GrpcMessages((bytes) => passed.push(bytes))
+      let at = 0
+      for (const size of pieceSizes) {
+        const piece = body.subarray(at, at + size)
+        filter.push(piece)
+        at += piece.length
+        expect(passed.reduce((sum, { length }) => sum + length, 0)).toBe(passing(messages, at))
+      }
+      filter.flush()
+      expect(Buffer.concat(passed).equals(body.subarray(0, at))).toBe(true)
+    }),
+  )
+})
+
+test('a body that has no messages passes as it comes', () => {
+  let passed = ''
+  const filter = new GrpcMessages((bytes) => (passed += String(Buffer.from(bytes))))
+  for (const piece of ['hel', 'lo', '\0', '\0']) filter.push(Buffer.from(piece))
+  expect(passed).toBe('hello\0\0')
+})
