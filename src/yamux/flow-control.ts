@@ -1,4 +1,5 @@
 import { assert } from '../std/assert.ts'
+import { windowGrowth } from '../std/window-growth.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
 /** The number of payload bytes that this side may still send on a stream. */
@@ -19,9 +20,6 @@ export class SendWindow {
     this.left = Math.min(UINT32_MAX, this.left + byteCount)
   }
 }
-
-/** A window lasts for this many round trips at the speed of its reader. */
-const WINDOW_ROUND_TRIPS = 4
 
 /** The services that a window needs from its session to fit its size. */
 export interface WindowHost {
@@ -104,11 +102,9 @@ export class ReceiveWindow {
     const bytesPerMs = this.timedBytes / Math.max(1, nowMs - (timedFromMs ?? -Infinity))
     this.timedBytes = 0
     this.timedFromMs = nowMs
-    const wantedBytes = Math.floor(bytesPerMs * host.rttMs * WINDOW_ROUND_TRIPS)
-    let growth = Math.min(wantedBytes, 4 * sizeBytes, host.windowBytesMax) - sizeBytes
-    if (growth < 0) {
-      growth = wantedBytes < sizeBytes / 4 ? -Math.min(this.grownBytes, sizeBytes >>> 2) : 0
-    }
+    const { rttMs, windowBytesMax: bytesMax } = host
+    const bytesMin = INITIAL_WINDOW_BYTES
+    const growth = windowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs })
     return growth !== 0 && host.growWindow(growth) ? growth : 0
   }
 }

@@ -1,8 +1,5 @@
+import { windowGrowth } from '../../std/window-growth.ts'
 import type { ConnectionConfig } from '../config.ts'
-
-/** A window lasts for this many round trips at the speed of its reader. */
-const WINDOW_ROUND_TRIPS = 4
-const GROWTH_FACTOR_MAX = 4
 
 /** The services that a window needs from its connection to fit its size. */
 export interface WindowHost {
@@ -66,18 +63,14 @@ export class ReceiveWindow {
   /** Times a whole window, so that the pause of a reader that takes bursts is always included. */
   private growthAfter(consumedBytes: number): number {
     const { host, sizeBytes, timedFromMs } = this
-    const { windowBytes, windowBytesMax } = host.config
+    const { windowBytes: bytesMin, windowBytesMax: bytesMax } = host.config
     this.timedBytes += consumedBytes
     if (timedFromMs !== undefined && this.timedBytes < sizeBytes) return 0
     const nowMs = host.clockMs()
     const bytesPerMs = this.timedBytes / Math.max(1, nowMs - (timedFromMs ?? -Infinity))
     this.timedBytes = 0
     this.timedFromMs = nowMs
-    const wantedBytes = Math.floor(bytesPerMs * host.rttMs * WINDOW_ROUND_TRIPS)
-    let growth = Math.min(wantedBytes, GROWTH_FACTOR_MAX * sizeBytes, windowBytesMax) - sizeBytes
-    if (growth < 0) {
-      growth = wantedBytes < sizeBytes / 4 ? -Math.min(sizeBytes - windowBytes, sizeBytes >>> 2) : 0
-    }
+    const growth = windowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs: host.rttMs })
     return growth !== 0 && host.growWindow(growth) ? growth : 0
   }
 }
