@@ -10,6 +10,7 @@ import {
   Flag,
   type Frame,
   FrameType,
+  NO_BYTES,
   readUint31,
   readUint32,
   UINT31_MAX,
@@ -125,21 +126,23 @@ export abstract class Connection<Host extends ConnectionHost> {
 
   /**
    * Processes the next bytes of the peer, split anywhere. Handlers get views of them, so they must
-   * not change later.
+   * not change later. Returns the bytes behind `framesMax` frames, which must come next.
    */
-  receive(bytes: Uint8Array, nowMs: number): void {
-    if (this.isOver) return
+  receive(bytes: Uint8Array, nowMs: number, framesMax = Number.POSITIVE_INFINITY): Uint8Array {
+    if (this.isOver) return NO_BYTES
     assert(!this.isReceiving, 'bytes come one after the other')
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.reader.push(bytes)
-    while (!this.isOver) {
+    for (let count = 0; count < framesMax && !this.isOver; count++) {
       const frame = this.reader.next()
       if (frame === undefined) break
       if (frame instanceof Violation) this.violated(frame.code, frame.rule)
       else this.frame(frame)
     }
     this.isReceiving = false
+    const rest = this.reader.takeRest()
+    return this.isOver ? NO_BYTES : rest
   }
 
   /** Checks the deadlines of the configuration. Call it about once a second. */
@@ -288,7 +291,8 @@ export abstract class Connection<Host extends ConnectionHost> {
     if ((frame.flags & Flag.endHeaders) !== 0) {
       return this.fieldBlock(frame.streamId, frame.payload, (frame.flags & Flag.endStream) !== 0)
     }
-    this.block = new FieldBlock(frame)
+    const { headBytesMax } = this.streams.config
+    this.block = new FieldBlock(frame, Math.max(BLOCK_BYTES_MIN, BLOCK_FACTOR * headBytesMax))
     this.block.add(frame.payload)
   }
 
@@ -298,13 +302,12 @@ export abstract class Connection<Host extends ConnectionHost> {
       return this.violated(ErrorCode.protocol, 'another frame within a field block')
     }
     block.add(frame.payload)
-    if (block.isShredded) return this.flooded('continuation')
-    const { headBytesMax } = this.streams.config
-    if (block.byteLength > Math.max(BLOCK_BYTES_MIN, BLOCK_FACTOR * headBytesMax)) {
+    if (block.isShredded || block.isEndless) return this.flooded('continuation')
+    if ((frame.flags & Flag.endHeaders) === 0) return
+    if (block.isTooLarge) {
       const detail = 'a head far beyond the limit'
       return this.fail({ kind: 'head-too-large', code: ErrorCode.enhanceYourCalm, detail })
     }
-    if ((frame.flags & Flag.endHeaders) === 0) return
     this.block = undefined
     this.fieldBlock(block.streamId, block.join(), block.endsStream)
   }

@@ -116,7 +116,14 @@ test('a head beyond a limit gets 431, also the first, and a page full of them is
 test('a head far beyond the limit ends the connection, and is no flood', () => {
   const server = new ScriptedServer().send(rawFrame(1, 0, 1))
   for (let i = 0; i < 17; i++) server.send(rawFrame(9, 0, 1, Buffer.alloc(16_384)))
-  expect(server.heard()).toEqual(['closed head-too-large 11'])
+  expect(server.send(rawFrame(9, 4, 1)).heard()).toEqual(['closed head-too-large 11'])
+})
+
+test('a head without an end is a flood', () => {
+  const server = new ScriptedServer().send(rawFrame(1, 0, 1))
+  for (let i = 0; i < 128; i++) server.send(rawFrame(9, 0, 1, Buffer.alloc(16_384)))
+  expect(server.heard()).toEqual([])
+  expect(server.send(rawFrame(9, 0, 1, [0])).heard()).toEqual(['closed flood 11'])
 })
 
 test.each<[string, Buffer[], number]>([

@@ -1,27 +1,12 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
+import { HeaderDecoder } from '../../src/http2/hpack/header-decoder.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
 import { frames, FrameFlag, FrameType, PREFACE, readFrame } from './http2-frames.ts'
 import type { ReceivedFrame } from './http2-frames.ts'
 
-/** The codes of digits in the Huffman code of header fields (RFC 7541, appendix B). */
-const DIGIT_CODES: Readonly<Record<string, string>> = {
-  '00000': '0',
-  '00001': '1',
-  '00010': '2',
-  '011001': '3',
-  '011010': '4',
-  '011011': '5',
-  '011100': '6',
-  '011101': '7',
-  '011110': '8',
-  '011111': '9',
-}
-
-/** The values of `:status` in the static table, from index 8 (RFC 7541, appendix A). */
-const STATIC_STATUSES = [200, 204, 206, 304, 400, 404, 500]
-
 const WINDOW_BYTES = 2 ** 30
+const NO_LIMITS = { listBytesMax: Infinity, fieldsMax: Infinity }
 
 /**
  * A client's HTTP/2 connection whose frames the test writes, valid or not. It keeps the frames that
@@ -33,6 +18,11 @@ export class Http2Wire {
   private bytes: Buffer = Buffer.alloc(0)
   /** Those that wait for a frame. */
   private readonly waiting: (() => void)[] = []
+  private readonly decoder = new HeaderDecoder(4_096)
+  /** The fragments of a head, until it ends. */
+  private readonly block: Buffer[] = []
+  /** The status of each stream's first head. */
+  private readonly statuses = new Map<number, string>()
   private isOver = false
   private pingCount = 0
 
@@ -83,10 +73,11 @@ export class Http2Wire {
         (id === streamId && (type === FrameType.reset || isEnd(type, flags))) ||
         type === FrameType.goAway,
     )
+    // A head may go on behind the frame that ends its stream.
+    await this.first(() => this.block.length === 0)
     const ofStream = this.received.filter(({ id }) => id === streamId)
     const bodies = ofStream.filter(({ type }) => type === FrameType.data)
     const body = Buffer.concat(bodies.map(({ payload }) => payload)).toString('latin1')
-    const head = ofStream.find(({ type }) => type === FrameType.headers)
     if (last === undefined) return { outcome: 'closed', body }
     if (last.type === FrameType.reset) {
       return { outcome: `reset ${last.payload.readUInt32BE()}`, body }
@@ -94,7 +85,7 @@ export class Http2Wire {
     if (last.type === FrameType.goAway) {
       return { outcome: `goaway ${last.payload.readUInt32BE(4)}`, body }
     }
-    return { outcome: String(statusOf(head?.payload ?? Buffer.of())), body }
+    return { outcome: this.statuses.get(streamId) ?? 'no head', body }
   }
 
   private wake(): void {
@@ -106,8 +97,18 @@ export class Http2Wire {
     for (let next = readFrame(this.bytes); next !== undefined; next = readFrame(this.bytes)) {
       this.bytes = next.rest
       this.received.push(next.frame)
+      this.readHead(next.frame)
     }
     this.wake()
+  }
+
+  private readHead({ type, flags, id, payload }: ReceivedFrame): void {
+    if (type !== FrameType.headers && type !== FrameType.continuation) return
+    this.block.push(payload)
+    if ((flags & FrameFlag.endHeaders) === 0) return
+    const decoded = this.decoder.decode(Buffer.concat(this.block.splice(0)), NO_LIMITS)
+    const status = decoded.kind === 'fields' ? decoded.fields[1] : decoded.kind
+    if (!this.statuses.has(id)) this.statuses.set(id, String(status))
   }
 }
 
@@ -122,22 +123,4 @@ export async function dialHttp2({ port }: HostPort, silenceMs = 0): Promise<Http
 function isEnd(type: number, flags: number): boolean {
   const mayEnd = type === FrameType.data || type === FrameType.headers
   return mayEnd && (flags & FrameFlag.endStream) !== 0
-}
-
-/** The status of a response, which is the first field of its head. */
-function statusOf(block: Buffer): number {
-  const [first = 0, lengthByte = 0] = block
-  const isIndexed = (first & 0x80) !== 0
-  if (isIndexed) return STATIC_STATUSES[(first & 0x7f) - 8] ?? 0
-  const text = block.subarray(2, 2 + (lengthByte & 0x7f))
-  if ((lengthByte & 0x80) === 0) return Number(text.toString())
-  let bits = Array.from(text, (byte) => byte.toString(2).padStart(8, '0')).join('')
-  let digits = ''
-  while (digits.length < 3) {
-    const code = DIGIT_CODES[bits.slice(0, 5)] === undefined ? bits.slice(0, 6) : bits.slice(0, 5)
-    digits += DIGIT_CODES[code] ?? ''
-    bits = bits.slice(code.length)
-    if (bits === '') break
-  }
-  return Number(digits)
 }

@@ -40,8 +40,7 @@ test('HTTP/2: a flood ends its connection, is counted, and bans its address', as
   await node.log.logged('upstream connected')
   const count = async (limit: string) =>
     metricOf(node, `piko_limits_exceeded_total{limit="${limit}"}`)
-  const attacks = http2Floods().filter(({ mayBeAccident }) => mayBeAccident !== true)
-  for (const [i, flood] of attacks.entries()) {
+  for (const [i, flood] of http2Floods().entries()) {
     const address = `127.0.1.${i + 1}`
     await pour(dialFrom(address, proxy), flood)
     await expect.poll(async () => [flood.name, await count('flood')]).toEqual([flood.name, i + 1])
@@ -55,23 +54,25 @@ test('HTTP/2: large heads and broken frames are counted, and ban nobody', async 
   const { proxy } = node.addresses
   const count = async (limit: string) =>
     metricOf(node, `piko_limits_exceeded_total{limit="${limit}"}`)
-  const endless = http2Floods().find(({ mayBeAccident }) => mayBeAccident) as Http2Flood
-  await pour(dialFrom('127.0.0.1', proxy), endless)
+  const cookies = (length: number) =>
+    Array.from({ length }, (): Http2Field => ['cookie', 'c'.repeat(4_000)])
+  const get = (id: number, cookieCount: number) => [
+    frames.head(id, http2Head('GET', '/'), { end: true, continues: true }),
+    ...cookies(cookieCount).map((one) => frames.continuation(id, [one], { continues: true })),
+    frames.continuation(id, []),
+  ]
+  const fullJar = await dialHttp2(proxy)
+  fullJar.send(...get(1, 180))
+  expect((await fullJar.responseTo(1)).outcome).toBe('goaway 11')
   const broken = await Promise.all(Array.from({ length: 30 }, async () => dialHttp2(proxy)))
   for (const client of broken) client.send(frames.data(5, 'of no stream'))
   await Promise.all(broken.map(async (client) => client.responseTo(5)))
   const page = await dialHttp2(proxy)
   onTestFinished(() => void page.socket.destroy())
   const ids = Array.from({ length: 150 }, (_, i) => 2 * i + 1)
-  const cookies = Array.from({ length: 20 }, (): Http2Field => ['cookie', 'c'.repeat(4_000)])
-  for (const id of ids) {
-    page.send(frames.head(id, http2Head('GET', '/'), { end: true, continues: true }))
-    for (const cookie of cookies) page.send(frames.continuation(id, [cookie], { continues: true }))
-    page.send(frames.continuation(id, []))
-  }
+  for (const id of ids) page.send(...get(id, 20))
   const responses = await Promise.all(ids.map(async (id) => page.responseTo(id)))
-  // Only the first status is sent as text; later ones are in the table.
-  expect(responses[0]?.outcome).toBe('431')
+  expect(responses.map(({ outcome }) => outcome)).toEqual(ids.map(() => '431'))
   await expect.poll(async () => count('proxy.http.max_header_bytes')).toBe(1 + ids.length)
   const later = await dialHttp2(proxy)
   onTestFinished(() => void later.socket.destroy())

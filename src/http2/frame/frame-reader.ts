@@ -64,7 +64,7 @@ export class FrameReader {
     return isHeaders ? readUint31(this.header, 5) : undefined
   }
 
-  /** Call `next` until it returns undefined before the next push. */
+  /** Call `next` until it returns undefined, or `takeRest`, before the next push. */
   push(chunk: Uint8Array): void {
     this.chunk = chunk
     this.at = 0
@@ -90,6 +90,13 @@ export class FrameReader {
     if (payload === undefined) return this.starve()
     this.headerAt = 0
     return frameOf(header, payload)
+  }
+
+  /** Gives back the bytes that `next` has not read. */
+  takeRest(): Uint8Array {
+    const rest = this.at < this.chunk.length ? this.chunk.subarray(this.at) : NO_BYTES
+    this.push(NO_BYTES)
+    return rest
   }
 
   private takePayload(length: number): Uint8Array | undefined {

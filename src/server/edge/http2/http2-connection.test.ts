@@ -96,6 +96,7 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
   const send = async (...sent: readonly Uint8Array[]): Promise<void> => {
     socket.push(Buffer.concat(sent))
     await settled()
+    while (socket.isPaused() && !socket.destroyed) await settled()
   }
   /** The frames since the last call. */
   const sent = async (): Promise<string[]> => {
@@ -213,6 +214,16 @@ test.each([
   const { socket, requests, heard, send } = connected()
   await send(...idsFrom(1, count).flatMap(one))
   expect([requests, heard, socket.destroyed]).toEqual([[], ['flooded'], true])
+})
+
+test('Http2Connection: a read with many frames takes several turns, and loses none', async () => {
+  const { socket, send, sent } = connected()
+  await sent()
+  socket.push(Buffer.concat(Array.from({ length: 2_000 }, frames.ping)))
+  await nextTurn()
+  expect(socket.sent.length).toBeLessThan(1_000 * frames.ping().length)
+  await send(frames.ping())
+  expect(await sent()).toHaveLength(2_001)
 })
 
 test('Http2Connection: a quiet client with a request is sent nothing, and stays', async () => {

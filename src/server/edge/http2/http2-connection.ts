@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { Cause } from '../../../http2/cause.ts'
-import { ErrorCode } from '../../../http2/frame/frame.ts'
+import { ErrorCode, NO_BYTES } from '../../../http2/frame/frame.ts'
 import type { RequestHead } from '../../../http2/message.ts'
 import { ServerConnection, type ServerHost } from '../../../http2/server-connection.ts'
 import type { Stream } from '../../../http2/stream/stream.ts'
@@ -37,6 +37,9 @@ export interface Http2ConnectionOptions {
 /** Other clients wait for at most so many requests of one connection. */
 const REQUESTS_PER_TURN_MAX = 32
 
+/** Other clients wait for at most so many frames of one read, which may have thousands. */
+const FRAMES_PER_TURN_MAX = 256
+
 /** The quiet time after which the operating system asks whether the client's host is there. */
 const PROBE_MS = 60_000
 
@@ -61,6 +64,8 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   private readonly output: SocketOutput
   private readonly core: ServerConnection
   private limits: Http2Limits
+  /** The rest of a read with many frames. The socket is paused meanwhile. */
+  private unread: Uint8Array = NO_BYTES
   private waiting: Http2Request[] = []
   /** Responses that hold something back, and requests that have ended. */
   private due: Flushable[] = []
@@ -129,13 +134,17 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 
   flushTurn(): void {
+    if (this.unread.length > 0) {
+      this.receive(this.unread)
+      if (this.unread.length === 0) this.socket.resume()
+    }
     this.passWaiting()
     // The loop includes what is added meanwhile.
     for (const flushable of this.due) flushable.flushTurn()
     this.due = []
     this.isDue = false
     this.output.flush()
-    if (this.waiting.length > 0) this.flushSoon()
+    if (this.isBehind) this.flushSoon()
   }
 
   // Called by the core.
@@ -198,14 +207,23 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 
   private received(bytes: Buffer): void {
-    const isBehind = this.waiting.length > 0
-    this.core.receive(bytes, performance.now())
-    if (!isBehind) this.passWaiting()
-    if (this.waiting.length > 0) this.flushSoon()
+    const wasBehind = this.isBehind
+    this.receive(bytes)
+    if (this.unread.length > 0) this.socket.pause()
+    if (!wasBehind) this.passWaiting()
+    if (this.isBehind) this.flushSoon()
+  }
+
+  private receive(bytes: Uint8Array): void {
+    this.unread = this.core.receive(bytes, performance.now(), FRAMES_PER_TURN_MAX)
+  }
+
+  private get isBehind(): boolean {
+    return this.unread.length > 0 || this.waiting.length > 0
   }
 
   private passWaiting(): void {
-    if (this.waiting.length === 0) return
+    if (this.waiting.length === 0 || this.unread.length > 0) return
     const open = this.waiting.filter(({ isOver }) => !isOver)
     this.waiting = open.splice(this.requestsPerTurn)
     for (const request of open) {

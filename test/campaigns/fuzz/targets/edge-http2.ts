@@ -61,7 +61,24 @@ const SERVED: readonly Kind[] = [
     const begin = frames.head(id, fields.slice(0, 2), { end: true, continues: true })
     return served(path, [Buffer.concat([begin, frames.continuation(id, fields.slice(2))])])
   },
+  // More frames than one turn takes.
+  (id, path, text) => {
+    const bytes = Array.from({ length: 300 }, () => frames.data(id, text))
+    const sent = [head(id, 'POST', path), Buffer.concat(bytes), frames.data(id, '', { end: true })]
+    return served(path, sent, text.repeat(300))
+  },
 ]
+
+/** A head beyond the limit. */
+const TOO_LARGE: Kind = (id, path) => {
+  const cookie = frames.continuation(id, [['cookie', 'c'.repeat(14_000)]], { continues: true })
+  const block = [
+    frames.head(id, http2Head('GET', path), { end: true, continues: true }),
+    ...Array.from({ length: 5 }, () => cookie),
+    frames.continuation(id, []),
+  ]
+  return { frames: [Buffer.concat(block)], path, reachesService: 'never', outcome: '431' }
+}
 
 const CANCELLED: readonly Kind[] = [
   (id, path) => ({
@@ -86,7 +103,7 @@ const stream = fc.tuple(
   fc.oneof(
     { weight: 4, arbitrary: fc.constantFrom(...SERVED) },
     { weight: 1, arbitrary: fc.constantFrom(...CANCELLED) },
-    { weight: 3, arbitrary: fc.constantFrom(...ATTEMPTS) },
+    { weight: 3, arbitrary: fc.constantFrom(TOO_LARGE, ...ATTEMPTS) },
   ),
   text,
 )
