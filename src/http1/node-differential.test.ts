@@ -386,7 +386,9 @@ test('ResponseReader: Node reads repaired responses in the same way', async () =
       const chunks = body === '' ? '' : `${body.length.toString(16)}\r\n${body}\r\n`
       // The agent always writes HTTP/1.1.
       const written = formatResponseHead({ ...head, minorVersion: 1 })
-      expect(parseResponseHead(written.slice(0, -2))).toEqual({ ...head, minorVersion: 1 })
+      const { status, reason, fields } = head
+      const read = parseResponseHead(written.slice(0, -2))
+      expect(read).toMatchObject({ status, reason, minorVersion: 1, fields })
       const whole = written + (isChunked ? `${chunks}0\r\n\r\n` : body)
       const { seen, code } = await nodeResponse(bytesOf(whole), method)
       if (NODE_REFUSES_MORE.has(code) || isTabBehindCoding(whole)) return

@@ -102,10 +102,10 @@ export function isSentInChunks({ framing, fields }: ServiceRequest): boolean {
  */
 export function formatServiceHead(request: ServiceRequest): string {
   const { target, fields, upgrade } = request
-  const { method } = request.head
+  const { method, lines } = request.head
   const isChunked = isSentInChunks(request)
-  const lines = isChunked ? withoutField(fields, 'content-length') : [...fields]
-  if (isChunked) lines.push('Transfer-Encoding', 'chunked')
-  if (upgrade !== undefined) lines.push('Connection', 'Upgrade', 'Upgrade', upgrade)
-  return formatRequestHead({ method, target, minorVersion: 1, fields: lines })
+  const sent = isChunked ? withoutField(fields, 'content-length') : [...fields]
+  if (isChunked) sent.push('Transfer-Encoding', 'chunked')
+  if (upgrade !== undefined) sent.push('Connection', 'Upgrade', 'Upgrade', upgrade)
+  return formatRequestHead({ method, target, minorVersion: 1, fields: sent, lines })
 }

@@ -1,5 +1,5 @@
 import { assert } from '../../std/assert.ts'
-import { COLON, CR, LF, TEXT, TOKEN } from '../../http/characters.ts'
+import { COLON, CR, isToken, LF, SP, TEXT, TOKEN } from '../../http/characters.ts'
 import { isAllOfClass, isBlank, skipBlanks, skipClass, trimBlanks } from '../../http/characters.ts'
 import type { Fields } from '../../http/fields.ts'
 import { HttpViolation } from './violation.ts'
@@ -44,16 +44,101 @@ export function parseFieldLines(
  * Writes fields as lines. Asserts on a name or value that could break a line: fields from peers
  * were checked when they were read.
  */
-export function formatFieldLines(fields: Readonly<Fields>): string {
+export function formatFieldLines(fields: Readonly<Fields>, received?: ReceivedLines): string {
+  if (received !== undefined) return received.format(fields)
   let text = ''
   for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    const value = fields[i + 1] as string
-    assert(name !== '' && isAllOfClass(name, TOKEN), 'a field name is a token')
-    assert(isAllOfClass(value, TEXT), 'a field value has no control characters')
-    text += `${name}: ${value}\r\n`
+    text += formatLine(fields[i] as string, fields[i + 1] as string)
   }
   return text
+}
+
+function formatLine(name: string, value: string): string {
+  assert(isToken(name), 'a field name is a token')
+  assert(isAllOfClass(value, TEXT), 'a field value has no control characters')
+  return `${name}: ${value}\r\n`
+}
+
+/** How many fields in a row may be missing, so that the lines behind them are still found. */
+const DROPPED_MAX = 2
+
+/** The colon, the space and the line end. */
+const LINE_BYTES = 4
+
+/**
+ * The field lines of a head as they were read and checked. Most of them leave a proxy unchanged,
+ * and a slice of their text costs less than to check and join each name and value again.
+ *
+ *     received   Host  Accept  Cookie  Connection  Priority
+ *     sent       Host  Accept  Cookie              Priority  X-Forwarded-For
+ *                └───── a slice ─────┘             └ slice ┘ └─ formatted ─┘
+ *
+ * The fields alone decide what is sent: the text is the same with and without this class.
+ */
+export class ReceivedLines {
+  private readonly text: string
+  private readonly start: number
+  /** A copy, so that no change of a head's fields can bring back an old line. */
+  private readonly fields: Readonly<Fields>
+
+  private constructor(text: string, start: number, fields: Readonly<Fields>) {
+    this.text = text
+    this.start = start
+    this.fields = fields.slice()
+  }
+
+  /**
+   * `fields` were parsed from `start` to the end of `text`. Undefined unless each line is exactly
+   * `name: value` and CRLF, so that unusual blanks reach no other parser.
+   */
+  static of(text: string, start: number, fields: Readonly<Fields>): ReceivedLines | undefined {
+    let at = start
+    for (let i = 0; i < fields.length; i += 2) {
+      if (text.charCodeAt(at + (fields[i] as string).length + 1) !== SP) return undefined
+      at += lineBytes(fields, i)
+      if (text.charCodeAt(at - 1) !== LF) return undefined
+    }
+    return new ReceivedLines(text, start, fields)
+  }
+
+  /** Writes `fields` as lines. Those that were not received are checked. */
+  format(fields: Readonly<Fields>): string {
+    let lines = ''
+    // The slice that grows, and the index of the received field behind it.
+    let start = this.start
+    let end = start
+    let next = 0
+    for (let i = 0; i < fields.length; i += 2) {
+      const name = fields[i] as string
+      const value = fields[i + 1] as string
+      const found = this.indexOf(name, value, next)
+      if (found !== next) {
+        lines += this.text.slice(start, end)
+        for (; next < found; next += 2) end += lineBytes(this.fields, next)
+        start = end
+      }
+      if (found === -1) {
+        lines += formatLine(name, value)
+      } else {
+        end += lineBytes(fields, i)
+        next += 2
+      }
+    }
+    return lines + this.text.slice(start, end)
+  }
+
+  private indexOf(name: string, value: string, from: number): number {
+    const { fields } = this
+    const last = Math.min(fields.length - 2, from + 2 * DROPPED_MAX)
+    for (let i = from; i <= last; i += 2) {
+      if (fields[i] === name && fields[i + 1] === value) return i
+    }
+    return -1
+  }
+}
+
+function lineBytes(fields: Readonly<Fields>, index: number): number {
+  return (fields[index] as string).length + (fields[index + 1] as string).length + LINE_BYTES
 }
 
 /** Whether a line ends at `at`: at a CRLF or at the end of the section. */

@@ -1,5 +1,11 @@
 import { SP, TARGET, TEXT, TOKEN, skipClass } from '../../http/characters.ts'
-import { badCharacter, isLineEnd, parseFieldLines, RESPONSE_FIELDS_MAX } from './field-lines.ts'
+import {
+  badCharacter,
+  isLineEnd,
+  parseFieldLines,
+  ReceivedLines,
+  RESPONSE_FIELDS_MAX,
+} from './field-lines.ts'
 import { type Fields, fieldCount } from '../../http/fields.ts'
 import { HttpViolation } from './violation.ts'
 
@@ -9,6 +15,8 @@ export interface RequestHead {
   target: string
   minorVersion: 0 | 1
   fields: Fields
+  /** Of a head that was read, to write it again at less cost. */
+  lines?: ReceivedLines | undefined
 }
 
 export interface ResponseHead {
@@ -18,6 +26,8 @@ export interface ResponseHead {
   reason: string
   minorVersion: 0 | 1
   fields: Fields
+  /** Of a head that was read, to write it again at less cost. */
+  lines?: ReceivedLines | undefined
 }
 
 const VERSION = 'HTTP/1.'
@@ -57,7 +67,8 @@ export function parseRequestLines(text: string): RequestHead | HttpViolation {
   if (fields instanceof HttpViolation) return fields
   const method = text.slice(0, methodEnd)
   const target = text.slice(targetStart, targetEnd)
-  return { method, target, minorVersion, fields }
+  const lines = ReceivedLines.of(text, lineEnd + 2, fields)
+  return { method, target, minorVersion, fields, lines }
 }
 
 /**
@@ -79,7 +90,8 @@ export function parseResponseHead(text: string): ResponseHead | HttpViolation {
   if (!isLineEnd(text, lineEnd)) return badCharacter(text, lineEnd)
   const fields = parseFieldLines(text, lineEnd + 2, RESPONSE_FIELDS_MAX)
   if (fields instanceof HttpViolation) return fields
-  return { status, reason: text.slice(statusEnd + 1, lineEnd), minorVersion, fields }
+  const lines = ReceivedLines.of(text, lineEnd + 2, fields)
+  return { status, reason: text.slice(statusEnd + 1, lineEnd), minorVersion, fields, lines }
 }
 
 /**

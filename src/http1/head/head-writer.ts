@@ -8,10 +8,10 @@ import type { RequestHead, ResponseHead } from './head-parser.ts'
  * a line: heads from peers were checked when they were read.
  */
 export function formatRequestHead(head: Readonly<RequestHead>): string {
-  const { method, target, minorVersion, fields } = head
+  const { method, target, minorVersion, fields, lines } = head
   assert(method !== '' && isAllOfClass(method, TOKEN), 'a method is a token')
   assert(target !== '' && isAllOfClass(target, TARGET), 'a target has no blanks and no controls')
-  return `${method} ${target} HTTP/1.${minorVersion}\r\n${formatFieldLines(fields)}\r\n`
+  return `${method} ${target} HTTP/1.${minorVersion}\r\n${formatFieldLines(fields, lines)}\r\n`
 }
 
 /**
@@ -19,8 +19,8 @@ export function formatRequestHead(head: Readonly<RequestHead>): string {
  * stays.
  */
 export function formatResponseHead(head: Readonly<ResponseHead>): string {
-  const { status, reason, minorVersion, fields } = head
+  const { status, reason, minorVersion, fields, lines } = head
   assert(Number.isInteger(status) && status >= 100 && status <= 999, 'a status has three digits')
   assert(isAllOfClass(reason, TEXT), 'a reason has no control characters')
-  return `HTTP/1.${minorVersion} ${status} ${reason}\r\n${formatFieldLines(fields)}\r\n`
+  return `HTTP/1.${minorVersion} ${status} ${reason}\r\n${formatFieldLines(fields, lines)}\r\n`
 }

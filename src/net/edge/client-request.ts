@@ -3,6 +3,7 @@ import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
+import type { ReceivedLines } from '../../http1/head/field-lines.ts'
 import type { ErrorResponse } from '../http/error-response.ts'
 
 /** The protocol of a request, as metrics and logs name it. */
@@ -15,6 +16,8 @@ export interface ReceivedHead {
   readonly target: string
   /** With Host, also in HTTP/2. */
   readonly fields: Readonly<Fields>
+  /** HTTP/1.1 only: the text of the fields. */
+  readonly lines?: ReceivedLines | undefined
   /** HTTP/2 only, where frames tell whether a body follows. */
   readonly hasBody?: boolean
   /** HTTP/2 only: the reason why the head is malformed. */

@@ -117,6 +117,7 @@ function expectationOf({ fields }: RequestHead): Expectation {
 }
 
 /** The head of an HTTP/1.1 request. */
-export function receivedHead({ minorVersion, method, target, fields }: RequestHead): ReceivedHead {
-  return { protocol: minorVersion === 0 ? 'HTTP/1.0' : 'HTTP/1.1', method, target, fields }
+export function receivedHead(head: RequestHead): ReceivedHead {
+  const { minorVersion, method, target, fields, lines } = head
+  return { protocol: minorVersion === 0 ? 'HTTP/1.0' : 'HTTP/1.1', method, target, fields, lines }
 }

@@ -36,6 +36,7 @@ export interface EdgeRequest {
   readonly isTcp: boolean
   readonly body: 'none' | 'length' | 'chunked'
   readonly fields: Readonly<Fields>
+  readonly lines?: ReceivedHead['lines']
   readonly requestId?: RequestId | undefined
   /** The tenant whose token it has. */
   readonly tenantId?: string
@@ -70,7 +71,7 @@ const TCP_NEEDS_UPGRADE: ErrorResponse = {
  * Refuses requests that a proxy must not forward, and finds the endpoint that the request names.
  */
 export function readEdgeRequest(
-  { protocol, method, target, fields, hasBody, error: headError }: ReceivedHead,
+  { protocol, method, target, fields, lines, hasBody, error: headError }: ReceivedHead,
   { fieldsMax, ids, endpointHeader = true }: EdgeSettings,
 ): EdgeRequest | RequestViolation {
   if (headError !== undefined) return { status: 400, error: headError }
@@ -107,6 +108,7 @@ export function readEdgeRequest(
     body: bodyOf(deciding, hasBody),
     // A second id, or one that is malformed, gives way to the one that is logged.
     fields: hasBadId ? withOneId(fields, sentId) : fields,
+    lines,
     requestId: ids?.of(sentId),
   }
 }

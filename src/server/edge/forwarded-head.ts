@@ -58,6 +58,7 @@ export function forwardedHead(
     target: request.target,
     minorVersion: 1,
     fields: ['Host', request.host, ...fields],
+    lines: request.lines,
   })
 }
 
