@@ -119,6 +119,12 @@ module.exports = {
       { path: '^src/(?!client/|net/|mux/|websocket/|yamux/|announcement/|std/)' },
     ),
     forbid(
+      'client-without-http2',
+      'The SDK does not load the HTTP/2 core, not even through `net`.',
+      { path: inside('client'), pathNot: TESTS },
+      { path: '^src/http2/connection\\.ts$', reachable: true },
+    ),
+    forbid(
       'server-is-alone',
       'The server never imports a program that talks to it.',
       { path: inside('server') },
@@ -164,6 +170,12 @@ module.exports = {
         { path: `^src/${folder}/(?!node/|features/)[^/]+/`, pathNot: TESTS },
         { path: `^src/${folder}/(node/|[^/]+\\.ts$)` },
       ),
+    ),
+    forbid(
+      'own-http2',
+      'HTTP/2 is src/http2. Only the bridge to a server of an SDK program uses that of Node.',
+      { path: '^src/', pathNot: [TESTS, '^src/net/pool/http2-(bridge|response-body)\\.ts$'] },
+      { path: '^(node:)?http2$', dependencyTypes: ['core'] },
     ),
     forbid(
       'yaml-in-config',

@@ -3,9 +3,9 @@ import type { Fields } from '../../http/fields.ts'
 import { ClientConnection } from '../../http2/client-connection.ts'
 import { DEFAULT_CONNECTION_CONFIG } from '../../http2/config.ts'
 import { TurnFlush } from '../loop/turn-flush.ts'
-import { Http2Socket } from '../socket/http2-socket.ts'
 import { Http2Error } from './http2-error.ts'
 import { requestHead } from './http2-fields.ts'
+import { Http2Socket } from './http2-socket.ts'
 
 /** Sends a GET over HTTP/2 without TLS, and resolves with its status. The caller closes `tcp`. */
 export async function askOverHttp2(tcp: Socket, target: string, fields: Fields): Promise<number> {

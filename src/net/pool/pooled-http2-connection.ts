@@ -9,8 +9,8 @@ import type { Stream, StreamHandler } from '../../http2/stream/stream.ts'
 import { assert } from '../../std/assert.ts'
 import type { TurnFlush } from '../loop/turn-flush.ts'
 import { DIAL_TIMED_OUT } from '../socket/dial-failure.ts'
-import { Http2Socket } from '../socket/http2-socket.ts'
 import { Http2Error, requiresHttp1 } from './http2-error.ts'
+import { Http2Socket } from './http2-socket.ts'
 
 /** The most requests that share a connection, if the service allows as many. */
 const STREAMS_MAX = 1_000

@@ -9,10 +9,10 @@ import { violationResponse } from '../../../net/edge/violation-response.ts'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
 import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { closeGently } from '../../../net/socket/close-gently.ts'
+import { SocketOutput } from '../../../net/socket/socket-output.ts'
 import { coreConfig, type Http2Limits } from './http2-limits.ts'
 import { Http2Request, type RequestConnection } from './http2-request.ts'
 import { withDate } from './http2-response-writer.ts'
-import { SocketOutput } from './socket-output.ts'
 
 export interface Http2ConnectionHandler {
   /** A request has arrived; its body may still be on its way. */
