@@ -14,14 +14,14 @@ export const CR = 0x0d
 export const SP = 0x20
 export const COLON = 0x3a
 
-const TOKEN_SYMBOLS = "!#$%&'*+-.^_`|~"
+/** A token, for regular expressions. */
+export const TOKEN_PATTERN = "[!#$%&'*+\\-.^_`|~0-9A-Za-z]+"
 
 const CLASSES = Uint8Array.from({ length: 256 }, (_, code) => {
   const visible = (code > SP && code < 0x7f) || code >= 0x80
-  const token = /[0-9A-Za-z]/.test(String.fromCharCode(code))
-  const symbol = TOKEN_SYMBOLS.includes(String.fromCharCode(code))
+  const token = new RegExp(TOKEN_PATTERN).test(String.fromCharCode(code))
   const text = visible || code === SP || code === HTAB
-  return (token || symbol ? TOKEN : 0) | (text ? TEXT : 0) | (visible ? TARGET : 0)
+  return (token ? TOKEN : 0) | (text ? TEXT : 0) | (visible ? TARGET : 0)
 })
 
 /** The index of the first character from `from` on that is not of that class. */
@@ -34,6 +34,10 @@ export function skipClass(text: string, from: number, characterClass: number): n
 /** Whether all characters are of that class. True for an empty text. */
 export function isAllOfClass(text: string, characterClass: number): boolean {
   return skipClass(text, 0, characterClass) === text.length
+}
+
+export function isToken(text: string): boolean {
+  return text !== '' && isAllOfClass(text, TOKEN)
 }
 
 /** The index of the first character from `from` on that is neither SP nor HTAB. */

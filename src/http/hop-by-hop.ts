@@ -1,9 +1,18 @@
 import { readConnection } from './connection.ts'
 import { type Fields, fieldValues, isField, listMembers } from './fields.ts'
 
+/** The fields that manage a connection (RFC 9110 §7.6.1). HTTP/2 has none (RFC 9113 §8.2.2). */
+export const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
+  'connection',
+  'keep-alive',
+  'proxy-connection',
+  'transfer-encoding',
+  'upgrade',
+])
+
 /**
- * Whether a field concerns one connection only (RFC 9110 §7.6.1). Where the RFC leaves a choice,
- * this follows Go's httputil.ReverseProxy, which the Go Piko uses:
+ * The fields that a proxy never passes on. Where the RFC leaves a choice, this follows
+ * Go's httputil.ReverseProxy, which the Go Piko uses:
  *
  * - Proxy-Authenticate and Proxy-Authorization are dropped: they are for this proxy (§11.7).
  * - Trailer is kept, because trailers are forwarded (§6.6.2).
@@ -12,25 +21,23 @@ import { type Fields, fieldValues, isField, listMembers } from './fields.ts'
  * HTTP2-Settings is dropped even if Connection does not name it: it belongs to an upgrade to h2c
  * (RFC 7540 §3.2.1), which is never forwarded.
  */
+export const HOP_BY_HOP_FIELDS: readonly string[] = [
+  ...CONNECTION_FIELDS,
+  'http2-settings',
+  'proxy-authenticate',
+  'proxy-authorization',
+]
+
+/** The names by their length, which excludes most fields without a comparison. */
+const BY_LENGTH: readonly (readonly string[])[] = Array.from(
+  { length: Math.max(...HOP_BY_HOP_FIELDS.map(({ length }) => length)) + 1 },
+  (_, length) => HOP_BY_HOP_FIELDS.filter((name) => name.length === length),
+)
+
 function isHopByHop(name: string): boolean {
-  switch (name.length) {
-    case 7:
-      return isField(name, 'upgrade')
-    case 10:
-      return isField(name, 'connection') || isField(name, 'keep-alive')
-    case 14:
-      return isField(name, 'http2-settings')
-    case 16:
-      return isField(name, 'proxy-connection')
-    case 17:
-      return isField(name, 'transfer-encoding')
-    case 18:
-      return isField(name, 'proxy-authenticate')
-    case 19:
-      return isField(name, 'proxy-authorization')
-    default:
-      return false
-  }
+  if (name.length >= BY_LENGTH.length) return false
+  for (const known of BY_LENGTH[name.length] as string[]) if (isField(name, known)) return true
+  return false
 }
 
 /**

@@ -1,5 +1,6 @@
-import { isAllOfClass, isBlank, TARGET, TEXT, TOKEN, COLON } from '../http/characters.ts'
+import { isAllOfClass, isBlank, isToken, TARGET, TEXT, COLON } from '../http/characters.ts'
 import { fieldCount, fieldValues, type Fields } from '../http/fields.ts'
+import { CONNECTION_FIELDS } from '../http/hop-by-hop.ts'
 
 /** The head of a request (RFC 9113 §8.3.1). A CONNECT without `protocol` has no scheme or path. */
 export interface RequestHead {
@@ -30,15 +31,6 @@ export class Malformed {
 
 const REQUEST_PSEUDO = [':method', ':scheme', ':authority', ':path', ':protocol']
 const RESPONSE_PSEUDO = [':status']
-
-/** §8.2.2 */
-const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
-  'connection',
-  'keep-alive',
-  'proxy-connection',
-  'transfer-encoding',
-  'upgrade',
-])
 
 const UPPER_CASE = /[A-Z]/
 const SCHEME = /^[a-z][a-z\d+.-]*$/i
@@ -149,10 +141,6 @@ function authorityError({ authority, fields }: RequestHead): string | undefined 
   return authority !== '' && isAllOfClass(authority, TARGET) ? undefined : 'invalid :authority'
 }
 
-function isToken(text: string): boolean {
-  return text !== '' && isAllOfClass(text, TOKEN)
-}
-
 /** §8.2.1, with the characters of RFC 9110 §5.5. */
 function isValue(text: string): boolean {
   if (text === '') return true
@@ -160,6 +148,7 @@ function isValue(text: string): boolean {
   return !hasOuterBlank && isAllOfClass(text, TEXT)
 }
 
+/** §8.2.2 */
 function isOfConnection(name: string, value: string): boolean {
   return name === 'te' ? value.toLowerCase() !== 'trailers' : CONNECTION_FIELDS.has(name)
 }

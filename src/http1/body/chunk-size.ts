@@ -1,4 +1,4 @@
-import { HTAB, SP } from '../../http/characters.ts'
+import { HTAB, SP, TOKEN_PATTERN as TOKEN } from '../../http/characters.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 /**
@@ -7,7 +7,6 @@ import { HttpViolation } from '../head/violation.ts'
  */
 export const CHUNK_LINE_BYTES_MAX = 1_024
 
-const TOKEN = "[!#$%&'*+\\-.^_`|~0-9A-Za-z]+"
 const QUOTED = '"(?:[\\t !#-\\[\\]-~\\x80-\\xff]|\\\\[\\t -~\\x80-\\xff])*"'
 
 /** RFC 9112 §7.1.1 without its optional blanks, which recipients interpret differently. */

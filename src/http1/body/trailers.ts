@@ -1,5 +1,6 @@
 import { parseFieldLines } from '../head/field-lines.ts'
 import type { Fields } from '../../http/fields.ts'
+import { CONNECTION_FIELDS } from '../../http/hop-by-hop.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 /**
@@ -8,9 +9,9 @@ import { HttpViolation } from '../head/violation.ts'
  * list is that of Go's httpguts, with cookies (RFC 7230 §4.1.2).
  */
 const HEAD_ONLY: ReadonlySet<string> = new Set([
+  ...CONNECTION_FIELDS,
   'authorization',
   'cache-control',
-  'connection',
   'content-encoding',
   'content-length',
   'content-range',
@@ -18,19 +19,15 @@ const HEAD_ONLY: ReadonlySet<string> = new Set([
   'cookie',
   'expect',
   'host',
-  'keep-alive',
   'max-forwards',
   'pragma',
   'proxy-authenticate',
   'proxy-authorization',
-  'proxy-connection',
   'range',
   'realm',
   'set-cookie',
   'te',
   'trailer',
-  'transfer-encoding',
-  'upgrade',
   'www-authenticate',
 ])
 

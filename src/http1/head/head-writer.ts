@@ -1,5 +1,5 @@
 import { assert } from '../../std/assert.ts'
-import { TARGET, TEXT, TOKEN, isAllOfClass } from '../../http/characters.ts'
+import { TARGET, TEXT, isAllOfClass, isToken } from '../../http/characters.ts'
 import { formatFieldLines } from './field-lines.ts'
 import type { RequestHead, ResponseHead } from './head-parser.ts'
 
@@ -9,7 +9,7 @@ import type { RequestHead, ResponseHead } from './head-parser.ts'
  */
 export function formatRequestHead(head: Readonly<RequestHead>): string {
   const { method, target, minorVersion, fields, lines } = head
-  assert(method !== '' && isAllOfClass(method, TOKEN), 'a method is a token')
+  assert(isToken(method), 'a method is a token')
   assert(target !== '' && isAllOfClass(target, TARGET), 'a target has no blanks and no controls')
   return `${method} ${target} HTTP/1.${minorVersion}\r\n${formatFieldLines(fields, lines)}\r\n`
 }

@@ -1,7 +1,8 @@
 import { readFileSync, statSync } from 'node:fs'
 import { FAILURE_FIELD } from '../../announcement/header-fields.ts'
-import { isAllOfClass, TOKEN } from '../../http/characters.ts'
+import { isToken } from '../../http/characters.ts'
 import type { Fields } from '../../http/fields.ts'
+import { HOP_BY_HOP_FIELDS } from '../../http/hop-by-hop.ts'
 import { describeError } from '../../std/errors.ts'
 
 /** Changes to the fields of a head. */
@@ -15,19 +16,12 @@ export interface HeaderChanges {
 
 /** Fields that frame a message, concern one connection (RFC 9110 §7.6.1), or end loops. */
 const FIXED: ReadonlySet<string> = new Set([
+  ...HOP_BY_HOP_FIELDS,
   'cdn-loop',
-  'connection',
   'content-length',
   'expect',
-  'http2-settings',
-  'keep-alive',
-  'proxy-authenticate',
-  'proxy-authorization',
-  'proxy-connection',
   'te',
   'trailer',
-  'transfer-encoding',
-  'upgrade',
   FAILURE_FIELD,
 ])
 
@@ -37,7 +31,7 @@ const FILE_AGE_MS = 1_000
 
 /** Why no rule may have this name. What is no name may be a secret, and is not repeated. */
 export function headerNameError(name: string): string | undefined {
-  if (name === '' || !isAllOfClass(name, TOKEN)) return 'a header name is invalid'
+  if (!isToken(name)) return 'a header name is invalid'
   if (keyOf(name) === 'host') return 'Host has a setting of its own, the host header'
   return FIXED.has(keyOf(name)) ? `${name} cannot be changed: Piko manages it` : undefined
 }
@@ -96,7 +90,8 @@ export class HeaderRules {
   apply(fields: Readonly<Fields>): Fields {
     const { set, setFromFile } = this.changes
     const changed = this.without(fields)
-    for (const [name, value] of set) changed.push(name, value)
+    // Outer blanks are no part of a value, and make a message of HTTP/2 malformed.
+    for (const [name, value] of set) changed.push(name, value.trim())
     if (performance.now() - this.readMs >= FILE_AGE_MS) this.readFiles()
     for (const [name, path] of setFromFile) {
       const value = this.fileValues.get(path)

@@ -1,6 +1,7 @@
 import { AFFINITY_MODES, parseAffinityMode } from '../../announcement/affinity-mode.ts'
 import { items, section, type ConfigOf, type Diagnostic } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
+import { isToken } from '../../http/characters.ts'
 import { labelList } from '../../net/label-settings.ts'
 import { endpointPattern } from './endpoint-pattern.ts'
 import { hasRoomFor } from '../../cluster/listener-traits.ts'
@@ -34,7 +35,6 @@ export const affinitySetting = items(affinityRuleSection, {
 export type AffinityRule = ConfigOf<typeof affinitySetting>[number]
 
 /** RFC 9110 §5.6.2 */
-const FIELD_NAME = /^[\w!#$%&'*+.^`|~-]+$/
 
 const routeRuleSection = section(
   {
@@ -47,8 +47,7 @@ const routeRuleSection = section(
         header: text({
           required: true,
           help: 'The name of a header.',
-          check: (name) =>
-            FIELD_NAME.test(name) ? undefined : 'header is not the name of a header',
+          check: (name) => (isToken(name) ? undefined : 'header is not the name of a header'),
         }),
         value: text({ help: 'Its value; empty for any.' }),
       },
