@@ -203,6 +203,22 @@ describe.each([
   })
 })
 
+test.each([
+  ['in a long message has a status', GRPC_HEAD, { grpcStatus: '14', code: NO_ERROR }],
+  ['before its length is reset', [...GRPC_HEAD, ['content-length', '99']], { code: INTERNAL }],
+  ['is reset if it is not gRPC', [OK], { grpcStatus: undefined, code: INTERNAL }],
+] as const)('the response to a gRPC call that is cut %s', async (_, head, expected) => {
+  const service = await Http2Peer.start(({ id }) => [
+    frames.head(id, head),
+    frames.data(id, '\0\0\x10\0\0the start of 1 MiB'),
+  ])
+  const stream = open(await connectHttp2(await ownNode(service)), GRPC).end(MESSAGE)
+  const ending = endOf(stream)
+  await once(stream, 'data')
+  service.requests[0]?.socket.destroy()
+  expect(await ending).toMatchObject(expected)
+})
+
 async function relayedToSdk(service: RawService): Promise<HostPort> {
   const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
   const listener = await startListener(`http://127.0.0.1:${owner.addresses.upstream.port}`)
