@@ -12,16 +12,28 @@
 export const HAS_TRAILERS = 'x-piko-trailers'
 
 /** In a request: the response may have HAS_TRAILERS. */
-export const TAKES_TRAILERS = 'x-piko-takes-trailers'
+const TAKES_TRAILERS = 'x-piko-takes-trailers'
 
+const BOTH = `${TAKES_TRAILERS}, ${HAS_TRAILERS}`
 const TAKES = `Connection: ${TAKES_TRAILERS}\r\n`
-const HAS_AND_TAKES = `Connection: ${TAKES_TRAILERS}, ${HAS_TRAILERS}\r\n`
+const HAS_AND_TAKES = `Connection: ${BOTH}\r\n`
 const OPTIONS_LINE = new RegExp(`^(?:${TAKES}|${HAS_AND_TAKES})`, 'm')
 
 /** The head of an HTTP/2 client's request, for an upstream with `late-trailers`. */
 export function withLateTrailers(head: string, hasTrailers: boolean): string {
   const lineEnd = head.indexOf('\r\n') + 2
   return head.slice(0, lineEnd) + (hasTrailers ? HAS_AND_TAKES : TAKES) + head.slice(lineEnd)
+}
+
+/** Removes the line of `withLateTrailers` from a request's fields, and returns what it said. */
+export function takeLateTrailers(fields: string[]): 'none' | 'takes' | 'has-and-takes' {
+  for (let i = 0; i < fields.length; i += 2) {
+    const value = fields[i + 1]
+    if (fields[i] !== 'Connection' || (value !== TAKES_TRAILERS && value !== BOTH)) continue
+    fields.splice(i, 2)
+    return value === BOTH ? 'has-and-takes' : 'takes'
+  }
+  return 'none'
 }
 
 /**

@@ -1,6 +1,5 @@
 import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../announcement/header-fields.ts'
-import { HAS_TRAILERS, TAKES_TRAILERS } from '../../announcement/late-trailers.ts'
-import { readConnection } from '../../http/connection.ts'
+import { takeLateTrailers } from '../../announcement/late-trailers.ts'
 import { requestBodyFraming, type BodyFraming } from '../../http1/body/body-framing.ts'
 import { bringsBoundAuth, isConnectionId } from '../../http/connection-bound.ts'
 import { type Fields, fieldValue, withoutField } from '../../http/fields.ts'
@@ -60,17 +59,17 @@ export function readServiceRequest(
   if (connectionId !== undefined && fieldValue(head.fields, CONNECTION_OVER_FIELD) !== undefined) {
     return { kind: 'connection-over', connectionId }
   }
+  const late = takeLateTrailers(head.fields)
   const upgrade = wantsUpgrade(head.fields)
   const trace = tracer.begin(head, upgrade !== undefined)
   const passed = withoutHopByHop(head.fields)
   const fields = rewrite?.request(head.method, passed) ?? passed
-  const { names } = readConnection(head.fields)
-  const hasTrailers = framing.kind === 'length' && names.has(HAS_TRAILERS)
+  const hasTrailers = framing.kind === 'length' && late === 'has-and-takes'
   return {
     kind: 'request',
     head,
     framing: hasTrailers ? { ...framing, hasTrailers } : framing,
-    takesTrailers: names.has(TAKES_TRAILERS),
+    takesTrailers: late !== 'none',
     target: head.target === '*' ? '*' : `${basePath}${head.target}`,
     fields: trace?.fieldsOf(fields) ?? fields,
     upgrade,
