@@ -409,3 +409,18 @@ test.each([
   const { ending } = lost.mock.calls[0][0]
   expect([ending.code, ending.isUnprocessed]).toEqual([code, isUnprocessed])
 })
+
+test('a service gets no credit for bytes that wait in a full tunnel', async () => {
+  const piece = 'a'.repeat(16 * 1024)
+  const { request, service } = await start(({ id }) => [
+    frames.head(id, [OK]),
+    ...Array.from({ length: 16 }, () => frames.data(id, piece)),
+  ])
+  const { stream, exchange, done } = request(GET)
+  stream.takes = false
+  await eventually(() => expect(exchange.response.byteCount).toBe(256 * 1024))
+  const { id, socket } = service.requests[0] as Http2Request
+  socket.write(frames.data(id, 'beyond'))
+  await done
+  expect(exchange.reason).toContain('DATA beyond the window')
+})

@@ -1,0 +1,11 @@
+import { expect, test } from 'vitest'
+import { GrowthBudget } from './growth-budget.ts'
+
+test('GrowthBudget: growth and held bytes share the limit, which resets no stream', () => {
+  const budget = new GrowthBudget(100)
+  budget.hold(40)
+  expect([budget.grow(61), budget.grow(60), budget.grow(1)]).toEqual([false, true, false])
+  expect([budget.hold(500), budget.grow(-60), budget.grow(1)]).toEqual([true, true, false])
+  budget.hold(-540)
+  expect(budget.grow(100)).toBe(true)
+})
