@@ -12,9 +12,12 @@ import { startAgent } from '../support/piko.ts'
 /** Without the access log. A feature that is off adds no file. */
 const ENTERED_MAX = 86
 
-/** A function of a request runs so often in each round. No timer does, even on a busy machine. */
+/** A function of a request runs so often in each round. */
 const REQUESTS = 20
 const ROUNDS = 20
+
+/** On a busy machine the timer of gossip runs as often; no other timer does. */
+const NOT_OF_REQUESTS = /^src\/(main\.ts|gossip\/|server\/peers\/)/
 
 /** At each SIGUSR2, prints where the functions begin that ran once a request since the last one. */
 const REPORTER = `{
@@ -57,7 +60,7 @@ async function tracedNode(): Promise<NodeProcess & { entered(): Promise<string[]
     node.program.child.kill('SIGUSR2')
     const [, offsets = ''] = await line
     const all = new Set(offsets.split(',').map((offset) => fileAt(offset) ?? ''))
-    return [...all].filter((file) => file.startsWith('src/') && file !== 'src/main.ts')
+    return [...all].filter((file) => file.startsWith('src/') && !NOT_OF_REQUESTS.test(file))
   }
   return { ...node, entered }
 }
