@@ -6,6 +6,7 @@ import { isIdempotent } from '../../http/idempotent.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { isPlainError } from '../../http2/cause.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
+import { forClient } from '../../net/http/browser-page.ts'
 import {
   CLIENT_CLOSED,
   ERROR_RESPONSES,
@@ -258,11 +259,11 @@ export class Attempts implements Timed {
     this.stream?.reset(this.reason)
     if (hasBegun) return this.exchange.breakOff?.(errorResponse)
     const { shared, request } = this.options
-    this.exchange.sendErrorResponse({
-      ...errorResponse,
-      showsDetail: shared.showsDetail?.() === true,
-      fields: { ...errorResponse.fields, ...idField(request) },
-    })
+    const showsDetail = shared.showsDetail?.() === true
+    const fields = { ...errorResponse.fields, ...idField(request) }
+    this.exchange.sendErrorResponse(
+      forClient({ ...errorResponse, showsDetail, fields }, request.fields),
+    )
   }
 
   /** The request is still coming: the time runs anew, unless a response has begun. */

@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest'
+import { browserPage, forClient, isPageNavigation } from './browser-page.ts'
+import { ERROR_RESPONSES, renderErrorResponse, requestError } from './error-response.ts'
+
+const HTML = ['Accept', 'text/html,application/xhtml+xml,*/*;q=0.8']
+const NAVIGATION = [...HTML, 'Sec-Fetch-Mode', 'navigate']
+
+test.each([
+  ['a page over HTTPS', 'GET', NAVIGATION, true],
+  ['a page over HTTP', 'GET', [...HTML, 'Upgrade-Insecure-Requests', '1'], true],
+  ['a form', 'POST', NAVIGATION, false],
+  ['a script that asks for HTML', 'GET', [...HTML, 'Sec-Fetch-Mode', 'cors'], false],
+  ['the client of Java', 'GET', ['Accept', 'text/html, image/gif, image/jpeg, */*; q=.2'], false],
+  ['curl', 'GET', ['Accept', '*/*'], false],
+])('whether it is a page navigation: %s', (_, method, fields, expected) => {
+  expect(isPageNavigation(method, fields)).toBe(expected)
+})
+
+test('programs keep JSON, and browsers get a page with the same status and fields', () => {
+  const refusal = { ...requestError(429, 'too many requests'), fields: { 'Retry-After': '1' } }
+  expect(forClient(refusal, ['Accept', '*/*'])).toBe(refusal)
+  const page = forClient(refusal, NAVIGATION)
+  const { fields, body } = renderErrorResponse(page)
+  expect(page).toMatchObject({ status: 429, error: 'too many requests' })
+  expect(fields).toEqual(expect.arrayContaining(['Retry-After', 'text/html; charset=utf-8']))
+  expect(String(body)).toContain('429 Too Many Requests: too many requests')
+})
+
+test('a page for 401 keeps the challenge', () => {
+  const refusal = requestError(401, 'missing authorization')
+  const basic = { ...refusal, fields: { 'WWW-Authenticate': 'Basic realm="a"' } }
+  expect(forClient(refusal, NAVIGATION).fields?.['WWW-Authenticate']).toBe('Bearer')
+  expect(forClient(basic, NAVIGATION).fields?.['WWW-Authenticate']).toBe('Basic realm="a"')
+})
+
+test('a page shows internal addresses only where JSON does', () => {
+  const failed = { ...ERROR_RESPONSES.unreachable, detail: 'dial tcp 10.0.0.7:80' }
+  expect(forClient(failed, NAVIGATION).body).not.toContain('10.0.0.7')
+  expect(forClient({ ...failed, showsDetail: true }, NAVIGATION).body).toContain('10.0.0.7')
+})
+
+test('texts stay text', () => {
+  const text = `"'><script>&`
+  const link = { href: text, text }
+  const { body } = browserPage({ status: 403, title: text, text, link, note: text })
+  expect(body).not.toContain('<script')
+  expect(String(body).split('&#34;&#39;&#62;&#60;script&#62;&#38;')).toHaveLength(7)
+})
