@@ -41,7 +41,13 @@ function settingSchema(setting: Setting): JsonSchema {
       return { type: 'array', items: sectionSchema(setting.of) }
     case 'list':
       return setting.isPairs
-        ? { type: ['array', 'object'], items: setting.of.json, additionalProperties: SCALAR }
+        ? {
+            type: ['array', 'object'],
+            items: setting.of.json,
+            additionalProperties: setting.hasLists
+              ? { anyOf: [SCALAR, { type: 'array', items: SCALAR }] }
+              : SCALAR,
+          }
         : { type: 'array', items: setting.of.json }
     case 'field':
       return { ...setting.json, ...initialOf(setting) }

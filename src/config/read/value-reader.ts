@@ -109,14 +109,12 @@ export class ValueReader {
   }
 
   /** Undefined when the file does not set the list. */
-  private fileTexts(
-    { of, isPairs }: List<unknown>,
-    settingPath: SettingPath,
-  ): Written[] | undefined {
+  private fileTexts(list: List<unknown>, settingPath: SettingPath): Written[] | undefined {
+    const { of, isPairs } = list
     const { node } = settingPath
     const { allowed, secret = false } = of
     if (node === undefined || node.kind === 'null') return undefined
-    if (isPairs) return this.pairTexts(of, settingPath, node)
+    if (isPairs) return this.pairTexts(list, settingPath, node)
     if (node.kind === 'text') {
       const [written] = this.expanded(of, settingPath, node)
       return written === undefined
@@ -138,16 +136,32 @@ export class ValueReader {
   }
 
   /** `name: value` for each entry of a map, and for each item of a list. */
-  private pairTexts(of: Field<unknown>, settingPath: SettingPath, node: YamlNode): Written[] {
+  private pairTexts(list: List<unknown>, settingPath: SettingPath, node: YamlNode): Written[] {
+    const { of, hasLists } = list
     if (node.kind === 'null') return []
     if (node.kind === 'text') return this.expanded(of, { ...settingPath, node }, node)
     if (node.kind === 'list')
-      return node.items.flatMap((item) => this.pairTexts(of, settingPath, item))
+      return node.items.flatMap((item) => this.pairTexts(list, settingPath, item))
     return node.entries.flatMap(({ name, value }) => {
       const here = { ...settingPath, node: value }
+      if (hasLists) {
+        const values =
+          value.kind === 'text'
+            ? this.expanded(of, here, value)
+            : this.fileTexts({ ...list, isPairs: false }, here)
+        // A name that lost its values must not disappear with them.
+        if (values === undefined || values.length === 0) {
+          this.diagnostics.report(
+            settingPath.path,
+            `${name} has no value`,
+            originOfKey(settingPath),
+          )
+        }
+        return (values ?? []).map((each) => paired(name, each))
+      }
       if (value.kind === 'text') {
         const [written] = this.expanded(of, here, value)
-        return written === undefined ? [] : { ...written, text: `${name}: ${written.text}` }
+        return written === undefined ? [] : paired(name, written)
       }
       const { allowed, secret = false } = of
       reportShape(this.diagnostics, here, { shape: 'a single value', allowed, secret })
@@ -250,4 +264,8 @@ const FOUND_MAX = 60
 
 function quoted(shown: string): string {
   return JSON.stringify(shown.length > FOUND_MAX ? `${shown.slice(0, FOUND_MAX)}…` : shown)
+}
+
+function paired(name: string, value: Written): Written {
+  return { ...value, text: `${name}: ${value.text}` }
 }

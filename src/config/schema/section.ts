@@ -11,6 +11,8 @@ export interface List<Value> {
   readonly initial: readonly Value[]
   /** Its items are `name: value`. Commas do not separate them, and YAML may have them as a map. */
   readonly isPairs: boolean
+  /** In such a map a name may have a list of values, which gives one item for each. */
+  readonly hasLists: boolean
 }
 
 /** A YAML list of sections. It has no flags. */
@@ -84,13 +86,14 @@ export function list(options: ListOptions<string>): List<string>
 export function list<Value>(options: ListOptions<Value> & { of: Field<Value> }): List<Value>
 export function list(options: ListOptions<unknown>): List<unknown> {
   const { of = text({ help: options.help }), default: initial = [], isPairs = false } = options
-  return { node: 'list', of, options, initial, isPairs }
+  return { node: 'list', of, options, initial, isPairs, hasLists: options.hasLists === true }
 }
 
 type ListOptions<Value> = FieldOptions<readonly Value[]> & {
   readonly default?: readonly Value[]
   readonly of?: Field<Value>
   readonly isPairs?: boolean
+  readonly hasLists?: boolean
 }
 
 export function items<Fields extends Shape>(

@@ -1,4 +1,5 @@
 import { STATUS_CODES } from 'node:http'
+import { fieldValue } from '../../http/fields.ts'
 
 /** A response that Piko sends itself, in place of one from an upstream or a service. */
 export interface ErrorResponse {
@@ -158,7 +159,9 @@ export function renderErrorResponse(answer: ErrorResponse): { fields: string[]; 
   const fields = ['Content-Type', gateway ? 'application/json' : 'application/json; charset=utf-8']
   if (gateway) fields.push('X-Content-Type-Options', 'nosniff')
   // RFC 9110 §15.5.2: a 401 names the required scheme.
-  if (answer.status === 401) fields.push('WWW-Authenticate', 'Bearer')
+  if (answer.status === 401 && fieldValue(more, 'www-authenticate') === undefined) {
+    fields.push('WWW-Authenticate', 'Bearer')
+  }
   // RFC 9110 §15.5.22: a 426 names the required protocol.
   if (answer.status === 426) fields.push('Connection', 'close, upgrade', 'Upgrade', 'websocket')
   fields.push('Content-Length', String(body.length))

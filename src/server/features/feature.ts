@@ -11,6 +11,9 @@ import type { NodeOrder } from '../calls/node-order.ts'
 import type { PortTls } from '../certificates/port-tls.ts'
 import type { EventBus } from '../events/event-bus.ts'
 import type { NodeLimits } from '../limits/node-limits.ts'
+import type { AccessMethod, OwnHost } from '../policy/access-method.ts'
+import type { AccessRules } from '../policy/access-rules.ts'
+import type { PublicOrigins } from '../policy/public-origins.ts'
 import type { EndpointPolicies, FilterSource } from '../policy/endpoint-policy.ts'
 import type { ProxyPort } from '../proxy/proxy-port.ts'
 import type { RequestTelemetry, RequestWatcher } from '../proxy/request-telemetry.ts'
@@ -43,6 +46,9 @@ export interface NodeServices {
   readonly tenants: TenantDirectory
   readonly quotas: TenantQuotas
   readonly policies: EndpointPolicies
+  readonly accessRules: AccessRules
+  readonly publicOrigins: PublicOrigins
+  readonly ownHosts: OwnHost[]
   readonly router: Router
   readonly relays: RelaySessions
   readonly notices: ListenerNotices
@@ -90,6 +96,10 @@ export interface FeatureParts {
   readonly recordHandlers?: readonly RecordHandler[]
   /** The filter for the requests and listeners of an endpoint. */
   readonly filterFor?: FilterSource
+  /** A way to be admitted that rules can name. */
+  readonly accessMethod?: AccessMethod | undefined
+  /** Each request of the proxy port passes it, so a feature that is off has none. */
+  readonly ownHost?: OwnHost | undefined
   /** Hears of requests that are over. */
   readonly watcher?: RequestWatcher
   /** Certificates of the ports, beside those of their files. */

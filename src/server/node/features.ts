@@ -81,6 +81,9 @@ export class Features {
       node.relays.calls.handle(...handlers)
       node.records.handle(...recordHandlers)
       if (filterFor !== undefined) node.policies.add(filterFor)
+      const { accessMethod, ownHost } = feature
+      if (accessMethod !== undefined) node.accessRules.methods.set(accessMethod.name, accessMethod)
+      if (ownHost !== undefined) node.ownHosts.push(ownHost)
       if (watcher !== undefined) node.telemetry.watch(watcher)
       if (certificateFor !== undefined) node.tls.add(certificateFor)
     }

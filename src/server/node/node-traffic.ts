@@ -70,6 +70,7 @@ export class NodeTraffic implements Traffic {
     proxy.reload(config.proxy)
     this.parts.upstream.proxyTimeoutMs = config.proxy.timeoutMs
     notices.configure(config.proxy)
+    this.parts.accessRules.configure(config.proxy.access)
     this.parts.policies.changed()
     webPages.reload(config)
     tls.renew()

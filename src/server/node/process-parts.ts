@@ -170,6 +170,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
         tenants: this.tenants,
         endpointOfLabel: (prefix, label) => table.endpointOfLabel(prefix, label, performance.now()),
         hosts: this.hosts,
+        ownHosts: this.ownHosts,
       }),
       turn: runtime.turn,
       timer: runtime.timer,

@@ -4,8 +4,11 @@ import { BalancingRules } from '../balancing/balancing-rules.ts'
 import { NodeCalls } from '../calls/node-calls.ts'
 import { GossipPort, StreamKind } from '../peers/gossip-port.ts'
 import { KeyRing } from '../peers/key-ring.ts'
+import type { OwnHost } from '../policy/access-method.ts'
+import { AccessRules } from '../policy/access-rules.ts'
 import { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import { HostDirectory } from '../policy/host-directory.ts'
+import { PublicOrigins } from '../policy/public-origins.ts'
 import { RelaySessions } from '../relay/relay-sessions.ts'
 import { Router } from '../routing/router.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
@@ -45,6 +48,14 @@ export class Routing extends Foundation {
     runOwn: this.processes.callPrimary ?? (async (name, body) => this.runCall(name, body)),
   })
   readonly hosts = new HostDirectory(this.config.proxy.hosts, (name) => this.table.claimantOf(name))
+  readonly ownHosts: OwnHost[] = []
+  readonly publicOrigins = new PublicOrigins({
+    publicUrl: this.config.proxy.publicUrl,
+    hosts: this.hosts,
+    tenants: this.tenants,
+    tenantOf: (host) => this.authentication.proxy.tenantOf(host),
+  })
+  readonly accessRules = new AccessRules(this.config.proxy.access)
   readonly rules = new BalancingRules(this.config.proxy)
   readonly policies = new EndpointPolicies({
     table: this.table,

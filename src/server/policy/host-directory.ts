@@ -31,6 +31,12 @@ export class HostDirectory {
     this.rules = new Map(rules.toReversed().map((rule) => [rule.host, rule]))
   }
 
+  /** As `find`, by the rules alone. */
+  findConfigured(host: string): HostTarget | undefined {
+    const rule = findByHost(this.rules, hostNameOf(host))
+    return rule && targetOf(rule, host)
+  }
+
   /** `host` is the value of the Host field. */
   find(host: string): HostTarget | undefined {
     const name = hostNameOf(host)

@@ -51,6 +51,7 @@ export function verdictOf(
   return undefined
 }
 
-function failure(error: unknown): ErrorResponse {
+/** The reply when a promise of a feature rejects. */
+export function failure(error: unknown): ErrorResponse {
   return { status: 500, error: 'internal error', kind: 'request', detail: describeError(error) }
 }

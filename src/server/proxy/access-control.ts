@@ -9,8 +9,9 @@ import { withoutField } from '../../http/fields.ts'
 import { ERROR_RESPONSES, badRequest, type ErrorResponse } from '../../net/http/error-response.ts'
 import { ofProxyPort, wrongPortResponse } from '../../net/http/port-routes.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
+import type { OwnHost } from '../policy/access-method.ts'
 import type { EndpointPolicies, EndpointPolicy } from '../policy/endpoint-policy.ts'
-import { type FilteredRequest, verdictOf } from '../policy/request-filter.ts'
+import { failure, type FilteredRequest, verdictOf } from '../policy/request-filter.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 import { routeKeyOf, tenantPrefix } from '../tenants/route-key.ts'
 import type { Release, TenantLimit, TenantQuotas } from '../tenants/quotas.ts'
@@ -65,6 +66,7 @@ export interface AccessControlOptions {
   /** See ClusterTable.endpointOfLabel. */
   readonly endpointOfLabel: (prefix: string, label: string) => string | undefined
   readonly hosts: HostDirectory
+  readonly ownHosts: readonly OwnHost[]
 }
 
 /** RFC 9110 §15.5.20: the client repeats the request on a connection of its own. */
@@ -87,6 +89,13 @@ export class AccessControl {
   }
 
   decide(received: EdgeRequest, client: Client): Deciding {
+    for (const ownHost of this.options.ownHosts) {
+      const { namedAddress: clientAddress, isSecure } = client
+      const reply = ownHost({ request: received, clientAddress, isSecure })
+      if (reply === undefined) continue
+      const safe = reply instanceof Promise ? reply.catch(failure) : reply
+      return whenKnown(safe, (errorResponse) => ({ request: received, errorResponse }))
+    }
     const target = received.isNamedByHost ? this.options.hosts.find(received.host) : undefined
     const request = target === undefined ? received : withTarget(received, target)
     const isOfTenant = (target?.tenantId ?? '') !== '' || namesTenant(request.fields)

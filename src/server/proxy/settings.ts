@@ -9,6 +9,7 @@ import { proxyTlsSection, unchecked, unusedClientTlsSection } from '../../net/tl
 import { allowedOrigins } from '../../net/http/web-page-settings.ts'
 import { authSection, isAuthEnabled } from '../../auth/settings.ts'
 import { affinitySetting, routesSetting, unreachedRules } from '../balancing/settings.ts'
+import { accessSetting } from '../policy/access-settings.ts'
 import { hostRules, unreachableRules } from '../policy/host-settings.ts'
 
 /** The fields that agents read in a head, less those that Piko adds. */
@@ -93,6 +94,7 @@ export const proxySection = section(
       ),
     ),
     auth: authSection,
+    access: accessSetting,
     errorDetail: flag({
       reload: true,
       help:

@@ -1,0 +1,131 @@
+import { path } from '../../config/schema/file-fields.ts'
+import { flag } from '../../config/schema/number-fields.ts'
+import type { ConfigOf, Diagnostic } from '../../config/schema/section.ts'
+import { items, list, section } from '../../config/schema/section.ts'
+import { choice, text, url } from '../../config/schema/text-fields.ts'
+import { networks } from '../../net/limits/settings.ts'
+import { prefixError } from './request-path.ts'
+
+/** The words of `allow`. */
+export const ADMISSIONS = ['public', 'token', 'login', 'oauth', 'basic', 'forward'] as const
+export type Admission = (typeof ADMISSIONS)[number]
+
+const RATE = /^([1-9]\d{0,8})\/([smh])$/
+const WINDOWS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000 }
+
+/** A claim's name may have colons (`cognito:groups`), but none with a blank behind it. */
+const CLAIM = /^(.+?): (.+)$/s
+
+/** RFC 6749 §3.3 */
+const SCOPE = /^[\x21\x23-\x5b\x5d-\x7e]+$/
+
+const ruleFields = {
+  endpoint: text({
+    required: true,
+    help: 'Endpoints that the rule is for, in any case; * stands for any characters.',
+  }),
+  tenant: text({
+    help:
+      'The tenant of these endpoints; * stands for any characters. A rule without it matches no ' +
+      'endpoint of a tenant.',
+  }),
+  path: text({
+    help: 'The rule is for this path and those below it, such as /api. Without it, for all.',
+    check: prefixError,
+  }),
+  allow: list({
+    of: choice(ADMISSIONS, { help: 'A way to be admitted.' }),
+    help:
+      'Who is admitted; one of them is enough, and an empty list admits nobody. public: ' +
+      'everybody. token: a token of proxy.auth. login: a browser that logged in at proxy.login. ' +
+      'oauth: an access token of that provider. basic: a password of users_file. forward: ' +
+      'whoever forward_url accepts.',
+  }),
+  claims: list({
+    of: text({
+      help: 'A claim and a value.',
+      allowed: 'name: value',
+      check: (claim) => (CLAIM.test(claim) ? undefined : 'a claim needs a name and a value'),
+    }),
+    isPairs: true,
+    hasLists: true,
+    help:
+      'Claims that the caller must have, as in {groups: [ops, dev]}: each of the claims, with ' +
+      'one of its values.',
+  }),
+  networks: networks({
+    help: 'Addresses or networks (10.0.0.0/8) that the client must be in. Without them, any.',
+  }),
+  rate: text({
+    allowed: 'a number of requests per second, minute or hour: 100/s, 600/m, 1000/h',
+    help:
+      'Requests that each node admits by this rule to one endpoint, from all callers together. ' +
+      'Further ones get a 429.',
+    check: (rate) => (rate === '' || RATE.test(rate) ? undefined : 'rate is not a rate'),
+  }),
+  preflight: flag({
+    help: 'Whether CORS preflights, which never have credentials, reach the service.',
+  }),
+  usersFile: path({ help: 'For basic: a file of users, as htpasswd -B writes it.' }),
+  forwardUrl: url({ help: 'For forward: the URL that is asked about each request.' }),
+  audiences: list({ help: "For oauth: audiences that count beside the endpoint's URL." }),
+  scopes: list({
+    of: text({
+      help: 'A scope.',
+      check: (scope) => (SCOPE.test(scope) ? undefined : 'not a scope'),
+    }),
+    help: 'For oauth: scopes that the token must have, all of them.',
+  }),
+}
+
+/** One rule of `proxy.access`. Its values are plain JSON. */
+export const accessRuleSection = section(ruleFields, { check: (rule) => ruleMistakes(rule) })
+
+export type AccessRule = { readonly [Key in keyof RuleFields]: ConfigOf<RuleFields[Key]> }
+type RuleFields = typeof ruleFields
+
+/** `proxy.access` */
+export const accessSetting = items(accessRuleSection, {
+  reload: true,
+  called: { noun: 'endpoint', by: 'endpoint' },
+  help:
+    'Who may call which endpoint. The first rule that matches the endpoint, its tenant and the ' +
+    'path decides; without one, proxy.auth does.',
+})
+
+/** The values of each claim that a rule names. */
+export function claimsOf({ claims }: Pick<AccessRule, 'claims'>): Map<string, string[]> {
+  const values = new Map<string, string[]>()
+  for (const claim of claims) {
+    const [, name = '', value = ''] = CLAIM.exec(claim) ?? []
+    values.set(name, [...(values.get(name) ?? []), value])
+  }
+  return values
+}
+
+/** Undefined: no limit. */
+export function rateOf({
+  rate,
+}: Pick<AccessRule, 'rate'>): { requests: number; windowMs: number } | undefined {
+  const [, requests, unit = ''] = RATE.exec(rate) ?? []
+  const windowMs = WINDOWS_MS[unit]
+  return windowMs === undefined ? undefined : { requests: Number(requests), windowMs }
+}
+
+function* ruleMistakes(rule: AccessRule): Generator<Diagnostic> {
+  const { allow, claims, usersFile, forwardUrl, audiences, scopes } = rule
+  const owned = [
+    ['basic', 'users_file', usersFile !== ''],
+    ['forward', 'forward_url', forwardUrl !== ''],
+    ['oauth', 'audiences', audiences.length > 0],
+    ['oauth', 'scopes', scopes.length > 0],
+  ] as const
+  for (const [way, at, isSet] of owned) {
+    const isAllowed = allow.includes(way)
+    if (isSet && !isAllowed) yield { at, text: `${at} is for ${way}, which is not in allow` }
+    if (!isSet && isAllowed && way !== 'oauth') yield { at: 'allow', text: `${way} needs ${at}` }
+  }
+  if (!allow.includes('public')) return
+  if (allow.length > 1) yield { at: 'allow', text: 'public admits everybody: list nothing else' }
+  if (claims.length > 0) yield { at: 'claims', text: 'public asks nobody for claims' }
+}

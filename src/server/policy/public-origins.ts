@@ -1,0 +1,54 @@
+import { isHostLabel } from '../../std/host-label.ts'
+import { hostNameOf, isHostOrWildcard } from '../../std/host-name.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import type { TenantDirectory } from '../tenants/tenant-directory.ts'
+import type { HostDirectory } from './host-directory.ts'
+
+export interface PublicOriginsOptions {
+  /** `proxy.public_url`; '' without one. */
+  readonly publicUrl: string
+  readonly hosts: Pick<HostDirectory, 'findConfigured'>
+  readonly tenants: Pick<TenantDirectory, 'routeKeyOf'>
+  /** The tenant of a host's domain; '' without one. */
+  readonly tenantOf: (host: string) => string
+}
+
+/**
+ * The origins that operators gave to endpoints, by `proxy.public_url`, `proxy.hosts` and the
+ * domains of tenants. Any host names an endpoint by its first label, so only these may be trusted.
+ * Scheme and port are those of `public_url`, and without it https and 443.
+ */
+export class PublicOrigins {
+  private readonly options: PublicOriginsOptions
+  private readonly url: Pick<URL, 'protocol' | 'hostname' | 'port'>
+
+  constructor(options: PublicOriginsOptions) {
+    const { publicUrl } = options
+    this.options = options
+    this.url =
+      publicUrl === '' ? { protocol: 'https:', hostname: '', port: '' } : new URL(publicUrl)
+  }
+
+  /** `https://shop.piko.example.com`; undefined unless `host` is a host of this very endpoint. */
+  of(host: string, routeKey: RouteKey): string | undefined {
+    const name = hostNameOf(host)
+    if (name.includes('*') || !isHostOrWildcard(name)) return undefined
+    if (this.routeKeyOf(name)?.toLowerCase() !== routeKey.toLowerCase()) return undefined
+    const { protocol, port } = this.url
+    return `${protocol}//${name}${port === '' ? '' : `:${port}`}`
+  }
+
+  private routeKeyOf(name: string): RouteKey | undefined {
+    const { hosts, tenants, tenantOf } = this.options
+    const dot = name.indexOf('.')
+    const [label, domain] = [name.slice(0, Math.max(0, dot)), name.slice(dot + 1)]
+    const target = hosts.findConfigured(name)
+    if (target !== undefined) {
+      return tenants.routeKeyOf(target.tenantId || tenantOf(name), target.endpointId)
+    }
+    if (!isHostLabel(label)) return undefined
+    const tenantId = tenantOf(name)
+    const isPublic = this.url.hostname === `*.${domain}` || this.url.hostname === name
+    return isPublic || tenantId !== '' ? tenants.routeKeyOf(tenantId, label) : undefined
+  }
+}
