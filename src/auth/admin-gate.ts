@@ -11,14 +11,17 @@ import type { KeySharing } from './key-sharing.ts'
  *     none           yes                        no                     no
  *     read           yes                        yes                    no
  *     write          yes                        yes                    yes
+ *
+ * The key of one of `auth.issuers` counts as shared.
  */
 export function missingAdminScope(
-  { admin }: Pick<Grant, 'admin'>,
+  { admin, isMapped }: Pick<Grant, 'admin' | 'isMapped'>,
   scope: AdminScope,
   isSharedKey: boolean,
 ): Denied | undefined {
   if (scope === 'write') return admin === 'write' ? undefined : { refused: 'admin-write-required' }
-  return admin === undefined && isSharedKey ? { refused: 'admin-read-required' } : undefined
+  const mayRead = admin !== undefined || !(isSharedKey || isMapped === true)
+  return mayRead ? undefined : { refused: 'admin-read-required' }
 }
 
 /**

@@ -3,8 +3,11 @@ import type { Counter } from '../metrics/counter.ts'
 import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import { AdminGate } from './admin-gate.ts'
-import { type AuthConfig, isAuthEnabled, type TenantConfig } from './settings.ts'
-import { JwtVerifier } from './jwt-verifier.ts'
+import { type AuthConfig, hasOwnKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
+import { firstUrlOf } from './issuer-keys.ts'
+import type { IssuerConfig } from './issuer-settings.ts'
+import { IssuerVerifiers, mappedGrants } from './issuer-verifiers.ts'
+import { JwtVerifier, type JwtVerifierOptions, type TokenVerifier } from './jwt-verifier.ts'
 import type { KeySetStatus } from './jwks-keys.ts'
 import type { KeySource } from './key-source.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
@@ -37,9 +40,9 @@ export class Authentication {
   private readonly options: AuthenticationOptions
   private readonly keys: KeySources
   private readonly tokens: Family<Counter>
-  private readonly verifiers = new Map<AuthConfig, JwtVerifier>()
+  private readonly verifiers = new Map<AuthConfig, TokenVerifier>()
   private readonly tenants: TenantVerifiers
-  private readonly sources = new Map<AuthConfig, KeySource>()
+  private readonly sources = new Map<AuthConfig | IssuerConfig, KeySource>()
   /** Undefined until all keys are loaded, and where the admin port requires no token. */
   private sharing: KeySharing | undefined
 
@@ -198,9 +201,12 @@ export class Authentication {
 
   private sharerOf(name: string, auth: AuthConfig): KeySharer[] {
     const { admin } = this.options
-    const source = this.sources.get(auth)
-    if (source === undefined || areToldApart(admin, auth)) return []
-    return [{ name, source, isSameSet: haveSameSet(admin, auth), isFixed: hasFixedKeys(auth) }]
+    return [auth, ...auth.issuers].flatMap((settings) => {
+      const source = this.sources.get(settings)
+      if (source === undefined || areToldApart(admin, settings)) return []
+      const isFixed = settings === auth && hasFixedKeys(auth)
+      return [{ name, source, isSameSet: haveSameSet(admin, settings), isFixed }]
+    })
   }
 
   private tenantVerifiers(ofFile: readonly TenantConfig[]): TenantVerifiers {
@@ -208,42 +214,63 @@ export class Authentication {
     return new TenantVerifiers({ open, close: (auth) => this.closeVerifier(auth) }, ofFile)
   }
 
-  private verifierIfEnabled(auth: AuthConfig): JwtVerifier | undefined {
+  private verifierIfEnabled(auth: AuthConfig): TokenVerifier | undefined {
     return isAuthEnabled(auth) ? this.verifierOf(auth) : undefined
   }
 
-  private verifierOf(auth: AuthConfig): JwtVerifier {
-    const { audience, issuer, leewayMs, requireEndpoints } = auth
-    const keys = this.keys.add(auth)
-    this.sources.set(auth, keys)
-    const verifier = new JwtVerifier({
-      keys,
-      audience,
-      issuer,
-      leewayMs,
-      requireEndpoints,
-      logger: this.options.logger,
-      verified: (how) => this.tokens.with(how).inc(),
-    })
+  private verifierOf(auth: AuthConfig): TokenVerifier {
+    const own = hasOwnKeys(auth) ? this.ownVerifier(auth) : undefined
+    const others = auth.issuers.map(
+      (each) => [each.issuer, this.mappingVerifier(each, auth)] as const,
+    )
+    const verifier = own && others.length === 0 ? own : new IssuerVerifiers(new Map(others), own)
     this.verifiers.set(auth, verifier)
     return verifier
   }
 
+  private ownVerifier(auth: AuthConfig): JwtVerifier {
+    const { audience, issuer, leewayMs, requireEndpoints } = auth
+    const keys = this.keys.add(auth)
+    this.sources.set(auth, keys)
+    return this.jwtVerifier({ keys, audience, issuer, leewayMs, requireEndpoints })
+  }
+
+  private mappingVerifier(settings: IssuerConfig, { jwks, leewayMs }: AuthConfig): JwtVerifier {
+    const { audience, issuer, mappings } = settings
+    const keys = this.keys.addIssuer(settings, jwks)
+    this.sources.set(settings, keys)
+    const readGrant = mappedGrants(mappings)
+    return this.jwtVerifier({ keys, audience, issuer, leewayMs, requireEndpoints: true, readGrant })
+  }
+
+  private jwtVerifier(options: Omit<JwtVerifierOptions, 'logger' | 'verified'>): JwtVerifier {
+    const { logger } = this.options
+    return new JwtVerifier({ ...options, logger, verified: (how) => this.tokens.with(how).inc() })
+  }
+
   private closeVerifier(auth: AuthConfig): void {
-    const source = this.sources.get(auth)
-    if (source !== undefined) this.keys.release(source)
-    this.sources.delete(auth)
+    for (const settings of [auth, ...auth.issuers]) {
+      const source = this.sources.get(settings)
+      if (source !== undefined) this.keys.release(source)
+      this.sources.delete(settings)
+    }
     this.verifiers.delete(auth)
   }
 }
 
 /** Whether audience or issuer differ: then neither port accepts tokens of the other. */
-function areToldApart(one: AuthConfig, other: AuthConfig): boolean {
+function areToldApart(one: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
   const differ = (a: string, b: string) => a !== '' && b !== '' && a !== b
   return differ(one.audience, other.audience) || differ(one.issuer, other.issuer)
 }
 
-function haveSameSet({ jwks: one }: AuthConfig, { jwks: other }: AuthConfig): boolean {
-  if (one.endpoint === '' || other.endpoint === '') return false
-  return new URL(one.endpoint).href === new URL(other.endpoint).href
+/** A set that is found by discovery is taken to be any set at its issuer's origin. */
+function haveSameSet({ jwks }: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
+  if (jwks.endpoint === '') return false
+  const { href, origin } = new URL(jwks.endpoint)
+  if ('jwks' in other)
+    return other.jwks.endpoint !== '' && new URL(other.jwks.endpoint).href === href
+  return other.jwksUrl === ''
+    ? firstUrlOf(other).origin === origin
+    : firstUrlOf(other).href === href
 }

@@ -10,6 +10,7 @@ export type RefusalReason =
   | 'expired-token'
   | 'early-token'
   | 'revoked-token'
+  | 'unmapped-token'
   | 'unknown-tenant'
   | 'no-tenants-yet'
   | 'endpoint-not-permitted'
@@ -32,6 +33,7 @@ export const DENIALS = {
   // Its `nbf` is a moment ahead. Listeners retry after a 401 that has Retry-After.
   'early-token': { ...unauthorized('invalid token'), fields: { 'Retry-After': '1' } },
   'revoked-token': unauthorized('revoked token'),
+  'unmapped-token': unauthorized('no mapping matches the token'),
   'unknown-tenant': unauthorized('unknown tenant'),
   'endpoint-not-permitted': unauthorized('endpoint not permitted'),
   // The token is valid, but its scope does not suffice (RFC 6750 §3.1).

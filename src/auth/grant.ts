@@ -7,6 +7,9 @@ export type Scope = 'listen' | 'connect'
 /** The rights on the admin port that the claim `piko.admin` gives; `write` implies `read`. */
 export type AdminScope = 'read' | 'write'
 
+/** The payload of a token. */
+export type Claims = Readonly<Record<string, unknown>>
+
 /** The permissions of a valid token. */
 export interface Grant {
   /** Endpoint ids, or beginnings of them that end in `*`; undefined allows all. */
@@ -16,6 +19,8 @@ export interface Grant {
   readonly hosts: readonly string[]
   /** Undefined when the token has no such claim; AdminGate decides then. */
   readonly admin: AdminScope | undefined
+  /** The permissions are those of a mapping of `auth.issuers`, and nothing is implied. */
+  readonly isMapped?: true
   /** The claims `sub` and `jti`, by which logs name the caller. */
   readonly subject?: string | undefined
   readonly tokenId?: string | undefined
@@ -51,11 +56,8 @@ export interface GrantContext {
  * `endpoints`, or no endpoint without it. With `requireEndpoints`, empty or absent `endpoints` mean
  * no endpoint. Other values of `admin` are ignored, as in the Go Piko.
  */
-export function readGrant(
-  claims: Readonly<Record<string, unknown>>,
-  { requireEndpoints, keyFingerprint, leewayMs = 0 }: GrantContext,
-): Grant | undefined {
-  const { piko = {}, exp, iat, sub, jti } = claims
+export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
+  const { piko = {} } = claims
   if (!isObject(piko)) return undefined
   const { endpoints, listen, connect, hosts, admin, tenant_id: tenantId } = piko
   const lists = [endpoints, listen, connect, hosts]
@@ -64,17 +66,25 @@ export function readGrant(
   const adminScope = admin === 'read' || admin === 'write' ? admin : undefined
   const isScoped = isTexts(listen) || isTexts(connect) || adminScope !== undefined
   const named = isTexts(endpoints) && endpoints.length > 0 ? endpoints : undefined
-  const both = named ?? (requireEndpoints || isScoped ? [] : undefined)
+  const both = named ?? (context.requireEndpoints || isScoped ? [] : undefined)
   return {
     listen: isTexts(listen) ? listen : both,
     connect: isTexts(connect) ? connect : both,
     hosts: isTexts(hosts) ? readHosts(hosts) : [],
     admin: adminScope,
+    tenantId: tenantId === '' ? undefined : tenantId,
+    ...namesOf(claims, context),
+  }
+}
+
+/** The part of a grant that says whose token it is, and for how long. */
+export function namesOf(claims: Claims, { keyFingerprint, leewayMs = 0 }: GrantContext) {
+  const { exp, iat, sub, jti } = claims
+  return {
     subject: typeof sub === 'string' ? sub : undefined,
     tokenId: typeof jti === 'string' ? jti : undefined,
     issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
     keyFingerprint,
-    tenantId: tenantId === '' ? undefined : tenantId,
     expiresAtMs: typeof exp === 'number' ? exp * 1_000 + leewayMs : Number.POSITIVE_INFINITY,
   }
 }

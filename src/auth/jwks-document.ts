@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { fileURLToPath } from 'node:url'
 import { readText as readFileText } from '../config/schema/read-text.ts'
 import { readText, sendRequest } from '../net/outbound/http-request.ts'
+import type { ClientTls } from '../net/tls/client-tls.ts'
 import { unwrapped } from '../std/key-text.ts'
 import { isObject } from '../std/shape.ts'
 import { keyOfJwk, type VerificationKey } from './verification-key.ts'
@@ -13,16 +14,27 @@ const KEYS_MAX = 100
 /** The first is the type of RFC 7517 §8.5. Servers of plain files have others. */
 const ACCEPT = 'application/jwk-set+json, application/json, */*;q=0.1'
 
+/** What a server of keys may need. */
+export interface DocumentAccess {
+  readonly tls?: ClientTls | undefined
+  readonly token?: string | undefined
+}
+
 /**
- * Reads the text of a key set from an http, https or file URL. Rejects with an Error whose message
- * is fit for a log and contains nothing of the response.
+ * Reads a key set or an issuer's metadata from an http, https or file URL. Rejects with an Error
+ * whose message is fit for a log and contains nothing of the response.
  */
-export async function readJwks(url: URL, timeoutMs: number): Promise<string> {
+export async function readDocument(
+  url: URL,
+  timeoutMs: number,
+  { tls, token }: DocumentAccess = {},
+): Promise<string> {
   if (url.protocol === 'file:') return readJwksFile(url)
   const signal = AbortSignal.timeout(timeoutMs)
   let response: IncomingMessage | undefined
   try {
-    response = await sendRequest({ url, headers: { accept: ACCEPT }, signal })
+    const headers = { accept: ACCEPT, ...(token && { authorization: `Bearer ${token}` }) }
+    response = await sendRequest({ url, headers, tls, signal })
     if (response.statusCode !== 200) {
       response.destroy()
       throw new Error(`the server responds with status ${response.statusCode}`)
@@ -53,9 +65,10 @@ export interface ParsedJwks {
 /**
  * The usable keys of a key set (RFC 7517 §5). Members for other uses are skipped. A set without
  * keys for signatures is valid: its issuer has withdrawn them. Throws an Error when the set has
- * such keys and none is usable.
+ * such keys and none is usable. In a set that `isPublished`, a secret is unusable: all who can read
+ * the set could sign with it (RFC 7517 §9.2).
  */
-export function parseJwks(text: string): ParsedJwks {
+export function parseJwks(text: string, isPublished = false): ParsedJwks {
   const members = membersOf(text)
   if (members.length > KEYS_MAX) throw new Error(`it has more than ${KEYS_MAX} keys`)
   const keys: VerificationKey[] = []
@@ -64,11 +77,18 @@ export function parseJwks(text: string): ParsedJwks {
     const key = isObject(member) ? keyOfJwk(member) : { unusable: 'it is not an object' }
     if (key === undefined) return
     if ('unusable' in key) unusable.push(`${nameOf(member, index)}: ${key.unusable}`)
+    else if (isPublished && hasSecret(member)) unusable.push(`${nameOf(member, index)}: ${SECRET}`)
     else keys.push(key)
   })
   if (keys.length === 0 && unusable.length > 0)
     throw new Error('none of its keys can verify signatures')
   return { keys, unusable }
+}
+
+const SECRET = 'it is an HMAC key or a private key'
+
+function hasSecret(member: unknown): boolean {
+  return isObject(member) && (member['kty'] === 'oct' || 'd' in member)
 }
 
 /** The name of a member in the log: its key id, or its position. */
@@ -85,7 +105,7 @@ function membersOf(text: string): readonly unknown[] {
 }
 
 /** Drops the parser's message, which quotes the text. */
-function parseJson(text: string): unknown {
+export function parseJson(text: string): unknown {
   try {
     return JSON.parse(unwrapped(text))
   } catch {

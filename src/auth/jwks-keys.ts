@@ -1,12 +1,15 @@
 import type { Logger } from '../log/logger.ts'
 import { Backoff } from '../std/backoff.ts'
 import { describeError } from '../std/errors.ts'
-import { parseJwks, readJwks } from './jwks-document.ts'
+import { type IssuerLocation, readIssuerKeys } from './issuer-keys.ts'
+import { parseJwks, readDocument } from './jwks-document.ts'
 import { fittingKeys, type KeySource, type LookOutcome } from './key-source.ts'
 import { fewerThan, HMAC_BYTES_MIN, isShorter, type VerificationKey } from './verification-key.ts'
 
 export interface JwksOptions {
   readonly url: URL
+  /** The set is that of another issuer: `url` may be its metadata, and secrets are skipped. */
+  readonly issuer?: IssuerLocation
   readonly cacheTtlMs: number
   /** HMAC keys of fewer bytes are skipped. */
   readonly minKeyBytes?: number
@@ -123,10 +126,10 @@ export class JwksKeys implements KeySource {
   }
 
   private async attempt(): Promise<boolean> {
-    const { url, timeoutMs, loaded } = this.options
+    const { url, issuer, timeoutMs, loaded } = this.options
     clearTimeout(this.timer)
     try {
-      this.take(await readJwks(url, timeoutMs))
+      this.take(await (issuer ? readIssuerKeys(issuer, timeoutMs) : readDocument(url, timeoutMs)))
       this.lastIsGood = true
     } catch (error) {
       this.lastIsGood = false
@@ -139,7 +142,7 @@ export class JwksKeys implements KeySource {
 
   private take(text: string): void {
     if (text === this.text) return
-    const { keys, unusable } = parseJwks(text)
+    const { keys, unusable } = parseJwks(text, this.options.issuer !== undefined)
     this.keys = this.longEnough(keys)
     this.text = text
     this.version += 1

@@ -1,7 +1,7 @@
 import type * as Library from 'jose'
 import { describeError, errorCode } from '../std/errors.ts'
 import type { Logger } from '../log/logger.ts'
-import { type Grant, readGrant } from './grant.ts'
+import { type Claims, type Grant, type GrantContext, readGrant } from './grant.ts'
 import { FairQueue } from './fair-queue.ts'
 import type { KeySource, LookOutcome } from './key-source.ts'
 import { claimRefusal, keyRefusal } from './claim-refusal.ts'
@@ -15,6 +15,16 @@ type Jose = Pick<typeof Library, 'decodeProtectedHeader' | 'jwtVerify'>
 /** The result of a verification. */
 export type Verdict = Grant | Denied
 
+/** The verifier of a port or a tenant; JwtVerifier describes the methods. */
+export type TokenVerifier = Pick<JwtVerifier, 'start' | 'knows' | 'verify'>
+
+/** Says what a well-signed token permits. */
+export type GrantReader = (
+  claims: Claims,
+  context: GrantContext,
+  header: Readonly<Record<string, unknown>>,
+) => Verdict
+
 export interface JwtVerifierOptions {
   readonly keys: KeySource
   /** Both are checked when given. */
@@ -23,6 +33,8 @@ export interface JwtVerifierOptions {
   /** Widens the time between `nbf` and `exp` at both ends (RFC 7519 §4.1.4). */
   readonly leewayMs?: number
   readonly requireEndpoints: boolean
+  /** For the tokens of others, which must have `exp`. By default, the claim `piko` is read. */
+  readonly readGrant?: GrantReader
   readonly logger: Logger
   /** Called for each verified token. */
   readonly verified: (how: 'cache' | 'signature') => void
@@ -47,7 +59,7 @@ interface Checked {
 }
 
 /** Longer than any real token in a header field. */
-const TOKEN_CHARACTERS_MAX = 16 * 1024
+export const TOKEN_CHARACTERS_MAX = 16 * 1024
 
 /**
  * RFC 7515 §7.1 and §2: no white space or padding. The library ignores white space in the
@@ -191,18 +203,20 @@ export class JwtVerifier {
     verificationKey: VerificationKey,
   ): Promise<Verdict | 'other-key'> {
     const { key, algorithms, fingerprint: keyFingerprint } = verificationKey
-    const { audience, issuer, leewayMs = 0, requireEndpoints } = this.options
+    const { audience, issuer, leewayMs = 0, requireEndpoints, readGrant: read } = this.options
     const nowMs = this.now()
     try {
-      const { payload } = await jose.jwtVerify(token, key, {
+      const { payload, protectedHeader } = await jose.jwtVerify(token, key, {
         algorithms: [...algorithms],
         currentDate: new Date(nowMs),
         clockTolerance: leewayMs / 1_000,
         ...(audience !== '' && { audience }),
         ...(issuer !== '' && { issuer }),
+        ...(read !== undefined && { requiredClaims: ['exp'] }),
       })
-      const grant = readGrant(payload, { requireEndpoints, keyFingerprint, leewayMs })
-      return grant ?? claimRefusal('piko', payload, this.options, nowMs)
+      const context = { requireEndpoints, keyFingerprint, leewayMs }
+      const verdict = read?.(payload, context, protectedHeader) ?? readGrant(payload, context)
+      return verdict ?? claimRefusal('piko', payload, this.options, nowMs)
     } catch (error) {
       if (isClaimError(error)) return claimRefusal(error.claim, error.payload, this.options, nowMs)
       return verdictOf(error) ?? this.passOver(verificationKey, error)

@@ -21,8 +21,8 @@ const REMEMBERED_MAX = 400_000
  */
 export class KeySharing {
   private readonly admin: KeySource
-  /** The sharers whose keys can change, by name. */
-  private readonly sharers = new Map<string, KeySharer>()
+  /** The sharers whose keys can change, by name. Each issuer of a port is one. */
+  private readonly sharers = new Map<string, readonly KeySharer[]>()
   private readonly logger: Logger
   /** Fingerprints of the sharers' keys, present and past, the newest last. */
   private readonly fingerprints = new Set<string>()
@@ -40,16 +40,17 @@ export class KeySharing {
   add(sharers: readonly KeySharer[]): void {
     for (const sharer of sharers) {
       this.isAllShared ||= sharer.isSameSet
-      if (sharer.isFixed !== true) this.sharers.set(sharer.name, sharer)
+      if (sharer.isFixed === true) continue
+      this.sharers.set(sharer.name, [...(this.sharers.get(sharer.name) ?? []), sharer])
     }
     this.compare(sharers)
   }
 
   /** A tenant is gone. Keys that it shared stay shared. */
   remove(name: string): void {
-    const sharer = this.sharers.get(name)
-    if (sharer === undefined) return
-    this.compare([sharer])
+    const gone = this.sharers.get(name)
+    if (gone === undefined) return
+    this.compare(gone)
     this.sharers.delete(name)
     this.version = -1
   }
@@ -63,10 +64,12 @@ export class KeySharing {
   /** Compares the keys when any has changed, and warns of shared ones. */
   look(): void {
     let { version } = this.admin
-    for (const { source } of this.sharers.values()) version += source.version
+    for (const named of this.sharers.values()) {
+      for (const { source } of named) version += source.version
+    }
     if (version === this.version) return
     this.version = version
-    this.compare([...this.sharers.values()])
+    this.compare([...this.sharers.values()].flat())
   }
 
   private compare(sharers: readonly KeySharer[]): void {

@@ -5,7 +5,8 @@ import { FileWatch } from '../config/reload/file-watch.ts'
 import type { Logger } from '../log/logger.ts'
 import { describeError } from '../std/errors.ts'
 import type { AuthConfig } from './settings.ts'
-import { JwksKeys, type KeySetStatus } from './jwks-keys.ts'
+import { firstUrlOf, type IssuerLocation } from './issuer-keys.ts'
+import { JwksKeys, type JwksOptions, type KeySetStatus } from './jwks-keys.ts'
 import type { KeySource } from './key-source.ts'
 import { StaticKeys } from './static-keys.ts'
 import {
@@ -20,6 +21,8 @@ import {
 /** The values that zero stands for, as in the Go Piko. */
 const CACHE_TTL_MS = 3_600_000
 const TIMEOUT_MS = 10_000
+
+type KeySetTimes = Pick<JwksOptions, 'cacheTtlMs' | 'timeoutMs'>
 
 export interface KeySourcesOptions {
   readonly logger: Logger
@@ -51,7 +54,17 @@ export class KeySources {
 
   /** The keys that `auth` names. */
   add(auth: AuthConfig): KeySource {
-    const source = auth.jwks.endpoint === '' ? this.addStatic(auth) : this.addSet(auth)
+    const { jwks, minKeyBytes } = auth
+    if (jwks.endpoint === '') return this.use(this.addStatic(auth))
+    return this.use(this.addSet({ url: new URL(jwks.endpoint), minKeyBytes }, jwks))
+  }
+
+  /** The keys of another issuer. */
+  addIssuer(issuer: IssuerLocation, times: KeySetTimes): KeySource {
+    return this.use(this.addSet({ url: firstUrlOf(issuer), issuer }, times))
+  }
+
+  private use(source: KeySource): KeySource {
     const uses = this.uses.get(source) ?? 0
     this.uses.set(source, uses + 1)
     // Tenants that are made while the node runs name no files, and so this does not reject.
@@ -108,20 +121,22 @@ export class KeySources {
     return source
   }
 
-  private addSet({ jwks, minKeyBytes }: AuthConfig): KeySource {
-    const { endpoint, cacheTtlMs, timeoutMs } = jwks
-    const name = `${endpoint} ${cacheTtlMs} ${timeoutMs} ${minKeyBytes}`
+  private addSet(
+    place: Pick<JwksOptions, 'url' | 'issuer' | 'minKeyBytes'>,
+    { cacheTtlMs, timeoutMs }: KeySetTimes,
+  ): KeySource {
+    const { url, issuer, minKeyBytes } = place
+    const access = issuer && [issuer.issuer, issuer.rootCas, issuer.token?.reveal()]
+    const name = JSON.stringify([url, cacheTtlMs, timeoutMs, minKeyBytes, access])
     const known = this.sets.get(name)
     if (known !== undefined) return known
-    const url = new URL(endpoint)
     const set = new JwksKeys({
       logger: this.options.logger,
       loaded: (isGood) => {
         this.options.loaded(isGood)
         this.options.changed()
       },
-      url,
-      minKeyBytes,
+      ...place,
       cacheTtlMs: cacheTtlMs || CACHE_TTL_MS,
       timeoutMs: timeoutMs || TIMEOUT_MS,
     })

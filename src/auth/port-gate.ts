@@ -4,7 +4,7 @@ import type { Family } from '../metrics/family.ts'
 import { RepeatFilter } from '../std/repeat-filter.ts'
 import type { Credentials, TokenField } from './credentials.ts'
 import type { Grant } from './grant.ts'
-import type { JwtVerifier, Verdict } from './jwt-verifier.ts'
+import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
 import { type Denied, type FailedClaim, foreignTenant } from './denial.ts'
 import type { RevokedTokens } from './revoked-tokens.ts'
 
@@ -25,9 +25,9 @@ export interface PortGateOptions {
   /** The label of the metric: `upstream`. */
   readonly port: string
   /** Undefined: no token is required. */
-  readonly verifier: JwtVerifier | undefined
+  readonly verifier: TokenVerifier | undefined
   /** The tenants' verifiers, which change while the node runs; undefined: the port has none. */
-  readonly tenants?: ReadonlyMap<string, JwtVerifier>
+  readonly tenants?: ReadonlyMap<string, TokenVerifier>
   /** Whether there are tenants, or were lately. */
   readonly hasTenants?: () => boolean
   /** Whether other nodes can tell this one of tenants. */

@@ -1,5 +1,6 @@
 import type { Credentials } from './credentials.ts'
-import type { JwtVerifier, Verdict } from './jwt-verifier.ts'
+import { UNKNOWN_ISSUER } from './issuer-verifiers.ts'
+import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
 import { type Identity, OPEN, PortGate, type PortGateOptions, whenKnown } from './port-gate.ts'
 import { hostNameOf } from '../std/host-name.ts'
 import { type Denied, foreignTenant, type RefusalReason } from './denial.ts'
@@ -12,11 +13,12 @@ export interface ProxyGateOptions extends PortGateOptions {
 /** The tenant's keys have not accepted the token, and those of the port may. */
 const UNVERIFIED: ReadonlySet<RefusalReason> = new Set([
   'invalid-token',
+  'unmapped-token',
   'unknown-key',
   'unavailable',
 ])
 
-const KEY_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg'])
+const KEY_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', UNKNOWN_ISSUER])
 
 /** The token of a request that names a tenant. */
 interface Presented {
@@ -97,7 +99,7 @@ export class ProxyGate {
   }
 
   private asOperator(
-    verifier: JwtVerifier,
+    verifier: TokenVerifier,
     { token, tenantId, field, address }: Presented,
   ): Identity | Denied | Promise<Identity | Denied> {
     return whenKnown(verifier.verify(token, address), (verdict) => {

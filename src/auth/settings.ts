@@ -11,6 +11,7 @@ import {
 import { sharedSecret, text, url } from '../config/schema/text-fields.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { toError } from '../std/errors.ts'
+import { issuerItems, issuerMistakes } from './issuer-settings.ts'
 import { parseJwks, readJwksFile } from './jwks-document.ts'
 import {
   ecdsaKeys,
@@ -95,6 +96,7 @@ const authFields = {
     help: 'Whether a tunnel stays open after its token has expired.',
   }),
   jwks: jwksSection,
+  issuers: issuerItems,
 }
 
 const HELP = 'Verification of tokens (JWT) on this port. Without a key, no token is required.'
@@ -191,7 +193,12 @@ export function domainMistake({ id, domains }: TenantConfig): string | undefined
   )
 }
 
-export function isAuthEnabled({ hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks }: AuthConfig) {
+export function isAuthEnabled(auth: AuthConfig): boolean {
+  return hasOwnKeys(auth) || auth.issuers.length > 0
+}
+
+/** Whether there are keys besides those of `issuers`. */
+export function hasOwnKeys({ hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks }: AuthConfig) {
   return hmacSecretKey.isSet || [rsaPublicKey, ecdsaPublicKey, jwks.endpoint].some(isNamed)
 }
 
@@ -209,18 +216,24 @@ function* mistakesOf(auth: AuthConfig): Generator<Diagnostic> {
     const remedy = 'set rsa_public_key, ecdsa_public_key or jwks instead'
     yield { at: 'hmac_secret_key', text: `hmac secret key ${PUBLIC_AS_SECRET}; ${remedy}` }
   }
-  if (!isAuthEnabled(auth) && wants) yield 'missing verification key'
+  if (!hasOwnKeys(auth) && wants) yield 'missing verification key'
+  yield* issuerMistakes(auth.issuers, issuer)
   // Not checks of the fields, because those quote the value: it may be a private key.
   yield* keyMistakes('rsa', rsaPublicKey, rsaKeys)
   yield* keyMistakes('ecdsa', ecdsaPublicKey, ecdsaKeys)
 }
 
-function* keySetMistakes({ jwks: { endpoint } }: AuthConfig): Generator<Diagnostic> {
+function* keySetMistakes({ jwks, issuers }: AuthConfig): Generator<Diagnostic> {
+  yield* keyFileMistakes(jwks.endpoint, 'jwks')
+  for (const { jwksUrl } of issuers) yield* keyFileMistakes(jwksUrl, 'issuers')
+}
+
+function* keyFileMistakes(endpoint: string, at: 'jwks' | 'issuers'): Generator<Diagnostic> {
   if (!/^file:/i.test(endpoint)) return
   try {
-    parseJwks(readJwksFile(new URL(endpoint)))
+    parseJwks(readJwksFile(new URL(endpoint)), at === 'issuers')
   } catch (error) {
-    yield { at: 'jwks', text: `the key set ${endpoint} is unusable: ${toError(error).message}` }
+    yield { at, text: `the key set ${endpoint} is unusable: ${toError(error).message}` }
   }
 }
 

@@ -1,8 +1,8 @@
-import type { JwtVerifier } from './jwt-verifier.ts'
+import type { TokenVerifier } from './jwt-verifier.ts'
 import { type AuthConfig, type TenantConfig, domainsOf } from './settings.ts'
 
 export interface VerifierFactory {
-  open(auth: AuthConfig): JwtVerifier
+  open(auth: AuthConfig): TokenVerifier
   /** The verifier of these settings is not used any more. */
   close(auth: AuthConfig): void
 }
@@ -12,7 +12,7 @@ export interface VerifierFactory {
  * gates of the ports read these maps at each request.
  */
 export class TenantVerifiers {
-  readonly verifiers = new Map<string, JwtVerifier>()
+  readonly verifiers = new Map<string, TokenVerifier>()
   /** Tenants by domain: `acme.example.com` → `acme`. */
   readonly domains = new Map<string, string>()
   /** Tenants whose tunnels may outlive their tokens. */

@@ -47,6 +47,8 @@ export function adviceOn(reason: PikoError, credentials: Credentials): string | 
       return invalidText(claims)
     case 'revoked token':
       return 'an operator has revoked connect.token; replace it'
+    case 'no mapping matches the token':
+      return "add a mapping for the claims of connect.token to the port's auth.issuers"
     case 'expired token':
       return `connect.token expired${timeText(' at ', claims.exp)}; replace it`
     case 'unknown tenant':

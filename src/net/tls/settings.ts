@@ -162,7 +162,7 @@ function* unusablePair(pair: CertificateFiles, read = readCertificate): Iterable
   }
 }
 
-function* unusableAuthorities(file: string, at: string): Iterable<Diagnostic> {
+export function* unusableAuthorities(file: string, at: string): Iterable<Diagnostic> {
   try {
     if (file !== '') readAuthorities(file, spokenName(at))
   } catch (error) {

@@ -21,7 +21,21 @@ const limits = object('TenantLimits', 'What it may use of each node; 0 and missi
   bytes_per_second: amount('Bytes per second, in both directions together.'),
 })
 
-const auth = object('TenantAuth', 'How its tokens are verified: it needs a key or a key set.', {
+const mapping = object('TenantMapping', 'What tokens with certain claims permit.', {
+  claims: list('Claims that a token must have: `sub: repo:acme/{repo}:*`.', text('')),
+  listen: optional(list('Endpoints that it may listen on: `{repo}`.', text(''))),
+  connect: optional(list('Endpoints that it may send requests to.', text(''))),
+  hosts: optional(list('Hosts that its listeners may claim.', text(''))),
+})
+
+const issuer = object('TenantIssuer', 'An issuer of workload tokens.', {
+  issuer: text('The claim `iss` of its tokens.'),
+  audience: text('What the claim `aud` has to contain.'),
+  jwks_url: optional(text('Its key set, instead of discovery.', { pattern: '^https?://' })),
+  mappings: list('The first that matches decides.', mapping),
+})
+
+const auth = object('TenantAuth', 'How its tokens are verified: by keys, a key set or issuers.', {
   hmac_secret_key: optional(text('Secret for HS256, HS384 and HS512.')),
   rsa_public_key: optional(text('Public key in PEM for RS256, RS384 and RS512.')),
   ecdsa_public_key: optional(text('Public key in PEM for ES256, ES384 and ES512.')),
@@ -32,6 +46,7 @@ const auth = object('TenantAuth', 'How its tokens are verified: it needs a key o
       timeout: optional(text('How long it may take to load: `10s`.')),
     }),
   ),
+  issuers: optional(list('Issuers of workload tokens.', issuer)),
   audience: optional(text('What the claim `aud` has to contain.')),
   issuer: optional(text('What the claim `iss` has to be.')),
   leeway: optional(text('How long a token is valid before its `nbf` and after its `exp`: `30s`.')),
@@ -51,7 +66,7 @@ const tenant = object('Tenant', 'A group of endpoints with keys and limits of it
   id: text('What listeners and clients send as `x-piko-tenant-id`.'),
   source: word('`file`: it is in the configuration, which wins.', ['file', 'api']),
   since: optional(time('When it was made or changed by the API.')),
-  keys: list('How its tokens are verified.', word('', ['hmac', 'rsa', 'ecdsa', 'jwks'])),
+  keys: list('How its tokens are verified.', word('', ['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers'])),
   domains: list('Domains whose subdomains name its endpoints.', text('')),
   hosts: list('Hosts that its listeners may claim.', text('')),
   limits,

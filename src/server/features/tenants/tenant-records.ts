@@ -146,12 +146,13 @@ class TenantRecords {
       rsa: isNamed(auth.rsaPublicKey),
       ecdsa: isNamed(auth.ecdsaPublicKey),
       jwks: isNamed(auth.jwks.endpoint),
+      issuers: auth.issuers.length > 0,
     }
     return {
       id,
       source: isOfFile ? 'file' : 'api',
       ...(sinceMs !== undefined && { since: timeText(sinceMs) }),
-      keys: (['hmac', 'rsa', 'ecdsa', 'jwks'] as const).filter((kind) => keys[kind]),
+      keys: (['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers'] as const).filter((kind) => keys[kind]),
       domains,
       hosts,
       limits: {

@@ -1,0 +1,122 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { loadValue } from '../config/read/load-config.ts'
+import { ClaimMapping } from './claim-mapping.ts'
+import { allows } from './grant.ts'
+import { authSection } from './settings.ts'
+
+const ISSUER = { issuer: 'https://id.example.com', audience: 'piko' }
+const ACCOUNT = { sub: 'system:serviceaccount:{ns}:{name}' }
+const ANY = { claims: { sub: '*' } }
+
+function mappingOf(mapping: object): ClaimMapping {
+  const { issuers } = loadValue(authSection, { issuers: [{ ...ISSUER, mappings: [mapping] }] })
+  return new ClaimMapping(issuers[0].mappings[0])
+}
+
+const account = (rest: string) => ({ sub: `system:serviceaccount:${rest}` })
+
+test('the parts of a claim fill the permissions, and nothing else is permitted', () => {
+  const mapping = mappingOf({
+    claims: ACCOUNT,
+    listen: ['{ns}--{name}'],
+    hosts: ['{name}.example.com'],
+    tenant: '{ns}',
+  })
+  expect(mapping.permissionsOf(account('shop:cart-1'))).toEqual({
+    listen: ['shop--cart-1'],
+    connect: [],
+    hosts: ['cart-1.example.com'],
+    admin: undefined,
+    tenantId: 'shop',
+  })
+  expect(mapping.permissionsOf(account('shop:a.b'))).toBeUndefined()
+  expect(mapping.permissionsOf(account('shop:Cart'))).toBeUndefined()
+})
+
+test.each(['a:*', '*:b', 'a:b*', 'a--b:c', 'a:b--c', 'a-:b', 'a:-b', 'a:b:c', 'a:', ':b', 'a:b/c'])(
+  'the account %s matches nothing',
+  (rest) => {
+    const mapping = mappingOf({ claims: ACCOUNT, listen: ['{ns}--{name}'] })
+    expect(mapping.permissionsOf(account(rest))).toBeUndefined()
+  },
+)
+
+test('no account reaches the endpoint of another, nor the namespace of another', () => {
+  const mapping = mappingOf({ claims: ACCOUNT, listen: ['{ns}--{name}'], connect: ['{ns}--*'] })
+  const part = fc.string({ unit: fc.constantFrom('a', '-'), minLength: 1, maxLength: 3 })
+  const property = fc.property(part, part, part, part, (ns, name, otherNs, otherName) => {
+    const one = mapping.permissionsOf(account(`${ns}:${name}`))
+    const other = mapping.permissionsOf(account(`${otherNs}:${otherName}`))
+    if (one === undefined || other === undefined) return
+    expect(allows(one, 'connect', other.listen[0])).toBe(ns === otherNs)
+    expect(allows(one, 'listen', other.listen[0])).toBe(ns === otherNs && name === otherName)
+  })
+  fc.assert(property, { numRuns: 5_000 })
+})
+
+test('all claims must match: nested ones, lists, numbers, and prefixes', () => {
+  const mapping = mappingOf({
+    claims: {
+      sub: 'repo:acme/{repo}:*',
+      'k8s.io/pod/name': '{repo}',
+      'x:groups': 'team-{team}',
+      owner: '17',
+    },
+    connect: ['{team}'],
+  })
+  const claims = {
+    sub: 'repo:acme/shop:ref:refs/heads/main',
+    'k8s.io': { pod: { name: 'shop' } },
+    'x:groups': ['team-a', 'staff', 'team-b', 'team-*'],
+    owner: 17,
+  }
+  expect(mapping.permissionsOf(claims)?.connect).toEqual(['a', 'b'])
+  const changes = [
+    { owner: 170 },
+    { sub: 'repo:acme/other:x' },
+    { 'k8s.io': 1 },
+    { 'x:groups': [] },
+  ]
+  for (const change of changes) {
+    expect(mapping.permissionsOf({ ...claims, ...change })).toBeUndefined()
+  }
+})
+
+test('a list gives at most 100 matches, and one tenant', () => {
+  const groups = Array.from({ length: 101 }, (_, index) => `g${index}`)
+  const claims = { groups: '{group}' }
+  const mapping = mappingOf({ claims, listen: ['{group}'] })
+  expect(mapping.permissionsOf({ groups })?.listen).toEqual(groups.slice(0, 100))
+  expect(mappingOf({ claims, tenant: '{group}' }).permissionsOf({ groups })).toBeUndefined()
+})
+
+test.each([
+  [{ audience: undefined }, 'missing audience'],
+  [{ mappings: [] }, 'missing mappings'],
+  [{ issuer: 'kubernetes' }, 'or set jwks_url'],
+  [{ issuer: 'http://id.example.com', token: 'secret' }, 'only sent over https'],
+  [{ mappings: [{ listen: ['a'] }] }, 'missing claims'],
+  [{ mappings: [{ claims: ['sub'] }] }, 'needs a name and a value'],
+  [{ mappings: [{ ...ANY, listen: ['{ns}'] }] }, 'none of the claims has'],
+  [{ mappings: [{ ...ANY, listen: ['{ns'] }] }, 'has a brace'],
+  [{ mappings: [{ claims: { sub: 'a*b' } }] }, 'has * before its end'],
+  [{ mappings: [{ claims: ACCOUNT, listen: ['{ns}{name}'] }] }, 'needs a separator'],
+  [{ mappings: [{ claims: ACCOUNT, listen: ['{ns}*'] }] }, 'needs a separator'],
+  [{ mappings: [{ ...ANY, hosts: ['https://a'] }] }, 'is not a host'],
+  [{ mappings: [{ ...ANY, tenant: '*' }] }, 'is not the id of a tenant'],
+])('an issuer with %j is refused', (change, text) => {
+  const issuers = JSON.parse(JSON.stringify([{ ...ISSUER, mappings: [ANY], ...change }]))
+  expect(() => loadValue(authSection, { issuers })).toThrow(text)
+})
+
+test('an issuer is defined once, and there are at most 100', () => {
+  const issuers = Array.from({ length: 101 }, (_, index) => ({
+    ...ISSUER,
+    issuer: `https://${index}.example.com`,
+    mappings: [ANY],
+  }))
+  expect(loadValue(authSection, { issuers: issuers.slice(1) }).issuers).toHaveLength(100)
+  expect(() => loadValue(authSection, { issuers })).toThrow('over 100 issuers')
+  expect(() => loadValue(authSection, { issuers: [issuers[0], issuers[0]] })).toThrow('twice')
+})

@@ -1,0 +1,101 @@
+import { isObject } from '../std/shape.ts'
+import {
+  type ClaimTemplate,
+  fillTemplate,
+  matchTemplate,
+  parseTemplate,
+  separatorsOf,
+  standsApart,
+  type Values,
+} from './claim-template.ts'
+import type { Claims, Grant } from './grant.ts'
+import { readHosts } from './host-grant.ts'
+import { conditionOf, type MappingConfig } from './issuer-settings.ts'
+
+/** The part of a grant that says what its token may do. */
+export type Permissions = Pick<Grant, 'listen' | 'connect' | 'hosts' | 'admin' | 'tenantId'>
+
+/** The most ways in which the lists among a token's claims match; further ones give nothing. */
+const MATCHES_MAX = 100
+
+/** One label in lower case: other values would reach below a host, or name another one's. */
+const LABEL = /^[a-z\d-]+$/
+
+/** Gives permissions to the tokens of an issuer whose claims match. */
+export class ClaimMapping {
+  private readonly conditions: readonly (readonly [claim: string, ClaimTemplate])[]
+  private readonly listen: readonly ClaimTemplate[]
+  private readonly connect: readonly ClaimTemplate[]
+  private readonly hosts: readonly ClaimTemplate[]
+  private readonly tenant: ClaimTemplate
+  private readonly admin: Grant['admin']
+  /** The placeholders in all permissions, and the separators among them. */
+  private readonly names: readonly string[]
+  private readonly separators: readonly string[]
+
+  constructor({ claims, listen, connect, hosts, tenant, admin }: MappingConfig) {
+    this.conditions = claims.map(conditionOf).map(([claim, text]) => [claim, parseTemplate(text)])
+    this.listen = listen.map(parseTemplate)
+    this.connect = connect.map(parseTemplate)
+    this.hosts = hosts.map(parseTemplate)
+    this.tenant = parseTemplate(tenant)
+    this.admin = admin === 'none' ? undefined : admin
+    const templates = [...this.listen, ...this.connect, ...this.hosts, this.tenant]
+    this.names = templates.flatMap(({ names }) => names)
+    this.separators = templates.flatMap(separatorsOf)
+  }
+
+  /** Undefined when the claims do not match. */
+  permissionsOf(claims: Claims): Permissions | undefined {
+    const matches = this.matchesOf(claims).filter((values) => this.areSafe(values))
+    const filled = (templates: readonly ClaimTemplate[]): string[] => [
+      ...new Set(matches.flatMap((values) => templates.map((each) => fillTemplate(each, values)))),
+    ]
+    // A token belongs to one tenant.
+    const [tenantId, ...otherTenants] = filled([this.tenant])
+    if (tenantId === undefined || otherTenants.length > 0) return undefined
+    return {
+      listen: filled(this.listen),
+      connect: filled(this.connect),
+      hosts: readHosts(filled(this.hosts)),
+      admin: this.admin,
+      tenantId: tenantId === '' ? undefined : tenantId,
+    }
+  }
+
+  private matchesOf(claims: Claims): readonly Values[] {
+    let matches: readonly Values[] = [new Map()]
+    for (const [claim, template] of this.conditions) {
+      const texts = textsOf(claimAt(claims, claim))
+      matches = matches
+        .flatMap((known) => texts.flatMap((text) => matchTemplate(template, text, known) ?? []))
+        .slice(0, MATCHES_MAX)
+    }
+    return matches
+  }
+
+  private areSafe(values: Values): boolean {
+    const valueOf = (name: string): string => values.get(name) ?? ''
+    return (
+      this.names.every((name) => standsApart(valueOf(name), this.separators)) &&
+      this.hosts.every(({ names }) => names.every((name) => LABEL.test(valueOf(name))))
+    )
+  }
+}
+
+/** The claim of this name, or else the one at this path: `kubernetes.io/pod/name`. */
+function claimAt(claims: Claims, name: string): unknown {
+  if (Object.hasOwn(claims, name)) return claims[name]
+  let value: unknown = claims
+  for (const step of name.split('/')) {
+    value = isObject(value) && Object.hasOwn(value, step) ? value[step] : undefined
+  }
+  return value
+}
+
+function textsOf(claim: unknown): readonly string[] {
+  return (Array.isArray(claim) ? claim : [claim]).flatMap((value: unknown) => {
+    if (typeof value === 'string') return value
+    return typeof value === 'boolean' || Number.isSafeInteger(value) ? JSON.stringify(value) : []
+  })
+}

@@ -1,0 +1,130 @@
+import { orFile, path } from '../config/schema/file-fields.ts'
+import { type ConfigOf, type Diagnostic, items, list, section } from '../config/schema/section.ts'
+import { bearerToken, choice, text, url } from '../config/schema/text-fields.ts'
+import { parseHostPattern } from '../net/http/host-pattern.ts'
+import { unusableAuthorities } from '../net/tls/settings.ts'
+import { fillTemplate, parseTemplate, templateMistake } from './claim-template.ts'
+
+const ISSUERS_MAX = 100
+
+const mappingSection = section(
+  {
+    claims: list({
+      isPairs: true,
+      help:
+        'Claims that a token must have, as in sub: system:serviceaccount:{ns}:{name}. A ' +
+        'placeholder takes a part of the value, and * at the end stands for any rest.',
+    }),
+    listen: list({ help: 'Endpoints that the token may listen on, as in {ns}--{name}.' }),
+    connect: list({ help: 'Endpoints that the token may send requests to, as in {ns}--*.' }),
+    hosts: list({ help: 'Hosts that its listeners may claim, as in {name}.example.com.' }),
+    admin: choice(['none', 'read', 'write'], { help: 'What the token may do on the admin port.' }),
+    tenant: text({ help: 'The only tenant that the token is valid for, like piko.tenant_id.' }),
+  },
+  {
+    *check({ claims, listen, connect, hosts, tenant }) {
+      if (claims.length === 0) yield { at: 'claims', text: "missing claims; sub: '*' matches all" }
+      const patterns = claims.map((pair) => conditionOf(pair)[1])
+      if (claims.some((pair) => conditionOf(pair).includes(''))) {
+        yield { at: 'claims', text: 'each of the claims needs a name and a value: sub: ci' }
+      }
+      const known = patterns.flatMap((pattern) => parseTemplate(pattern).names)
+      const templates = { claims: patterns, listen, connect, hosts, tenant: [tenant] }
+      for (const [at, texts] of Object.entries(templates)) {
+        for (const template of texts) {
+          const mistake = mistakeIn(template, at, known)
+          if (mistake !== undefined) yield { at, text: `${template} ${mistake}` }
+        }
+      }
+    },
+  },
+)
+
+export type MappingConfig = ConfigOf<typeof mappingSection>
+
+const issuerSection = section(
+  {
+    issuer: text({
+      required: true,
+      help: 'The claim iss of its tokens. Without jwks_url, OpenID discovery finds its keys.',
+    }),
+    audience: text({ required: true, help: 'Audience that the claim aud must contain.' }),
+    jwksUrl: url({
+      schemes: ['https', 'http', 'file'],
+      help: 'URL of its key set (JWKS), instead of discovery: https, http or file.',
+    }),
+    rootCas: path({
+      followsFile: true,
+      help: "PEM file with the authorities of the servers of its keys, instead of the system's.",
+    }),
+    ...orFile(
+      'token',
+      bearerToken({
+        help: 'Bearer token for loading its keys. Only the origin of jwks_url or issuer gets it.',
+      }),
+    ),
+    mappings: items(mappingSection, {
+      help: 'What its tokens permit: the first mapping that matches decides. Otherwise nothing.',
+    }),
+  },
+  {
+    *check({ issuer, jwksUrl, token, mappings }) {
+      if (mappings.length === 0) yield 'missing mappings: its tokens would permit nothing'
+      if (jwksUrl === '' && !isDiscoverable(issuer)) {
+        const remedy = 'must be an https or http URL without user and query, or set jwks_url'
+        yield { at: 'issuer', text: `issuer ${remedy}` }
+      } else if (token.isSet && new URL(jwksUrl || issuer).protocol !== 'https:') {
+        yield 'the token for the keys is only sent over https'
+      }
+      if (jwksUrl !== '' && new URL(jwksUrl).password !== '') {
+        yield { at: 'jwks_url', text: 'jwks url cannot hold a password' }
+      }
+    },
+    checkFiles: ({ rootCas }) => unusableAuthorities(rootCas, 'root_cas'),
+  },
+)
+
+export type IssuerConfig = ConfigOf<typeof issuerSection>
+
+/** `auth.issuers`: others whose tokens are accepted, such as Kubernetes or a CI service. */
+export const issuerItems = items(issuerSection, {
+  called: { noun: 'issuer', by: 'issuer' },
+  help:
+    'Issuers of workload tokens, such as Kubernetes or a CI service. Mappings say what their ' +
+    'tokens permit; the claim piko is ignored. They work beside the other keys.',
+})
+
+/** Conflicts among the issuers of a port, and with the issuer of its own keys. */
+export function* issuerMistakes(
+  issuers: readonly IssuerConfig[],
+  ownIssuer: string,
+): Generator<Diagnostic> {
+  if (issuers.length > ISSUERS_MAX) yield { at: 'issuers', text: `over ${ISSUERS_MAX} issuers` }
+  const seen = new Set([ownIssuer])
+  for (const { issuer } of issuers) {
+    if (seen.has(issuer)) yield { at: 'issuers', text: `the issuer ${issuer} is defined twice` }
+    seen.add(issuer)
+  }
+}
+
+/** The name and the pattern of `name: pattern`. Both may have colons, as `cognito:groups` does. */
+export function conditionOf(pair: string): [claim: string, pattern: string] {
+  const at = pair.indexOf(': ')
+  return at < 0 ? [pair, ''] : [pair.slice(0, at), pair.slice(at + 2)]
+}
+
+function isDiscoverable(issuer: string): boolean {
+  return /^https?:\/\/[^?#@]+$/.test(issuer) && URL.canParse(issuer)
+}
+
+function mistakeIn(written: string, at: string, known: readonly string[]): string | undefined {
+  const template = parseTemplate(written)
+  const unknown = template.names.find((name) => !known.includes(name))
+  if (unknown !== undefined) return `has {${unknown}}, which none of the claims has`
+  const mistake = templateMistake(template)
+  if (mistake !== undefined) return mistake
+  const example = fillTemplate(template, new Map(known.map((name) => [name, 'a'])))
+  if (at === 'tenant') return /^[\w.-]*$/.test(example) ? undefined : 'is not the id of a tenant'
+  if (at !== 'hosts') return example.slice(0, -1).includes('*') ? 'has * before its end' : undefined
+  return example === '*' || parseHostPattern(example) !== undefined ? undefined : 'is not a host'
+}
