@@ -78,7 +78,7 @@ export class PortGate {
     return whenKnown(responsible.verify(token, address), (verdict) => {
       // The tenant may have been deleted or replaced while its token was verified.
       if (!isOutside && tenants?.get(tenantId) !== responsible) return this.admit(credentials)
-      return this.conclude(identity(verdict, { field, tenantId }))
+      return this.refuse(this.unlessRevoked(identity(verdict, { field, tenantId })))
     })
   }
 
@@ -89,12 +89,12 @@ export class PortGate {
   }
 
   /** The outcome for a token that was verified: it may be revoked. */
-  conclude(outcome: Identity | Denied): Identity | Denied {
+  unlessRevoked(outcome: Identity | Denied): Identity | Denied {
     const isRevoked =
       'grant' in outcome &&
       outcome.grant !== undefined &&
       this.options.revoked.has(outcome.grant, outcome.tenantId)
-    return this.refuse(isRevoked ? { refused: 'revoked-token' } : outcome)
+    return isRevoked ? { refused: 'revoked-token' } : outcome
   }
 
   /** Counts the outcome if it is a refusal, and returns it. */

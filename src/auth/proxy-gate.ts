@@ -51,9 +51,10 @@ export class ProxyGate {
 
   /**
    * Decides synchronously when no token has to be verified or the token is cached. Never rejects.
+   * A refusal is not counted before `refuse`: a rule may admit the request in another way.
    */
-  admit(credentials: Credentials, host: string): Identity | Denied | Promise<Identity | Denied> {
-    return whenKnown(this.decide(credentials, host), (outcome) => this.gate.conclude(outcome))
+  examine(credentials: Credentials, host: string): Identity | Denied | Promise<Identity | Denied> {
+    return whenKnown(this.decide(credentials, host), (outcome) => this.gate.unlessRevoked(outcome))
   }
 
   /** The tenant of the host's domain; '' without one. */
@@ -61,7 +62,7 @@ export class ProxyGate {
     return this.options.tenantDomains.get(domainOf(host)) ?? ''
   }
 
-  /** Counts a refusal of a request that the token's grant does not cover. */
+  /** Counts a refusal. */
   refuse(refusal: Denied): Denied {
     return this.gate.refuse(refusal)
   }

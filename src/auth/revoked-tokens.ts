@@ -1,4 +1,10 @@
-import type { Grant } from './grant.ts'
+/** A token, or a caller that proved itself in another way. */
+export interface Revocable {
+  readonly subject?: string | undefined
+  readonly tokenId?: string | undefined
+  /** In milliseconds since 1970. */
+  readonly issuedAtMs?: number | undefined
+}
 
 /** Which tokens are revoked: those with this id, or those of this subject. */
 export interface Revocation {
@@ -26,12 +32,12 @@ export class RevokedTokens {
     this.scopes.delete(key)
   }
 
-  has(grant: Grant, tenantId: string, nowMs = Date.now()): boolean {
+  has(grant: Revocable, tenantId: string, nowMs = Date.now()): boolean {
     return this.keyOf(grant, tenantId, nowMs) !== undefined
   }
 
   /** The key of a revocation that covers the token; undefined if none does. */
-  keyOf(grant: Grant, tenantId: string, nowMs = Date.now()): string | undefined {
+  keyOf(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
     if (this.scopes.size === 0) return undefined
     const { tokenId, subject, issuedAtMs = 0 } = grant
     const byId = { nowMs, issuedAtMs: 0 }

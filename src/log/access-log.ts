@@ -1,4 +1,4 @@
-import type { Fields } from '../http/fields.ts'
+import { type Fields, fieldValue } from '../http/fields.ts'
 import { formatElapsed } from '../std/duration.ts'
 import { FieldSelection, type HeaderFilter, withoutQuery } from './field-selection.ts'
 import { JsonBytes } from './json-bytes.ts'
@@ -11,6 +11,8 @@ export interface AccessRecord {
   readonly endpointId?: string | undefined
   readonly tenantId?: string | undefined
   readonly clientAddress?: string | undefined
+  /** The name of who sent the request. */
+  readonly caller?: string | undefined
   readonly method: string
   readonly host: string
   /** May have a query, which is not logged because it may hold secrets. */
@@ -50,10 +52,16 @@ export interface AccessLogOptions {
 /** The length to which texts in a line that is too long are cut. */
 const CUT_CHARACTERS = 64
 
+/** The length to which the names of callers and of calls of MCP are cut. */
+const NAME_CHARACTERS_MAX = 256
+
 const KEYS = {
   endpoint: Buffer.from(',"endpoint":'),
   tenant: Buffer.from(',"tenant":'),
   client: Buffer.from(',"client":'),
+  caller: Buffer.from(',"caller":'),
+  mcpMethod: Buffer.from(',"mcp_method":'),
+  mcpName: Buffer.from(',"mcp_name":'),
   method: Buffer.from('"request":{"method":'),
   host: Buffer.from(',"host":'),
   path: Buffer.from(',"path":'),
@@ -132,7 +140,7 @@ export class AccessLog {
     this.json.clear()
     this.json.text(
       `${place} method=${plainText(method)} path=${path} status=${status} ` +
-        `duration=${formatElapsed(durationMs)}${client}${tries}${why}`,
+        `duration=${formatElapsed(durationMs)}${client}${callText(record)}${tries}${why}`,
     )
     this.logger.writeEncoded(this.levelOf(status), 'request', this.json.bytes)
   }
@@ -153,6 +161,7 @@ export class AccessLog {
     json.raw(KEYS.responseBytes)
     json.integer(record.responseBytes)
     this.encodeRoute(record)
+    this.encodeCall(record)
     this.text(KEYS.requestId, record.requestId)
     if (record.isClientsId === true) json.raw(KEYS.clientsId)
     this.text(KEYS.traceId, record.traceId)
@@ -171,6 +180,14 @@ export class AccessLog {
       this.json.integer(attempts)
     }
     this.text(KEYS.reason, record.reason)
+  }
+
+  private encodeCall(record: AccessRecord): void {
+    this.text(KEYS.caller, nameOf(record.caller))
+    const mcpMethod = fieldValue(record.requestFields, 'mcp-method')
+    if (mcpMethod === undefined) return
+    this.text(KEYS.mcpMethod, nameOf(mcpMethod))
+    this.text(KEYS.mcpName, nameOf(fieldValue(record.requestFields, 'mcp-name')))
   }
 
   private encodeFields({ requestFields, responseFields }: AccessRecord): void {
@@ -196,6 +213,21 @@ export class AccessLog {
     if (status < 500 || this.level === 'error') return this.level
     return 'warn'
   }
+}
+
+function nameOf(name: string | undefined): string | undefined {
+  return name === '' ? undefined : name?.slice(0, NAME_CHARACTERS_MAX)
+}
+
+function callText({ caller, requestFields }: AccessRecord): string {
+  const mcp = (name: string): string | undefined => fieldValue(requestFields, name)
+  const values = { caller, mcp_method: mcp('mcp-method'), mcp_name: mcp('mcp-name') }
+  let text = ''
+  for (const [key, value] of Object.entries(values)) {
+    const name = nameOf(value)
+    if (name !== undefined) text += ` ${key}=${plainText(name)}`
+  }
+  return text
 }
 
 /** The record without what makes its line too long. */

@@ -10,6 +10,7 @@ import { limitsSection } from './limits/settings.ts'
 import { stateDirMistakes, stateFields } from './database/settings.ts'
 import { clusterMistakes, sharedPorts } from './node/port-exposure.ts'
 import { foreignTenants } from './policy/host-settings.ts'
+import { tenantlessRules } from './policy/rule-advice.ts'
 import { proxySection } from './proxy/settings.ts'
 import { webhookItems } from './features/webhooks/settings.ts'
 import { upstreamSection } from './tunnels/settings.ts'
@@ -63,6 +64,7 @@ export const serverConfig = section(
   },
   {
     checkFiles: ({ stateDir }) => stateDirMistakes(stateDir),
+    advise: ({ proxy, upstream }) => tenantlessRules(proxy.access, upstream.tenantNamespaces),
     *check(config) {
       yield* sharedPorts(config)
       yield* clusterMistakes(config)

@@ -1,5 +1,6 @@
 import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD } from '../../announcement/header-fields.ts'
 import type { Grant } from '../../auth/grant.ts'
+import type { Revocable } from '../../auth/revoked-tokens.ts'
 import { fieldValue, isField, listMembers, type Fields } from '../../http/fields.ts'
 import {
   DecidingFields,
@@ -42,6 +43,10 @@ export interface EdgeRequest {
   readonly tenantId?: string
   /** The grant of its token. */
   readonly grant?: Grant | undefined
+  /** Who sent it, if a rule of access found out. */
+  readonly caller?: Revocable | undefined
+  /** Fields of Piko's for the service, which nothing that the client sent can remove. */
+  readonly vouched?: Readonly<Fields>
 }
 
 /** The settings by which requests are read. */

@@ -46,7 +46,8 @@ export function forwardedHead(
   fields.push('X-Forwarded-For', before + client.address)
   fields.push('X-Forwarded-Host', forwardedHost ?? request.host)
   fields.push('X-Forwarded-Proto', forwardedProto ?? client.scheme)
-  const { requestId } = request
+  const { requestId, vouched } = request
+  if (vouched !== undefined) fields.push(...vouched)
   if (requestId?.isClients === false) fields.push('X-Request-Id', requestId.id)
   fields.push(LOOP_FIELD[0], LOOP_FIELD[1])
   if (request.body === 'chunked') fields.push('Transfer-Encoding', 'chunked')

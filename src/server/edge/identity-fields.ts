@@ -99,6 +99,11 @@ export function fieldKind(name: string): FieldKind {
   return first === LOWER_X || first === UPPER_X ? namespaceKind(name) : 'ordinary'
 }
 
+/** Whether some server takes `name` for `lowerName`. */
+export function isSpellingOf(name: string, lowerName: string): boolean {
+  return name.length === lowerName.length && matchStart(name, lowerName) !== 'none'
+}
+
 function kindOf(candidate: string, match: 'exact' | 'look-alike'): FieldKind {
   const kind = KINDS[candidate] ?? 'identity'
   if (match === 'exact') return kind

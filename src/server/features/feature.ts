@@ -14,7 +14,7 @@ import type { NodeLimits } from '../limits/node-limits.ts'
 import type { AccessMethod, OwnHost } from '../policy/access-method.ts'
 import type { AccessRules } from '../policy/access-rules.ts'
 import type { PublicOrigins } from '../policy/public-origins.ts'
-import type { EndpointPolicies, FilterSource } from '../policy/endpoint-policy.ts'
+import type { EndpointPolicies, FilterSource, GuardSource } from '../policy/endpoint-policy.ts'
 import type { ProxyPort } from '../proxy/proxy-port.ts'
 import type { RequestTelemetry, RequestWatcher } from '../proxy/request-telemetry.ts'
 import type { RecordHandler } from '../records/record-kind.ts'
@@ -32,6 +32,8 @@ import type { Database } from '../database/database.ts'
 /** The parts of a process that features use. Each worker of a node has its own. */
 export interface NodeServices {
   readonly nodeId: string
+  /** How many processes of the node serve clients. */
+  readonly processCount: number
   /** As it was at the start; `reload` brings changes. */
   readonly config: ServerConfig
   readonly logger: Logger
@@ -96,6 +98,8 @@ export interface FeatureParts {
   readonly recordHandlers?: readonly RecordHandler[]
   /** The filter for the requests and listeners of an endpoint. */
   readonly filterFor?: FilterSource
+  /** Decides in place of `proxy.auth` who may use an endpoint. One feature has it. */
+  readonly guardFor?: GuardSource
   /** A way to be admitted that rules can name. */
   readonly accessMethod?: AccessMethod | undefined
   /** Each request of the proxy port passes it, so a feature that is off has none. */

@@ -1,6 +1,7 @@
 import { openApiDocument } from '../admin/api/open-api.ts'
 import { operation, type DescribedOperation, type BoundOperation } from '../admin/api/operation.ts'
 import { table } from '../admin/api/schema.ts'
+import { access } from '../features/access/access.ts'
 import { backup } from '../features/backup/backup.ts'
 import { blocks } from '../features/blocks/blocks.ts'
 import { eventFeed } from '../features/event-feed/event-feed.ts'
@@ -39,6 +40,7 @@ const FEATURES: readonly Feature[] = [
   captures,
   limits,
   shownConfig,
+  access,
   blocks,
   shares,
   tenantRecords,
@@ -81,7 +83,8 @@ export class Features {
       node.relays.calls.handle(...handlers)
       node.records.handle(...recordHandlers)
       if (filterFor !== undefined) node.policies.add(filterFor)
-      const { accessMethod, ownHost } = feature
+      const { guardFor, accessMethod, ownHost } = feature
+      if (guardFor !== undefined) node.policies.guardWith(guardFor)
       if (accessMethod !== undefined) node.accessRules.methods.set(accessMethod.name, accessMethod)
       if (ownHost !== undefined) node.ownHosts.push(ownHost)
       if (watcher !== undefined) node.telemetry.watch(watcher)

@@ -34,6 +34,7 @@ export class Foundation {
   readonly config: ServerConfig
   readonly logger: Logger
   readonly nodeId: string
+  readonly processCount: number
   readonly ticketSecret: string
   readonly events: EventBus
   readonly metrics: Metrics
@@ -59,6 +60,7 @@ export class Foundation {
     this.logger = logger
     this.processes = processes
     this.nodeId = nodeId
+    this.processCount = processes.count ?? 1
     this.metrics = metrics
     this.ticketSecret = ticketSecret
     this.events = new EventBus(nodeId)

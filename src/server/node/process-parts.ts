@@ -171,6 +171,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
         endpointOfLabel: (prefix, label) => table.endpointOfLabel(prefix, label, performance.now()),
         hosts: this.hosts,
         ownHosts: this.ownHosts,
+        rules: this.accessRules,
       }),
       turn: runtime.turn,
       timer: runtime.timer,

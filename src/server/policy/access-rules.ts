@@ -3,6 +3,7 @@ import { endpointPattern } from '../balancing/endpoint-pattern.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
 import type { AccessMethod } from './access-method.ts'
 import type { AccessRule } from './access-settings.ts'
+import { hasPath } from './rule-choice.ts'
 
 /** A rule with its place among all. */
 interface Entry {
@@ -19,6 +20,8 @@ interface Entry {
 export class AccessRules {
   /** The ways to be admitted that features offer, by name. */
   readonly methods = new Map<string, AccessMethod>()
+  /** Whether there is any rule. A field and no getter: each request reads it. */
+  isActive = false
   private ofFile: readonly AccessRule[]
   private made: readonly AccessRule[] = []
   private rules: readonly AccessRule[] = []
@@ -62,12 +65,13 @@ export class AccessRules {
       .filter(({ endpoint }) => endpoint.test(id))
       .toSorted((a, b) => a.place - b.place)
       .map(({ rule }) => rule)
-    const last = rules.findIndex(({ path }) => path === '' || path === '/')
+    const last = rules.findIndex((rule) => !hasPath(rule))
     return last < 0 ? rules : rules.slice(0, last + 1)
   }
 
   private index(): void {
     this.rules = [...this.ofFile, ...this.made]
+    this.isActive = this.rules.length > 0
     this.named.clear()
     this.patterns = []
     for (const [place, rule] of this.rules.entries()) {

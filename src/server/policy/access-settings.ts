@@ -33,8 +33,8 @@ const ruleFields = {
     help: 'The rule is for this path and those below it, such as /api. Without it, for all.',
     check: prefixError,
   }),
-  allow: list({
-    of: choice(ADMISSIONS, { help: 'A way to be admitted.' }),
+  allow: list<Admission>({
+    of: choice<Admission>(ADMISSIONS, { help: 'A way to be admitted.' }),
     help:
       'Who is admitted; one of them is enough, and an empty list admits nobody. public: ' +
       'everybody. token: a token of proxy.auth. login: a browser that logged in at proxy.login. ' +

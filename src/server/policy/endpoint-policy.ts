@@ -1,10 +1,13 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { BalancingRules, EndpointBalancing } from '../balancing/balancing-rules.ts'
+import type { EndpointGuard } from './endpoint-guard.ts'
 import type { RequestFilter, Verdict } from './request-filter.ts'
 
 /** All that holds for the traffic of an endpoint. */
 export interface EndpointPolicy {
+  /** Undefined: the endpoint has no rules, and `proxy.auth` decides. */
+  readonly guard: EndpointGuard | undefined
   /** In the order of their sources; empty when no feature concerns the endpoint. */
   readonly filters: readonly RequestFilter[]
   /** Its service has the certificate: TLS connections pass through. */
@@ -18,6 +21,8 @@ export interface EndpointPolicy {
  * upstreams, so it is cheap and the feature keeps any state.
  */
 export type FilterSource = (routeKey: RouteKey) => RequestFilter | undefined
+
+export type GuardSource = (routeKey: RouteKey) => EndpointGuard | undefined
 
 export interface EndpointPoliciesOptions {
   readonly table: Pick<ClusterTable, 'tlsEndpoints' | 'listeners'>
@@ -35,6 +40,7 @@ export const REMEMBERED_MAX = 10_000
 export class EndpointPolicies {
   private readonly options: EndpointPoliciesOptions
   private readonly sources: FilterSource[] = []
+  private guardFor: GuardSource | undefined
   private readonly known = new Map<RouteKey, EndpointPolicy>()
 
   constructor(options: EndpointPoliciesOptions) {
@@ -44,6 +50,11 @@ export class EndpointPolicies {
   /** Filters run in the order in which their sources were added. */
   add(source: FilterSource): void {
     this.sources.push(source)
+    this.changed()
+  }
+
+  guardWith(source: GuardSource): void {
+    this.guardFor = source
     this.changed()
   }
 
@@ -75,6 +86,7 @@ export class EndpointPolicies {
     const routes = rules.routesOf(routeKey)
     const isBalanced = affinity !== undefined || routes.length > 0 || table.listeners.has(routeKey)
     const policy = {
+      guard: this.guardFor?.(routeKey),
       filters: this.sources.flatMap((source) => source(routeKey) ?? []),
       passesTls: table.tlsEndpoints.has(routeKey),
       balancing: isBalanced ? { affinity, routes } : undefined,

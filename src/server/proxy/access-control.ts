@@ -5,11 +5,13 @@ import { whenKnown, type Identity } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import { DENIALS, type Denied as DeniedIdentity, notPermitted } from '../../auth/denial.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { withoutField } from '../../http/fields.ts'
+import { type Fields, withoutField } from '../../http/fields.ts'
 import { ERROR_RESPONSES, badRequest, type ErrorResponse } from '../../net/http/error-response.ts'
 import { ofProxyPort, wrongPortResponse } from '../../net/http/port-routes.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
 import type { OwnHost } from '../policy/access-method.ts'
+import type { AccessRules } from '../policy/access-rules.ts'
+import type { ExaminedToken, Guarded } from '../policy/endpoint-guard.ts'
 import type { EndpointPolicies, EndpointPolicy } from '../policy/endpoint-policy.ts'
 import { failure, type FilteredRequest, verdictOf } from '../policy/request-filter.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
@@ -42,6 +44,8 @@ export interface Allowed {
   readonly release: Release
   /** Limits its bytes together with those of the tenant's other requests; undefined: no limit. */
   readonly rate: ByteRate | undefined
+  /** Added to the response of the service. */
+  readonly responseFields?: Readonly<Fields>
 }
 
 /** A request that gets a response of Piko's own. */
@@ -67,6 +71,7 @@ export interface AccessControlOptions {
   readonly endpointOfLabel: (prefix: string, label: string) => string | undefined
   readonly hosts: HostDirectory
   readonly ownHosts: readonly OwnHost[]
+  readonly rules: Pick<AccessRules, 'isActive'>
 }
 
 /** RFC 9110 §15.5.20: the client repeats the request on a connection of its own. */
@@ -79,7 +84,8 @@ const MISDIRECTED: ErrorResponse = {
 /**
  * Decides whether a client may send a request to the endpoint that the request names:
  *
- *     host ─▶ token and tenant ─▶ route key ─▶ filters of its policy ─▶ quota
+ *     host ─▶ token and tenant ─▶ route key ─┬▶ the token's grant ───────┬▶ filters ─▶ quota
+ *                                            └▶ with rules: their guard ─┘
  */
 export class AccessControl {
   private readonly options: AccessControlOptions
@@ -105,8 +111,12 @@ export class AccessControl {
       return this.admitted(resolved, '', client)
     }
     const credentials = findCredentials(request.fields, client.namedAddress)
-    return whenKnown(this.identify(credentials, request.host, target?.tenantId), (identity) =>
-      this.authorized(request, identity, client),
+    const owner = target?.tenantId ?? ''
+    return whenKnown(
+      this.identify(credentials, request.host, owner),
+      (outcome) =>
+        this.byRules(request, { credentials, outcome, owner }, client) ??
+        this.authorized(request, outcome, client),
     )
   }
 
@@ -129,14 +139,35 @@ export class AccessControl {
   private identify(
     credentials: Credentials,
     host: string,
-    owner = '',
+    owner: string,
   ): Identity | DeniedIdentity | Promise<Identity | DeniedIdentity> {
     const { gate } = this.options
-    if (owner === '') return gate.admit(credentials, host)
+    if (owner === '') return gate.examine(credentials, host)
     if (credentials.tenantId !== '' && credentials.tenantId !== owner) {
-      return gate.refuse({ refused: 'unknown-tenant' })
+      return { refused: 'unknown-tenant' }
     }
-    return gate.admit({ ...credentials, tenantId: owner }, host)
+    return gate.examine({ ...credentials, tenantId: owner }, host)
+  }
+
+  /** Undefined: the endpoint has no rules. A token that is refused names no tenant. */
+  private byRules(
+    request: EdgeRequest,
+    { credentials, outcome, owner }: Omit<ExaminedToken, 'refuse'> & { readonly owner: string },
+    client: Client,
+  ): Deciding | undefined {
+    const { rules, gate, tenants, policies } = this.options
+    if (!rules.isActive) return undefined
+    if ('refused' in outcome && outcome.refused === 'unknown-tenant') return undefined
+    const tenantId =
+      'refused' in outcome
+        ? owner || credentials.tenantId || gate.tenantOf(request.host)
+        : outcome.tenantId
+    const resolved = this.resolved(request, tenantId)
+    if (resolved?.endpointId === undefined) return undefined
+    const routeKey = routeKeyOf(tenants.namespaceOf(tenantId), resolved.endpointId)
+    if (policies.of(routeKey).guard === undefined) return undefined
+    const refuse = (why: DeniedIdentity): ErrorResponse => this.denied(resolved, why).errorResponse
+    return this.admitted(resolved, tenantId, client, { credentials, outcome, refuse })
   }
 
   private authorized(
@@ -144,7 +175,7 @@ export class AccessControl {
     identity: Identity | DeniedIdentity,
     client: Client,
   ): Deciding {
-    if ('refused' in identity) return denied(request, identity)
+    if ('refused' in identity) return this.denied(request, identity)
     const { grant, tenantId, field } = identity
     const resolved = this.resolved(request, tenantId)
     if (resolved === undefined) return { request, errorResponse: ERROR_RESPONSES.ambiguous }
@@ -153,7 +184,7 @@ export class AccessControl {
       return { request: resolved, errorResponse: ERROR_RESPONSES.missingEndpoint }
     }
     if (grant !== undefined && !allows(grant, 'connect', endpointId)) {
-      return denied(resolved, this.options.gate.refuse(notPermitted(grant, 'connect', endpointId)))
+      return this.denied(resolved, notPermitted(grant, 'connect', endpointId))
     }
     // No service may see the token. forwardedHead removes the other field that can carry it.
     const fields =
@@ -174,7 +205,12 @@ export class AccessControl {
     return endpointId === request.endpointId ? request : { ...request, endpointId }
   }
 
-  private admitted(request: EdgeRequest, tenantId: string, client: Client): Deciding {
+  private admitted(
+    request: EdgeRequest,
+    tenantId: string,
+    client: Client,
+    token?: ExaminedToken,
+  ): Deciding {
     const { tenants, policies } = this.options
     const { endpointId } = request
     if (endpointId === undefined) {
@@ -186,9 +222,33 @@ export class AccessControl {
     if (error !== undefined) return { request, errorResponse: badRequest(error) }
     const routeKey = routeKeyOf(namespace, endpointId)
     const policy = policies.of(routeKey)
-    if (policy.filters.length === 0) return this.counted({ request, routeKey, tenantId }, policy)
+    const { guard, filters } = policy
+    if (guard === undefined && filters.length === 0) {
+      return this.counted({ request, routeKey, tenantId }, policy)
+    }
     const { namedAddress: clientAddress, isSecure } = client
-    const filtered = { request, routeKey, tenantId, clientAddress, isSecure }
+    const asked = { request, routeKey, tenantId, clientAddress, isSecure }
+    if (guard === undefined) return this.filtered(asked, policy)
+    const guarding = guard.admit(asked, token)
+    if (!(guarding instanceof Promise)) return this.guarded(asked, policy, guarding)
+    return guarding.then(
+      async (guarded) => this.guarded(asked, policy, guarded),
+      (cause: unknown) => ({ request, errorResponse: failure(cause) }),
+    )
+  }
+
+  /** A stranger's request has no route key, so it counts for no endpoint and no tenant. */
+  private guarded(asked: FilteredRequest, policy: EndpointPolicy, guarded: Guarded): Deciding {
+    const { request, errorResponse, responseFields } = guarded
+    if (errorResponse !== undefined) return { request, errorResponse }
+    const deciding = this.filtered({ ...asked, request }, policy)
+    if (responseFields === undefined) return deciding
+    return whenKnown(deciding, (decision) => ({ ...decision, responseFields }))
+  }
+
+  private filtered(filtered: FilteredRequest, policy: EndpointPolicy): Deciding {
+    if (policy.filters.length === 0) return this.counted(filtered, policy)
+    const { request, routeKey } = filtered
     return whenKnown(verdictOf(policy.filters, filtered), (errorResponse) =>
       errorResponse === undefined
         ? this.counted(filtered, policy, filtered)
@@ -210,12 +270,13 @@ export class AccessControl {
     const named = tenantId === '' ? request : { ...request, tenantId }
     return { request: named, routeKey, policy, filtered, release, rate: quotas.rateOf(tenantId) }
   }
-}
 
-/** An agent or a command at the wrong port must not blame its token. */
-function denied(request: EdgeRequest, { refused }: DeniedIdentity): Denied {
-  const mayBeMisled = wrongPortResponse('proxy', request.target) !== undefined
-  return { request, errorResponse: mayBeMisled ? ofProxyPort(DENIALS[refused]) : DENIALS[refused] }
+  /** Counts the refusal. An agent or a command at the wrong port must not blame its token. */
+  private denied(request: EdgeRequest, refusal: DeniedIdentity): Denied {
+    const denial = DENIALS[this.options.gate.refuse(refusal).refused]
+    const mayBeMisled = wrongPortResponse('proxy', request.target) !== undefined
+    return { request, errorResponse: mayBeMisled ? ofProxyPort(denial) : denial }
+  }
 }
 
 /** The request for the endpoint of its host's rule. */

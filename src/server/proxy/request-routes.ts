@@ -54,12 +54,13 @@ export class RequestRoutes {
   /** `upgrade` is the protocol that the request asks for. */
   of(client: Client, allowed: Allowed, upgrade: string | undefined): Route {
     const { pins, choices } = this.options
-    const { request, routeKey, policy, rate } = allowed
+    const { request, routeKey, policy, rate, responseFields: added } = allowed
     const { fields, protocol, isTcp } = request
     const { socket } = client
     const choice = policy.balancing && choices.of(routeKey, policy.balancing, fields, client)
     const sent = choice?.isBound === true ? { ...request, fields: withoutMcpTag(fields) } : request
     const mayBind = upgrade === undefined && protocol !== 'HTTP/2.0'
+    const hook = responseHookOf(allowed, choice)
     return {
       routeKey,
       clientAddress: client.address,
@@ -72,7 +73,10 @@ export class RequestRoutes {
       choice,
       head: isTcp ? '' : forwardedHead(sent, client, upgrade),
       rate,
-      responseHook: responseHookOf(allowed, choice),
+      responseHook:
+        added === undefined
+          ? hook
+          : (received, status) => [...(hook?.(received, status) ?? received), ...added],
     }
   }
 }

@@ -141,6 +141,7 @@ export class RequestTelemetry implements RequestObserver {
       endpointId: request.endpointId,
       tenantId: request.tenantId,
       clientAddress: outcome.clientAddress,
+      caller: (request.caller ?? request.grant)?.subject,
       method,
       host,
       target,

@@ -11,6 +11,7 @@ import { authSection, isAuthEnabled } from '../../auth/settings.ts'
 import { affinitySetting, routesSetting, unreachedRules } from '../balancing/settings.ts'
 import { accessSetting } from '../policy/access-settings.ts'
 import { hostRules, unreachableRules } from '../policy/host-settings.ts'
+import { keylessRules, unreachedAccessRules } from '../policy/rule-advice.ts'
 
 /** The fields that agents read in a head, less those that Piko adds. */
 const RECEIVED_FIELDS_MAX = FIELDS_MAX - 10
@@ -218,11 +219,13 @@ export const proxySection = section(
   },
   {
     help: 'The port that clients send their requests to.',
-    *advise({ hosts, affinity, routes }) {
+    *advise({ hosts, affinity, routes, access }) {
+      yield* unreachedAccessRules(access)
       yield* unreachableRules(hosts)
       yield* unreachedRules({ affinity, routes })
     },
-    *check({ auth, tls, proxyProtocol, trustedProxies }) {
+    *check({ auth, access, tls, proxyProtocol, trustedProxies }) {
+      if (!isAuthEnabled(auth)) yield* keylessRules(access)
       if (proxyProtocol && trustedProxies.length === 0) {
         yield { at: 'proxyProtocol', text: 'proxy protocol: missing trusted proxies' }
       }

@@ -1,13 +1,12 @@
 import { DENIALS } from '../../auth/denial.ts'
-import type { Grant } from '../../auth/grant.ts'
-import type { RevokedTokens } from '../../auth/revoked-tokens.ts'
+import type { Revocable, RevokedTokens } from '../../auth/revoked-tokens.ts'
 import type { Decision } from './access-control.ts'
 
-/** A connection of a client that was opened with a token. */
+/** A connection of a client that was opened with a token, or by a caller that a rule named. */
 export interface TokenConnection {
   /** Upgrades to other protocols count as WebSockets. */
   readonly kind: 'tcp' | 'websocket'
-  readonly grant: Grant
+  readonly grant: Revocable
   readonly tenantId: string
   /** Resets the connection, and removes it from the set. */
   end(): void
@@ -32,7 +31,8 @@ export class TokenConnections implements Iterable<TokenConnection> {
   /** Lists the connection until `release` of the returned decision, which replaces this one. */
   add(decision: Decision, kind: TokenConnection['kind'], reset: () => void): Decision {
     const { request } = decision
-    const { grant, tenantId = '' } = request
+    const { caller, tenantId = '' } = request
+    const grant = caller ?? request.grant
     if (decision.errorResponse !== undefined || grant === undefined) return decision
     // The token may have been revoked while a filter waited.
     if (this.revoked.has(grant, tenantId)) {

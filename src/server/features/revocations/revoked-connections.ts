@@ -1,4 +1,4 @@
-import type { Grant } from '../../../auth/grant.ts'
+import type { Revocable } from '../../../auth/revoked-tokens.ts'
 import { oncePerTurn } from '../../../net/loop/once-per-turn.ts'
 import { defineCall, handler, textBody } from '../../calls/call.ts'
 import { gather, type MissingNode, reachableIds } from '../../calls/gather.ts'
@@ -76,7 +76,7 @@ export class RevokedConnections {
 
   /** Counts it if its token is revoked; whether it is. */
   private count(
-    { grant, tenantId }: { readonly grant: Grant | undefined; readonly tenantId: string },
+    { grant, tenantId }: { readonly grant: Revocable | undefined; readonly tenantId: string },
     kind: keyof Ended,
     total: Ended,
   ): boolean {

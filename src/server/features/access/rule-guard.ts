@@ -1,0 +1,148 @@
+import { whenKnown } from '../../../auth/port-gate.ts'
+import { type Fields, fieldValue, withoutField } from '../../../http/fields.ts'
+import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import type { AccessMethod, Identified } from '../../policy/access-method.ts'
+import type { AccessRule } from '../../policy/access-settings.ts'
+import type { EndpointGuard, ExaminedToken, Guarded } from '../../policy/endpoint-guard.ts'
+import type { FilteredRequest } from '../../policy/request-filter.ts'
+import { chooseRules, hasPath, type RuleChoice } from '../../policy/rule-choice.ts'
+import { CALLER_FIELDS, callerFields, withoutSpellings } from './caller-fields.ts'
+import { mayBeOwn } from './piko-token.ts'
+import { ANONYMOUS, type RuleCheck, tokenRefusal } from './rule-check.ts'
+import type { RuleRates } from './rule-rates.ts'
+
+export interface RuleGuardOptions {
+  readonly methods: ReadonlyMap<string, AccessMethod>
+  readonly check: RuleCheck
+  readonly rates: RuleRates
+}
+
+/** A request with the rules that it has to meet. */
+interface Trial {
+  readonly asked: FilteredRequest
+  readonly token: ExaminedToken | undefined
+  readonly choice: RuleChoice
+}
+
+type Guarding = Guarded | Promise<Guarded>
+
+const HTTP_ONLY = requestError(403, 'the rules of this endpoint admit HTTP requests only')
+
+/** IIS and some PHP frameworks serve the path in these fields in place of that of the request. */
+const PATH_FIELDS = ['x-original-url', 'x-rewrite-url']
+
+/**
+ * Applies the rules of one endpoint:
+ *
+ *     Piko's own paths ─▶ choice of rules ─▶ each rule (RuleCheck) ─▶ rates ─▶ fields
+ */
+export class RuleGuard implements EndpointGuard {
+  private readonly rules: readonly AccessRule[]
+  private readonly options: RuleGuardOptions
+  /** The methods that the rules name. */
+  private readonly methods: readonly AccessMethod[]
+  /** The fields that no client may send, in lower case. */
+  private readonly reserved: readonly string[]
+
+  constructor(rules: readonly AccessRule[], options: RuleGuardOptions) {
+    this.rules = rules
+    this.options = options
+    const named = new Set(rules.flatMap(({ allow }) => allow))
+    this.methods = [...named].flatMap((way) => options.methods.get(way) ?? [])
+    this.reserved = rules.some(hasPath) ? [...CALLER_FIELDS, ...PATH_FIELDS] : CALLER_FIELDS
+  }
+
+  admit(asked: FilteredRequest, token: ExaminedToken | undefined): Guarding {
+    const { request } = asked
+    const choice = chooseRules(this.rules, request)
+    if (choice.why === 'http-only') return { request, errorResponse: HTTP_ONLY }
+    return this.ownPathFrom(0, { asked, token, choice })
+  }
+
+  private ownPathFrom(index: number, trial: Trial): Guarding {
+    const { asked, token, choice } = trial
+    const { request } = asked
+    const method = this.methods[index]
+    if (method !== undefined) {
+      return whenKnown(method.ownPath?.(asked, this.rules), (errorResponse) =>
+        errorResponse === undefined
+          ? this.ownPathFrom(index + 1, trial)
+          : { request, errorResponse },
+      )
+    }
+    const denied = choice.fallsBack && token !== undefined && tokenRefusal(token, request)
+    if (denied) return { request, errorResponse: token.refuse(denied) }
+    return this.checkFrom(0, trial, ANONYMOUS)
+  }
+
+  private checkFrom(index: number, trial: Trial, soFar: Identified): Guarding {
+    const { asked, token, choice } = trial
+    const rule = choice.rules[index]
+    if (rule === undefined) return this.admitted(trial, soFar)
+    return whenKnown(this.options.check.run({ asked, token, rule }), (checked): Guarding => {
+      if (!('errorResponse' in checked))
+        return this.checkFrom(index + 1, trial, both(soFar, checked))
+      const { errorResponse, caller } = checked
+      return { request: { ...asked.request, caller }, errorResponse }
+    })
+  }
+
+  /** Only admitted requests count for a rate, so strangers cannot use it up. */
+  private admitted({ asked, token, choice }: Trial, identified: Identified): Guarded {
+    const { caller, serviceFields, responseFields } = identified
+    for (const rule of choice.rules) {
+      if (rule.rate === '') continue
+      const waitMs = this.options.rates.take(rule, asked.routeKey, performance.now())
+      if (waitMs === 0) continue
+      return { request: { ...asked.request, caller }, errorResponse: tooMany(waitMs) }
+    }
+    const outcome = token?.outcome
+    const grant = outcome !== undefined && 'grant' in outcome ? outcome.grant : undefined
+    const fields = this.clientFields(
+      identified.fields ?? asked.request.fields,
+      token,
+      serviceFields,
+    )
+    const named = callerFields(caller)
+    const vouched =
+      serviceFields === undefined ? named : [...without(serviceFields, named), ...named]
+    return { request: { ...asked.request, fields, grant, caller, vouched }, responseFields }
+  }
+
+  /** The client's fields without credentials of Piko's, and without those that Piko sets. */
+  private clientFields(
+    received: Readonly<Fields>,
+    token: ExaminedToken | undefined,
+    serviceFields: Readonly<Fields> | undefined,
+  ): Readonly<Fields> {
+    let fields = withoutSpellings(received, this.reserved)
+    if (serviceFields !== undefined) fields = without(fields, serviceFields)
+    for (const method of this.options.methods.values()) fields = method.hide?.(fields) ?? fields
+    // forwardedHead removes the other field that can carry the token.
+    const hasToken = token?.credentials.field === 'authorization' && mayBeOwn(token)
+    return hasToken ? withoutField(fields, 'authorization') : fields
+  }
+}
+
+/** `fields` without those that `others` has. */
+function without(fields: Readonly<Fields>, others: Readonly<Fields>): Readonly<Fields> {
+  const names = others.filter((_, i) => i % 2 === 0).map((name) => name.toLowerCase())
+  return withoutSpellings(fields, names)
+}
+
+/** The results of two rules as one. The earlier names the caller. */
+function both(earlier: Identified, later: Identified): Identified {
+  if (earlier === ANONYMOUS) return later
+  const lists = [earlier.fields, later.fields].filter((fields) => fields !== undefined)
+  return {
+    caller: earlier.caller ?? later.caller,
+    fields: lists.find((fields) => fieldValue(fields, 'authorization') === undefined) ?? lists[0],
+    serviceFields: earlier.serviceFields ?? later.serviceFields,
+    responseFields: earlier.responseFields ?? later.responseFields,
+  }
+}
+
+function tooMany(waitMs: number): ErrorResponse {
+  const fields = { 'Retry-After': String(Math.ceil(waitMs / 1_000)) }
+  return { ...requestError(429, 'too many requests'), fields }
+}
