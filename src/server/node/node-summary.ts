@@ -1,6 +1,6 @@
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
 import type { PortAccess } from '../features/feature.ts'
-import { bypassesKeys, portKeys, type PortSettings } from './port-exposure.ts'
+import { bypassesKeys, isOpen, portKeys, type PortSettings } from './port-exposure.ts'
 
 /** The ports of a node, with the programs that connect to them. */
 const PORTS = [
@@ -78,10 +78,12 @@ function accessTo(port: PortName, host: string, settings: PortSettings): string 
     if (settings.cluster.secret.isSet) return `${hosts} with cluster.secret`
     return bypassesKeys(settings) ? 'closed: cluster.secret is not set' : hosts
   }
+  if (isOpen(settings, port)) return hosts
+  if (port === 'proxy' && settings.proxy.access.length > 0) return `${hosts} that the rules admit`
   const keys = portKeys(settings, port)
   const needs = [
     ...(keys.some((key) => !key.endsWith('client_cas')) ? ['a token'] : []),
     ...(keys.some((key) => key.endsWith('client_cas')) ? ['a client certificate'] : []),
   ]
-  return needs.length === 0 ? hosts : `${hosts} with ${needs.join(' and ')}`
+  return `${hosts} with ${needs.join(' and ')}`
 }

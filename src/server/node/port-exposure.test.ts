@@ -128,3 +128,19 @@ test.each(['https://app.example.com', 'http://app:8080'])(
     expect(warningsOf(...LOOPBACK, ...flags)).toEqual({})
   },
 )
+
+test.each([
+  ['[{endpoint: www, allow: [public]}]', true],
+  ['[{endpoint: "*", path: /a, allow: []}]', true],
+  ['[{endpoint: "*", allow: [public]}]', true],
+  ['[{endpoint: "*", allow: [public], networks: [10.0.0.0/8]}]', false],
+  ['[{endpoint: www, allow: [public]}, {endpoint: "*", allow: []}]', false],
+])('exposureWarnings: with the rules %s the proxy port is open: %s', (rules, isOpen) => {
+  const folder = mkdtempSync(join(tmpdir(), 'piko-exposure-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'piko.yaml')
+  writeFileSync(file, `proxy: {access: ${rules}}`)
+  const texts = [...exposureWarnings(loadConfig(serverConfig, { argv: [], file }))]
+  expect(texts.some(({ text }) => text.includes('that no rule closes'))).toBe(isOpen)
+  expect(texts.at(-1)?.text).toContain('would get around proxy.access')
+})

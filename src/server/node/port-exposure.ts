@@ -1,5 +1,7 @@
 import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
+import type { AccessRule } from '../policy/access-settings.ts'
+import { hasPath } from '../policy/rule-choice.ts'
 
 /** The settings that decide which hosts may use the ports of a node. */
 export interface PortSettings {
@@ -9,7 +11,7 @@ export interface PortSettings {
     readonly insecure: boolean
     readonly gossip: { readonly bindAddr: HostPort }
   }
-  readonly proxy: PortKeys
+  readonly proxy: PortKeys & { readonly access: readonly AccessRule[] }
   readonly upstream: PortKeys & {
     readonly tenants: readonly unknown[]
     readonly tenantNamespaces: boolean | undefined
@@ -97,14 +99,34 @@ export function* exposureWarnings(settings: PortSettings): Generator<ExposureWar
 export function* openPortWarnings(settings: PortSettings): Generator<ExposureWarning> {
   for (const port of PORTS) {
     const { bindAddr } = settings[port]
-    if (isLoopback(bindAddr.host) || portKeys(settings, port).length > 0) continue
+    if (isLoopback(bindAddr.host) || !isOpen(settings, port)) continue
     const address = formatHostPort(bindAddr)
+    const harm = `the ${port} port is open: every host that reaches ${address} can ${OPEN_TO[port]}`
     const text =
-      `the ${port} port is open: every host that reaches ${address} can ${OPEN_TO[port]}; ` +
-      `set ${port}.auth or ${port}.tls.client_cas, or a loopback address as ${port}.bind_addr`
+      port === 'proxy' && settings.proxy.access.length > 0
+        ? `${harm} that no rule closes; end proxy.access with a rule for the endpoint "*" that ` +
+          'is not public, and with tenants also one for the tenant "*"'
+        : `${harm}; set ${port}.auth or ${port}.tls.client_cas, or a loopback address as ` +
+          `${port}.bind_addr`
     yield { text, port, address }
   }
   yield* gossipWarning(settings)
+}
+
+/** Whether strangers can use the port; of the proxy port, endpoints that no rule names. */
+export function isOpen(settings: PortSettings, port: (typeof PORTS)[number]): boolean {
+  const hasKeys = portKeys(settings, port).length > 0
+  if (port !== 'proxy' || settings.proxy.tls.clientCas !== '') return !hasKeys
+  const { tenants, tenantNamespaces } = settings.upstream
+  const owners = tenants.length > 0 && tenantNamespaces !== false ? ['', '*'] : ['']
+  return owners.some((tenant) => {
+    const last = settings.proxy.access.find(
+      (rule) => rule.endpoint === '*' && rule.tenant === tenant && !hasPath(rule),
+    )
+    return last === undefined
+      ? !hasKeys
+      : last.allow.includes('public') && last.networks.length === 0
+  })
 }
 
 /** The ports that take tokens from other hosts without TLS (RFC 6750 §5.3). */
@@ -166,7 +188,8 @@ function* gossipWarning(settings: PortSettings): Generator<ExposureWarning> {
 
 /** The settings by which some port asks for keys. */
 function keysOf(settings: PortSettings): string[] {
-  return PORTS.flatMap((port) => portKeys(settings, port))
+  const rules = settings.proxy.access.length > 0 ? ['proxy.access'] : []
+  return [...PORTS.flatMap((port) => portKeys(settings, port)), ...rules]
 }
 
 export function portKeys(settings: PortSettings, port: (typeof PORTS)[number]): string[] {
