@@ -258,7 +258,8 @@ export async function dialPort(address: HostPort): Promise<Wire> {
   return wire
 }
 
-function settingsFile(yaml: string): string | undefined {
+/** Writes a configuration file, which is removed after the test; none for ''. */
+export function settingsFile(yaml: string): string | undefined {
   if (yaml === '') return undefined
   const folder = mkdtempSync(join(tmpdir(), 'piko-settings-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))

@@ -1,10 +1,11 @@
 import type { Denied } from '../../../auth/denial.ts'
 import type { Grant } from '../../../auth/grant.ts'
+import { UNKNOWN_ISSUER } from '../../../auth/issuer-verifiers.ts'
 import type { RequestCaller } from '../../policy/access-method.ts'
 import type { ExaminedToken } from '../../policy/endpoint-guard.ts'
 
 /** Refusals that show a token to be for someone else, such as the service. */
-const FOREIGN_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', 'iss', 'aud'])
+const FOREIGN_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', 'iss', 'aud', UNKNOWN_ISSUER])
 
 /** Whether the request has no bearer token at all. */
 export function isMissing(token: ExaminedToken): boolean {

@@ -1,0 +1,45 @@
+import { expect, test } from 'vitest'
+import { asRouteKey } from '../../../cluster/route-key.ts'
+import type { AccessRule } from '../../policy/access-settings.ts'
+import { COUNTS_MAX, RuleRates } from './rule-rates.ts'
+
+/** Endpoints have upstreams unless their names begin with `made-up`. */
+function ratesOf(rate: string, processCount = 1) {
+  const rates = new RuleRates({ processCount, isServed: (key) => !key.startsWith('made-up') })
+  // A new object each time, as after a reload.
+  const rule = () => ({ endpoint: '*', tenant: '', path: '', rate }) as AccessRule
+  const take = (endpoint: string, nowMs: number) => rates.take(rule(), asRouteKey(endpoint), nowMs)
+  return { rates, take }
+}
+
+test('RuleRates: a burst of one window, then one request for each part of it', () => {
+  const { take } = ratesOf('3/m')
+  expect([0, 0, 0, 0].map((nowMs) => take('a', nowMs))).toEqual([0, 0, 0, 20_000])
+  expect([15_000, 20_000, 20_000].map((nowMs) => take('a', nowMs))).toEqual([5_000, 0, 20_000])
+  expect(take('b', 20_000)).toBe(0)
+})
+
+test.each([
+  ['7/s', 1, 7],
+  ['100/s', 4, 25],
+  ['1/s', 4, 1],
+])('RuleRates: of %s each of %i processes admits %i at once', (rate, processes, count) => {
+  const { take } = ratesOf(rate, processes)
+  const waits = Array.from({ length: 200 }, () => take('a', 1_234.5))
+  expect(waits.filter((waitMs) => waitMs === 0)).toHaveLength(count)
+})
+
+test('RuleRates: made-up names share one bucket', () => {
+  const { rates, take } = ratesOf('1/h')
+  expect([take('made-up-1', 0), take('made-up-2', 0), take('a', 0)]).toEqual([0, 3_600_000, 0])
+  expect(rates.size).toBe(2)
+})
+
+test('RuleRates: a full table forgets only buckets that are full', () => {
+  const { rates, take } = ratesOf('1/m')
+  for (let i = 0; i < COUNTS_MAX + 10; i++) take(`served-${i}`, 0)
+  expect(rates.size).toBe(COUNTS_MAX + 1)
+  expect(take('served-0', 30_000)).toBe(30_000)
+  expect(take('another', 60_000)).toBe(0)
+  expect(rates.size).toBe(1)
+})

@@ -1,0 +1,70 @@
+import { expect, test } from 'vitest'
+import { loadValue } from '../../config/read/load-config.ts'
+import { proxySection } from '../proxy/settings.ts'
+import { routeKeyOf } from '../tenants/route-key.ts'
+import { AccessRules } from './access-rules.ts'
+import { claimsOf } from './access-settings.ts'
+import { tenantlessRules, unreachedAccessRules } from './rule-advice.ts'
+
+const rulesOf = (...access: object[]) => loadValue(proxySection, { access }).access
+
+test.each([
+  [{ allow: ['token'] }, 'rule 1 (a) allows token, but proxy.auth has no keys'],
+  [{ allow: ['anyone'] }, 'unsupported'],
+  [{ allow: ['basic'] }, 'basic needs users_file'],
+  [{ allow: ['forward'] }, 'forward needs forward_url'],
+  [{ scopes: ['a'] }, 'scopes is for oauth'],
+  [{ allow: ['public', 'token'] }, 'public admits everybody'],
+  [{ allow: ['public'], claims: { a: 'b' } }, 'public asks nobody for claims'],
+  [{ claims: { groups: [] } }, 'groups has no value'],
+  [{ claims: { groups: null } }, 'groups has no value'],
+  [{ claims: { a: { b: 'c' } } }, 'a list'],
+  [{ networks: ['10.0.0.0/33'] }, 'not an address or a network'],
+  [{ rate: '0/s' }, 'rate is not a rate'],
+  [{ path: 'api' }, 'must begin with /'],
+  [{ path: '/api/*' }, 'no wildcards'],
+  [{ path: '/a/../b' }, 'must be plain'],
+  [{ path: '/a%20b' }, 'must be plain'],
+])('a rule with %j is refused', (rule, message) => {
+  expect(() => rulesOf({ endpoint: 'a', ...rule })).toThrow(message)
+})
+
+test('claimsOf: names and values may have colons and commas', () => {
+  const claims = { 'cognito:groups': ['a', 'b: c'], 'https://a.test/ou': 'cn=x,dc=y' }
+  expect(Object.fromEntries(claimsOf(rulesOf({ endpoint: 'a', claims })[0]!))).toEqual({
+    'cognito:groups': ['a', 'b: c'],
+    'https://a.test/ou': ['cn=x,dc=y'],
+  })
+})
+
+test('unreachedAccessRules: warns of a rule behind one that matches all of its requests', () => {
+  const rules = rulesOf(
+    { endpoint: 'app-*', path: '/api' },
+    { endpoint: 'app-a', path: '/apis' },
+    { endpoint: 'App-a', path: '/api/v1' },
+    { endpoint: '*' },
+    { endpoint: 'app-a', tenant: 'acme' },
+    { endpoint: 'www' },
+  )
+  expect([...unreachedAccessRules(rules)]).toMatchObject([
+    { text: 'rule 3 (App-a /api/v1) never applies: rule 1 (app-* /api) overrides it' },
+    { text: 'rule 6 (www) never applies: rule 4 (*) overrides it' },
+  ])
+  expect([...tenantlessRules(rules, false)]).toHaveLength(1)
+  expect([...tenantlessRules(rules, undefined)]).toEqual([])
+})
+
+test('AccessRules: those of the file go first, up to the first without a path', () => {
+  const [api, ofTenants, app, all] = rulesOf(
+    { endpoint: 'a*', path: '/api' },
+    { endpoint: '*', tenant: '*' },
+    { endpoint: 'APP' },
+    { endpoint: '*' },
+  )
+  const rules = new AccessRules([api!, ofTenants!])
+  expect(rules.of(routeKeyOf('', 'www'))).toEqual([])
+  rules.setMade([app!, all!])
+  expect(rules.of(routeKeyOf('', 'App'))).toEqual([api, app])
+  expect(rules.of(routeKeyOf('', 'www'))).toEqual([all])
+  expect(rules.of(routeKeyOf('acme', 'app'))).toEqual([ofTenants])
+})

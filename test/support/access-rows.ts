@@ -1,0 +1,77 @@
+import type { HostPort } from '../../src/std/host-port.ts'
+import { makeSigningKey, signToken } from './token-keys.ts'
+
+/** A caller at an endpoint, and what it gets over each protocol. */
+export interface AccessRow {
+  readonly endpoint: string
+  readonly name: string
+  readonly path?: string
+  readonly headers?: Record<string, string>
+  /** Over HTTP/1.1, HTTP/2 and as a WebSocket; 200 stands for a response of the service. */
+  readonly status: number
+  /** On the TCP route, if it differs. */
+  readonly tcp?: number
+  readonly passesTls?: boolean
+  /** The status is that after the first few requests. */
+  readonly usesUpRate?: boolean
+}
+
+const key = makeSigningKey('HS256')
+
+const bearer = async (claims: Record<string, unknown>) => ({
+  authorization: `Bearer ${await signToken(key, claims)}`,
+})
+
+/** The rules of each endpoint. Its twin `tls-<endpoint>` has the same. */
+function rulesByEndpoint(): Record<string, readonly object[]> {
+  return {
+    public: [{ allow: ['public'] }],
+    nobody: [{ allow: [] }],
+    token: [{ allow: ['token'] }],
+    claims: [{ allow: ['token'], claims: { groups: ['ops', 'dev'] } }],
+    near: [{ allow: ['public'], networks: ['127.0.0.0/8'] }],
+    far: [{ allow: ['public'], networks: ['10.0.0.0/8'] }],
+    fast: [{ allow: ['public'], rate: '1000/s' }],
+    slow: [{ allow: ['public'], rate: '1/h' }],
+    path: [{ path: '/open', allow: ['public'] }, { allow: ['token'] }],
+    shadowed: [{ allow: ['public'] }, { path: '/open', allow: [] }],
+  }
+}
+
+async function rows(_proxy: HostPort): Promise<AccessRow[]> {
+  const ops = await bearer({ sub: 'ann', groups: ['ops'] })
+  const sales = await bearer({ sub: 'bob', groups: ['sales'] })
+  const elsewhere = await bearer({ piko: { endpoints: ['another'] } })
+  return [
+    { endpoint: 'public', name: 'anyone', status: 200, passesTls: true },
+    { endpoint: 'nobody', name: 'a token', headers: ops, status: 403 },
+    { endpoint: 'token', name: 'a token', headers: sales, status: 200 },
+    { endpoint: 'token', name: 'no token', status: 401 },
+    { endpoint: 'token', name: 'a token for another', headers: elsewhere, status: 401 },
+    { endpoint: 'claims', name: 'the group', headers: ops, status: 200 },
+    { endpoint: 'claims', name: 'another group', headers: sales, status: 403 },
+    { endpoint: 'near', name: 'inside', status: 200, passesTls: true },
+    { endpoint: 'far', name: 'outside', headers: { 'x-forwarded-for': '10.0.0.1' }, status: 403 },
+    { endpoint: 'fast', name: 'within the rate', status: 200, passesTls: true },
+    { endpoint: 'slow', name: 'beyond the rate', status: 429, usesUpRate: true },
+    { endpoint: 'path', name: 'below the path', path: '/open/a', status: 200, tcp: 403 },
+    { endpoint: 'path', name: 'beside the path', path: '/opened', status: 401, tcp: 403 },
+    { endpoint: 'path', name: 'a token', headers: ops, status: 200, tcp: 403 },
+    { endpoint: 'shadowed', name: 'anyone', path: '/open', status: 200, passesTls: true },
+    { endpoint: 'unruled', name: 'a token', headers: ops, status: 200, passesTls: true },
+    { endpoint: 'unruled', name: 'no token', status: 401, passesTls: true },
+  ]
+}
+
+/** The settings of nodes with every kind of rule, and the callers to try at such a node. */
+export async function accessTable() {
+  const access = Object.entries(rulesByEndpoint()).flatMap(([id, rules]) =>
+    [id, `tls-${id}`].flatMap((endpoint) => rules.map((rule) => ({ endpoint, ...rule }))),
+  )
+  const proxy = {
+    auth: { hmac_secret_key: key.verifier },
+    tls: { passthrough: 'unauthenticated' },
+    access,
+  }
+  return { yaml: JSON.stringify({ proxy }), rows }
+}

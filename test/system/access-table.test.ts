@@ -1,0 +1,139 @@
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { createServer } from 'node:https'
+import type { AddressInfo } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import { WebSocket, WebSocketServer } from 'ws'
+import type { HostPort } from '../../src/std/host-port.ts'
+import { type AccessRow, accessTable } from '../support/access-rows.ts'
+import { readCertificate, TestAuthority } from '../support/certificates.ts'
+import { startCluster, startNodeProcess } from '../support/cluster.ts'
+import { send } from '../support/http-client.ts'
+import { HttpService } from '../support/http-service.ts'
+import { askHttp2, connectHttp2 } from '../support/http2-client.ts'
+import { settingsFile, startAgentOf } from '../support/piko.ts'
+
+/** Each kind of rule, over each protocol and each way through a cluster. */
+
+const certificate = readCertificate(new TestAuthority().issue({ names: ['DNS:*.piko.test'] }))
+
+interface Ports {
+  readonly proxy: HostPort
+  readonly upstream: HostPort
+  /** Of the node that clients connect to. */
+  readonly admin: HostPort
+}
+
+const WAYS: Record<string, (yaml: string) => Promise<Ports>> = {
+  'own node': async (yaml) => (await startCluster(1, { yaml }))[0]!.addresses,
+  relayed: async (yaml) => {
+    const [owner, edge] = await startCluster(2, { yaml })
+    return { ...edge!.addresses, upstream: owner!.addresses.upstream }
+  },
+  workers: async (yaml) =>
+    startNodeProcess('n1', ['--workers=2', `--config.path=${settingsFile(yaml)}`]),
+}
+
+/** One try: the target is unique, so that the service's list tells which tries reached it. */
+interface Try {
+  readonly proxy: HostPort
+  readonly endpoint: string
+  readonly target: string
+  readonly headers: Record<string, string>
+}
+
+/** Resolves with 200 when the WebSocket has carried a message. */
+async function viaWebSocket({ proxy, headers }: Try, path: string, message = ''): Promise<number> {
+  const socket = new WebSocket(`ws://127.0.0.1:${proxy.port}${path}`, { headers })
+  return new Promise<number>((resolve, reject) => {
+    socket.on('open', () => socket.send(Buffer.from(message)))
+    socket.on('message', () => resolve(200))
+    socket.on('unexpected-response', (_, { statusCode = 0 }) => resolve(statusCode))
+    socket.on('error', reject)
+  }).finally(() => socket.terminate())
+}
+
+const PROTOCOLS: Record<string, (one: Try) => Promise<number | 'alert'>> = {
+  http1: async ({ proxy, target, headers }) =>
+    (await send(proxy, { path: target, headers: { ...headers, 'x-piko-endpoint': '' } })).status,
+  http2: async ({ proxy, target, headers: { host, ...others } }) => {
+    const headers = { ...others, ':authority': host, ':path': target, 'x-piko-endpoint': '' }
+    return (await askHttp2(await connectHttp2(proxy), headers)).status
+  },
+  websocket: async (one) => viaWebSocket(one, one.target),
+  // The listener is one for HTTP, which takes these bytes as a request.
+  tcp: async (one) =>
+    viaWebSocket(
+      one,
+      `/_piko/v1/tcp/${one.endpoint}`,
+      `GET ${one.target} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n`,
+    ),
+  tls: async ({ proxy, endpoint, target }) => {
+    const tls = { servername: `tls-${endpoint}.piko.test`, rejectUnauthorized: false }
+    return send(proxy, { path: target, tls }).then(
+      ({ status }) => status,
+      (error: Error) => (/alert/i.test(error.message) ? 'alert' : Promise.reject(error)),
+    )
+  },
+}
+
+async function startServices(upstream: HostPort, endpointIds: readonly string[]) {
+  const reached: string[] = []
+  const http = await HttpService.start((_, response) => void response.end())
+  onTestFinished(async () => http.close())
+  new WebSocketServer({ server: http.server }).on('connection', (socket) => socket.send('hello'))
+  const https = createServer(certificate, (_, response) => void response.end())
+  await once(https.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void https.close())
+  const note = ({ url = '' }: IncomingMessage) => void reached.push(url)
+  for (const server of [http.server, https]) server.on('request', note).on('upgrade', note)
+  await startAgentOf(upstream, http, { endpointIds })
+  await startAgentOf(upstream, https.address() as AddressInfo, {
+    endpointIds: endpointIds.map((id) => `tls-${id}`),
+    settings: { protocol: 'tls' },
+  })
+  return reached
+}
+
+async function endpointCount({ port }: HostPort): Promise<number> {
+  const response = await fetch(`http://127.0.0.1:${port}/status/cluster/nodes`)
+  const nodes = (await response.json()) as { endpoints: number }[]
+  return nodes.reduce((count, { endpoints }) => count + endpoints, 0)
+}
+
+function expectedOf(row: AccessRow, protocol: string): number | 'alert' {
+  if (protocol === 'tls') return row.passesTls === true ? 200 : 'alert'
+  return protocol === 'tcp' ? (row.tcp ?? row.status) : row.status
+}
+
+test.each(Object.keys(WAYS))('%s: only what a rule admits reaches the service', async (way) => {
+  const table = await accessTable()
+  const { proxy, upstream, admin } = await WAYS[way]!(table.yaml)
+  const rows = await table.rows(proxy)
+  const endpointIds = [...new Set(rows.map((row) => row.endpoint))]
+  const reached = await startServices(upstream, endpointIds)
+  await expect.poll(async () => endpointCount(admin)).toBe(2 * endpointIds.length)
+  const attempt = async (row: AccessRow, protocol: string, id: string) => {
+    const { endpoint, path = '/' } = row
+    const headers = { host: `${endpoint}.piko.test`, ...row.headers }
+    return PROTOCOLS[protocol]!({ proxy, endpoint, target: `${path}?${id}`, headers })
+  }
+  const outcomes: Record<string, unknown> = {}
+  const expected: Record<string, unknown> = {}
+  const admitted: string[] = []
+  for (const [i, row] of rows.entries()) {
+    for (const protocol of Object.keys(PROTOCOLS)) {
+      const name = `${row.endpoint}, ${row.name}, ${protocol}`
+      // Each worker has a part of a rate to use up.
+      for (let tries = row.usesUpRate === true ? 3 : 1; tries > 0; tries--) {
+        const id = `${i}-${protocol}-${tries}`
+        outcomes[name] = await attempt(row, protocol, id)
+        if (outcomes[name] !== 200) break
+        admitted.push(`${row.path ?? '/'}?${id}`)
+      }
+      expected[name] = expectedOf(row, protocol)
+    }
+  }
+  expect(outcomes).toEqual(expected)
+  expect(reached).toEqual(admitted)
+})
