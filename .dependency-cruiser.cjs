@@ -195,7 +195,7 @@ module.exports = {
       { path: '^src/', pathNot: TESTS },
       {
         path: 'node_modules/',
-        pathNot: 'node_modules/(@opentelemetry|jose|pg|prom-client|yaml)/',
+        pathNot: 'node_modules/(@opentelemetry|jose|openid-client|pg|prom-client|yaml)/',
         dependencyTypesNot: ['type-only'],
       },
     ),

@@ -1,6 +1,7 @@
 import { signal } from '@preact/signals'
 import { createContext } from 'preact'
 import { useContext, useEffect } from 'preact/hooks'
+import type { SignInDocument } from '../src/server/admin/admin-login.ts'
 import type { ApiClient, ApiFailure } from './api/api-client.ts'
 import { LiveDocuments } from './api/live-document.ts'
 import { Router } from './router.ts'
@@ -12,13 +13,23 @@ export class App {
   readonly router = new Router()
   /** The time on the node, each second. */
   readonly nowMs = signal(Date.now())
+  /** How the port lets people in, and who is logged in; undefined until the node has told. */
+  readonly signIn = signal<SignInDocument | undefined>(undefined)
 
   constructor(api: ApiClient) {
+    void this.readSignIn()
     this.api = api
     this.documents = new LiveDocuments(api)
     setInterval(() => {
       if (!document.hidden) this.nowMs.value = this.api.nowMs
     }, 1_000)
+  }
+
+  /** An older node has no such document, and takes tokens only. */
+  async readSignIn(): Promise<void> {
+    const read = fetch('sign-in.json').then(async (got) => (got.ok ? got.json() : undefined))
+    const told = (await read.catch(() => undefined)) as SignInDocument | undefined
+    this.signIn.value = told ?? this.signIn.value ?? { takes_tokens: true }
   }
 
   /** Signs in, or out with ''. */

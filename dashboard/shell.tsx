@@ -35,13 +35,14 @@ const PAGES: Readonly<Record<string, Page>> = {
 
 /** What surrounds each page: the way to the others, and whether what it shows is up to date. */
 export function Shell(): JSX.Element {
-  const { api, router } = useApp()
+  const { api, router, signIn } = useApp()
   const cluster = useDocument<ClusterDocument>('/cluster', 2_000)
   const [name = '', id] = router.route.value.path
   const { title: kind, page, item } = PAGES[name] ?? { title: 'Not found', page: UnknownPage }
   const title = id === undefined ? kind : id
   const CurrentPage = id === undefined ? page : (item ?? UnknownPage)
-  const isRefused = cluster.failure?.status === 401
+  const status = cluster.failure?.status
+  const isRefused = status === 401 || (status === 403 && signIn.value?.login?.user !== undefined)
   useEffect(() => {
     document.title = `${title} – Piko`
   }, [title])
@@ -81,13 +82,20 @@ export function Shell(): JSX.Element {
   )
 }
 
-/** The version, and the way out for an operator with a token. */
+/** The version, and the way out for an operator with a token or a login. */
 function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boolean }) {
   const app = useApp()
+  const login = app.signIn.value?.login
   return (
     <div class="identity">
       {props.cluster !== undefined && (
         <span title={`Node ${props.cluster.node_id} responds`}>{props.cluster.version}</span>
+      )}
+      {login?.user !== undefined && (
+        <>
+          <span>{login.user}</span>
+          <a href={login.logout_url}>Sign out</a>
+        </>
       )}
       {props.hasToken && (
         <button type="button" class="link" onClick={() => app.useToken('')}>

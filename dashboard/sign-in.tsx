@@ -1,9 +1,43 @@
 import type { JSX, TargetedSubmitEvent } from 'preact'
+import { useEffect } from 'preact/hooks'
+import type { LoginDocument } from '../src/server/admin/admin-login.ts'
 import { useApp, useDocument } from './app.ts'
 import { sentence } from './parts/state.tsx'
 
-/** Asks for a token, on ports that need one. */
-export function SignIn(): JSX.Element {
+/** Offers the ways in that the port has: a login at its provider, a token. */
+export function SignIn(): JSX.Element | null {
+  const app = useApp()
+  // A session may have ended since the page was loaded.
+  useEffect(() => void app.readSignIn(), [app])
+  if (app.signIn.value === undefined) return null
+  const { login, takes_tokens: takesTokens } = app.signIn.value
+  return (
+    <div class="sign-in">
+      <h1>Sign in</h1>
+      {login !== undefined && <Login login={login} />}
+      {takesTokens && <TokenForm />}
+    </div>
+  )
+}
+
+function Login({ login }: { login: LoginDocument }): JSX.Element {
+  if (login.user !== undefined) {
+    return (
+      <p class="notice" role="alert">
+        You are signed in as {login.user}, who lacks the claims of <code>admin.login.read</code>.
+      </p>
+    )
+  }
+  const begin = (): void =>
+    location.assign(`${login.login_url}?page=${encodeURIComponent(location.hash.slice(1))}`)
+  return (
+    <button type="button" class="strong" onClick={begin}>
+      Continue with single sign-on
+    </button>
+  )
+}
+
+function TokenForm(): JSX.Element {
   const app = useApp()
   const { failure } = useDocument('/cluster', 2_000)
   const wasRefused = app.api.token.value !== ''
@@ -13,8 +47,7 @@ export function SignIn(): JSX.Element {
     app.useToken(typeof token === 'string' ? token.trim() : '')
   }
   return (
-    <form class="sign-in" onSubmit={submit}>
-      <h1>Sign in</h1>
+    <form onSubmit={submit}>
       <p>
         This port asks for a token that may read, one that <code>admin.auth</code> of the nodes
         accepts. To change something, it needs the claim <code>piko.admin: write</code>.

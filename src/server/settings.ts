@@ -11,6 +11,7 @@ import { stateDirMistakes, stateFields } from './database/settings.ts'
 import { clusterMistakes, sharedPorts } from './node/port-exposure.ts'
 import { foreignTenants } from './policy/host-settings.ts'
 import { tenantlessRules } from './policy/rule-advice.ts'
+import { loginMistakes } from './policy/login-settings.ts'
 import { proxySection } from './proxy/settings.ts'
 import { webhookItems } from './features/webhooks/settings.ts'
 import { upstreamSection } from './tunnels/settings.ts'
@@ -68,6 +69,7 @@ export const serverConfig = section(
     *check(config) {
       yield* sharedPorts(config)
       yield* clusterMistakes(config)
+      yield* loginMistakes(config)
       yield* foreignTenants(config.proxy.hosts, config.upstream.tenants)
     },
   },

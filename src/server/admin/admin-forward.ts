@@ -11,8 +11,8 @@ import { describeError } from '../../std/errors.ts'
 /** How long the other node may take for its head, and pause in its body. */
 const TIMEOUT_MS = 15_000
 
-/** The other node verifies the client's token as well. */
-const REQUEST_FIELDS = ['authorization', TOKEN_FIELD]
+/** The other node verifies the client's token or session as well. */
+const REQUEST_FIELDS = ['authorization', TOKEN_FIELD, 'cookie']
 const RESPONSE_FIELDS = ['content-type', 'www-authenticate', 'retry-after']
 
 /** The admin port of another node, and the path to ask it for. */

@@ -2,13 +2,14 @@ import type { Server, Socket } from 'node:net'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
+import type { Identity } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import { probeReply } from '../../metrics/metrics-server.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { LocalRequest, Reply } from '../../net/edge/local-request.ts'
 import { LocalServer, type ConnectionGuard } from '../../net/edge/local-server.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
-import { localReply, requestError } from '../../net/http/error-response.ts'
+import { jsonReply, localReply, requestError } from '../../net/http/error-response.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { PAGES_PATH, TO_PAGES, type StaticPages } from '../../net/http/static-pages.ts'
 import type { Introduction } from '../../net/limits/connection-limits.ts'
@@ -16,6 +17,7 @@ import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { forwardToNode } from './admin-forward.ts'
+import { SIGN_IN_PATH, type AdminLogin, type SignInDocument } from './admin-login.ts'
 import { Api } from './api/api.ts'
 import type { BoundOperation } from './api/operation.ts'
 import { balancerHeaders, type Balancers } from './balancer-headers.ts'
@@ -31,6 +33,8 @@ export interface AdminServerOptions {
   /** For admin ports of other nodes that speak TLS. */
   readonly forwardTls: () => ClientTls
   readonly gate: AdminGate
+  /** With it the port is never open, also if the gate has no keys. */
+  readonly login?: AdminLogin | undefined
   /** Whether a Host field has a name of this port. */
   readonly isOwnHost: (host: string) => boolean
   /** Whether the port is bound to a loopback address. */
@@ -55,6 +59,7 @@ interface Guard extends ConnectionGuard {
 
 const NOT_FOUND = localReply(404)
 const NOT_ALLOWED = localReply(405)
+const LOGIN_REQUIRED = requestError(401, 'login required; tokens need admin.auth')
 
 /** How long a head, and a body, may take to arrive. */
 const REQUEST_MS = 10_000
@@ -68,8 +73,8 @@ const BASE = 'http://admin'
 /**
  * The admin port: health, readiness, metrics, status, the API and the dashboard.
  *
- *     request ─▶ own host? ─▶ dashboard ─▶ token? ─▶ API ─▶ ?forward ─▶ probes, status
- *        └─ /health, /ready, and /metrics if it is open ────────────────▶┘
+ *     request ─▶ own host? ─▶ dashboard ─▶ session or token? ─▶ API ─▶ ?forward ─▶ probes, status
+ *        └─ /health, /ready, and /metrics if it is open ───────────────────────────▶┘
  */
 export class AdminServer {
   private readonly options: AdminServerOptions
@@ -80,10 +85,10 @@ export class AdminServer {
   private state: 'starting' | 'ready' | 'draining' = 'starting'
 
   constructor(options: AdminServerOptions) {
-    const { operations, metrics, gate, isLoopbackPort, logger, security, guard } = options
+    const { operations, metrics, isLoopbackPort, logger, security, guard } = options
     this.options = options
     this.openPaths = new Set(['/health', '/ready', ...(options.openMetrics ? ['/metrics'] : [])])
-    this.api = new Api({ operations, rules: { isOpen: gate.isOpen, isLoopbackPort }, logger })
+    this.api = new Api({ operations, rules: { isOpen: this.isOpen, isLoopbackPort }, logger })
     this.server = new LocalServer({
       name: 'admin',
       timeoutMs: REQUEST_MS,
@@ -121,29 +126,46 @@ export class AdminServer {
     await this.server.close()
   }
 
+  private get isOpen(): boolean {
+    return this.options.gate.isOpen && this.options.login === undefined
+  }
+
   private get isReady(): boolean {
     return this.state === 'ready' && !this.options.isDeaf()
   }
 
   private async respond(request: LocalRequest): Promise<Reply | undefined> {
-    const { gate, guard, isOwnHost } = this.options
+    const { gate, login, guard, isOwnHost } = this.options
     if (!URL.canParse(request.url, BASE)) return NOT_FOUND
     const url = new URL(request.url, BASE)
     const wrongPort = wrongPortResponse('admin', url.pathname)
     if (wrongPort !== undefined) return wrongPort
-    const nodeId = url.searchParams.get('forward')
     // A probe never asks for another node, so that a forwarded request needs a token.
-    if (nodeId === null && this.openPaths.has(url.pathname)) return this.page(request, url)
+    const isProbe = !url.searchParams.has('forward') && this.openPaths.has(url.pathname)
+    if (isProbe) return this.page(request, url)
     const { host = '' } = request.headers
-    if (gate.isOpen && !isOwnHost(host)) return foreignHostResponse(host)
-    const file = this.dashboardFile(request, url.pathname)
+    if (this.isOpen && !isOwnHost(host)) return foreignHostResponse(host)
+    const file = login?.ownPath(request, url) ?? this.dashboardFile(request, url.pathname)
     if (file !== undefined) return file
+    const scope = isRead(request) ? 'read' : 'write'
+    const user = login?.admit(request, scope)
+    if (user !== undefined) {
+      if ('error' in user) return user
+      const reply = await this.serve(request, url, user.identity)
+      return { ...reply, fields: { ...reply.fields, ...user.responseFields } } as Reply
+    }
+    if (login !== undefined && gate.isOpen) return LOGIN_REQUIRED
     const credentials = findCredentials(request.rawHeaders, peerAddress(request.socket))
-    const identity = await gate.admit(credentials, isRead(request) ? 'read' : 'write')
+    const identity = await gate.admit(credentials, scope)
     if ('refused' in identity) {
       const denial = DENIALS[identity.refused]
       return guard.cutsOff(request.socket, denial) ? undefined : denial
     }
+    return this.serve(request, url, identity)
+  }
+
+  private async serve(request: LocalRequest, url: URL, identity: Identity): Promise<Reply> {
+    const nodeId = url.searchParams.get('forward')
     // Before `forward`: each node answers for the whole cluster.
     if (Api.owns(url.pathname)) return this.api.handle({ request, url, identity })
     return nodeId === null ? this.page(request, url) : this.forward(request, url, nodeId)
@@ -156,10 +178,16 @@ export class AdminServer {
   private dashboardFile(request: LocalRequest, path: string): Reply | undefined {
     const { dashboard } = this.options
     if (dashboard === undefined) return undefined
+    if (path === SIGN_IN_PATH) return jsonReply(this.signIn(request))
     if (path.startsWith(PAGES_PATH))
       return dashboard.respond(request, path.slice(PAGES_PATH.length))
     const isBrowser = request.headers.accept?.includes('text/html') === true
     return path === '/ui' || (path === '/' && isBrowser) ? TO_PAGES : undefined
+  }
+
+  private signIn(request: LocalRequest): SignInDocument {
+    const { gate, login } = this.options
+    return { takes_tokens: !gate.isOpen, login: login?.describe(request) }
   }
 
   private async forward(request: LocalRequest, url: URL, nodeId: string): Promise<Reply> {

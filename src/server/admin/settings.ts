@@ -5,6 +5,7 @@ import { connectionLimitFields } from '../../net/limits/settings.ts'
 import { clientTlsSection, serverTlsSection } from '../../net/tls/settings.ts'
 import { hostNames } from '../../net/http/web-page-settings.ts'
 import { authSection } from '../../auth/settings.ts'
+import { adminLoginSection } from '../policy/login-settings.ts'
 
 export const adminSection = section(
   {
@@ -18,6 +19,7 @@ export const adminSection = section(
     }),
     tls: serverTlsSection(clientTlsSection('the admin ports of other nodes')),
     auth: authSection,
+    login: adminLoginSection,
     ui: flag({
       default: true,
       help: 'Whether the port has the dashboard, at /ui/.',

@@ -4,6 +4,7 @@ import type { SettingRow } from '../../config/describe/setting-rows.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { CertificateSource } from '../../net/tls/server-tls.ts'
+import type { AdminLogin } from '../admin/admin-login.ts'
 import type { DescribedOperation, BoundOperation, Operation } from '../admin/api/operation.ts'
 import type { ListenerNotices } from '../balancing/listener-notices.ts'
 import type { Caller, CallHandler } from '../calls/call.ts'
@@ -104,6 +105,8 @@ export interface FeatureParts {
   readonly accessMethod?: AccessMethod | undefined
   /** Each request of the proxy port passes it, so a feature that is off has none. */
   readonly ownHost?: OwnHost | undefined
+  /** Admits browsers to the admin port. Primary process only. */
+  readonly adminLogin?: AdminLogin | undefined
   /** Hears of requests that are over. */
   readonly watcher?: RequestWatcher
   /** Certificates of the ports, beside those of their files. */

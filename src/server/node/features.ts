@@ -1,3 +1,4 @@
+import type { AdminLogin } from '../admin/admin-login.ts'
 import { openApiDocument } from '../admin/api/open-api.ts'
 import { operation, type DescribedOperation, type BoundOperation } from '../admin/api/operation.ts'
 import { table } from '../admin/api/schema.ts'
@@ -9,6 +10,7 @@ import type { Feature, FeatureParts, NodeServices, PrimaryServices } from '../fe
 import { captures } from '../features/inspector/endpoint-captures.ts'
 import { requestFeed } from '../features/inspector/request-feed.ts'
 import { limits } from '../features/limits/limits.ts'
+import { login } from '../features/login/login.ts'
 import { addresses } from '../features/nodes/addresses.ts'
 import { cluster } from '../features/nodes/cluster-view.ts'
 import { nodeActions } from '../features/nodes/node-actions.ts'
@@ -45,6 +47,7 @@ const FEATURES: readonly Feature[] = [
   shares,
   tenantRecords,
   revocations,
+  login,
 ]
 
 const RESTORE_MS = 5_000
@@ -90,6 +93,10 @@ export class Features {
       if (watcher !== undefined) node.telemetry.watch(watcher)
       if (certificateFor !== undefined) node.tls.add(certificateFor)
     }
+  }
+
+  get adminLogin(): AdminLogin | undefined {
+    return this.all.find(({ adminLogin }) => adminLogin !== undefined)?.adminLogin
   }
 
   tunnelOpened(tenantId: string, endpointId: string): () => void {

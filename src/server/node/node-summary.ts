@@ -81,8 +81,12 @@ function accessTo(port: PortName, host: string, settings: PortSettings): string 
   if (isOpen(settings, port)) return hosts
   if (port === 'proxy' && settings.proxy.access.length > 0) return `${hosts} that the rules admit`
   const keys = portKeys(settings, port)
+  const proofs = [
+    ...(keys.some((key) => !/(?:client_cas|login)$/.test(key)) ? ['a token'] : []),
+    ...(keys.includes('admin.login') ? ['a login'] : []),
+  ]
   const needs = [
-    ...(keys.some((key) => !key.endsWith('client_cas')) ? ['a token'] : []),
+    ...(proofs.length > 0 ? [proofs.join(' or ')] : []),
     ...(keys.some((key) => key.endsWith('client_cas')) ? ['a client certificate'] : []),
   ]
   return `${hosts} with ${needs.join(' and ')}`

@@ -16,7 +16,7 @@ export interface PortSettings {
     readonly tenants: readonly unknown[]
     readonly tenantNamespaces: boolean | undefined
   }
-  readonly admin: PortKeys
+  readonly admin: PortKeys & { readonly login?: { readonly clientId: string } }
 }
 
 interface PortKeys {
@@ -195,8 +195,10 @@ function keysOf(settings: PortSettings): string[] {
 export function portKeys(settings: PortSettings, port: (typeof PORTS)[number]): string[] {
   const { auth, tls } = settings[port]
   const hasTenants = port === 'upstream' && settings.upstream.tenants.length > 0
+  const hasLogin = port === 'admin' && (settings.admin.login?.clientId ?? '') !== ''
   return [
     ...(isAuthEnabled(auth) ? [`${port}.auth`] : []),
+    ...(hasLogin ? ['admin.login'] : []),
     ...(hasTenants ? ['upstream.tenants'] : []),
     ...(tls.clientCas === '' ? [] : [`${port}.tls.client_cas`]),
   ]

@@ -135,6 +135,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       security: tls.security('admin'),
       forwardTls: () => tls.forward,
       gate: authentication.admin,
+      login: this.features.adminLogin,
       isOwnHost: webPages.isAdminHost,
       isLoopbackPort: isLoopback(config.admin.bindAddr.host),
       isDeaf: this.isDeaf,

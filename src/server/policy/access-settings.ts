@@ -1,6 +1,6 @@
 import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
-import type { ConfigOf, Diagnostic } from '../../config/schema/section.ts'
+import type { ConfigOf, Diagnostic, List } from '../../config/schema/section.ts'
 import { items, list, section } from '../../config/schema/section.ts'
 import { choice, text, url } from '../../config/schema/text-fields.ts'
 import { networks } from '../../net/limits/settings.ts'
@@ -18,6 +18,16 @@ const CLAIM = /^(.+?): (.+)$/s
 
 /** RFC 6749 §3.3 */
 const SCOPE = /^[\x21\x23-\x5b\x5d-\x7e]+$/
+
+/** Claims with the values that count, as `claimsOf` reads them. */
+export function claimList(help: string): List<string> {
+  const of = text({
+    help: 'A claim and a value.',
+    allowed: 'name: value',
+    check: (claim) => (CLAIM.test(claim) ? undefined : 'a claim needs a name and a value'),
+  })
+  return list({ of, isPairs: true, hasLists: true, help })
+}
 
 const ruleFields = {
   endpoint: text({
@@ -41,18 +51,10 @@ const ruleFields = {
       'oauth: an access token of that provider. basic: a password of users_file. forward: ' +
       'whoever forward_url accepts.',
   }),
-  claims: list({
-    of: text({
-      help: 'A claim and a value.',
-      allowed: 'name: value',
-      check: (claim) => (CLAIM.test(claim) ? undefined : 'a claim needs a name and a value'),
-    }),
-    isPairs: true,
-    hasLists: true,
-    help:
-      'Claims that the caller must have, as in {groups: [ops, dev]}: each of the claims, with ' +
+  claims: claimList(
+    'Claims that the caller must have, as in {groups: [ops, dev]}: each of the claims, with ' +
       'one of its values.',
-  }),
+  ),
   networks: networks({
     help: 'Addresses or networks (10.0.0.0/8) that the client must be in. Without them, any.',
   }),

@@ -12,6 +12,7 @@ import { affinitySetting, routesSetting, unreachedRules } from '../balancing/set
 import { accessSetting } from '../policy/access-settings.ts'
 import { hostRules, unreachableRules } from '../policy/host-settings.ts'
 import { keylessRules, unreachedAccessRules } from '../policy/rule-advice.ts'
+import { proxyLoginSection } from '../policy/login-settings.ts'
 
 /** The fields that agents read in a head, less those that Piko adds. */
 const RECEIVED_FIELDS_MAX = FIELDS_MAX - 10
@@ -96,6 +97,7 @@ export const proxySection = section(
     ),
     auth: authSection,
     access: accessSetting,
+    login: proxyLoginSection,
     errorDetail: flag({
       reload: true,
       help:

@@ -1,0 +1,95 @@
+import type { AdminScope } from '../../../auth/grant.ts'
+import type { LocalRequest } from '../../../net/edge/local-request.ts'
+import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
+import { PAGES_PATH } from '../../../net/http/static-pages.ts'
+import type { AdminLogin, LoggedIn, LoginDocument } from '../../admin/admin-login.ts'
+import { claimsOf } from '../../policy/access-settings.ts'
+import type { AdminLoginConfig } from '../../policy/login-settings.ts'
+import { CALLBACK_PATH, HAND_OFF_PATH, LOGOUT_PATH, LoginFlow, placeOf } from './login-flow.ts'
+import type { SharedOptions, Site } from './login-flow.ts'
+import { canAct, isOfOtherOrigin, OTHER_ORIGIN } from './other-origins.ts'
+import { grantOf, type Session } from './sessions.ts'
+import { Demands, meets } from './user.ts'
+
+const LOGIN_PATH = '/_piko/login'
+
+const LACKS_CLAIMS = {
+  read: requestError(403, 'you lack the claims of admin.login.read'),
+  write: requestError(403, 'you lack the claims of admin.login.write'),
+} as const
+
+/** `admin.login`: the admin port is its own callback host. */
+export class DashboardLogin implements AdminLogin {
+  private readonly config: AdminLoginConfig
+  private readonly shared: SharedOptions
+  private readonly site: Site
+  private readonly demands: Demands
+  private readonly flow: LoginFlow
+
+  constructor(config: AdminLoginConfig, shared: SharedOptions) {
+    const url = new URL(config.url).href.replace(/\/+$/, '')
+    this.config = config
+    this.shared = shared
+    this.site = { url, key: '' }
+    this.demands = new Demands([{ claims: config.read }, { claims: config.write }])
+    const demandsOf = (): Demands => this.demands
+    this.flow = new LoginFlow({ ...shared, port: 'admin', config, callbackUrl: url, demandsOf })
+  }
+
+  ownPath(
+    { rawHeaders }: LocalRequest,
+    { pathname, searchParams }: URL,
+  ): ErrorResponse | Promise<ErrorResponse> | undefined {
+    const { flow, site } = this
+    switch (pathname) {
+      case LOGIN_PATH:
+        return flow.begin(site, `${PAGES_PATH}#${searchParams.get('page') ?? ''}`, rawHeaders)
+      case CALLBACK_PATH:
+        return flow.callback(searchParams)
+      case HAND_OFF_PATH:
+        return flow.handOff(site, searchParams, rawHeaders)
+      case LOGOUT_PATH:
+        return flow.logout(site, rawHeaders)
+      default:
+        return undefined
+    }
+  }
+
+  admit(request: LocalRequest, scope: AdminScope): LoggedIn | ErrorResponse | undefined {
+    const { method, rawHeaders } = request
+    const session = this.sessionOf(request)
+    if (session === undefined) return undefined
+    const { origin } = new URL(this.site.url)
+    if (canAct(method, rawHeaders) && isOfOtherOrigin(rawHeaders, origin)) return OTHER_ORIGIN
+    const admin = this.scopeOf(session)
+    if (admin !== 'write' && admin !== scope) return LACKS_CLAIMS[scope]
+    const cookie = this.flow.sessions.renewal(session, placeOf(this.site), Date.now())
+    return {
+      identity: { grant: { ...grantOf(session), admin }, tenantId: '', field: undefined },
+      responseFields: { 'cache-control': 'no-store', ...(cookie && { 'set-cookie': cookie }) },
+    }
+  }
+
+  describe(request: LocalRequest): LoginDocument {
+    const { url } = this.site
+    const session = this.sessionOf(request)
+    const user = session?.email ?? session?.subject
+    return { login_url: url + LOGIN_PATH, logout_url: url + LOGOUT_PATH, user }
+  }
+
+  private sessionOf({ rawHeaders }: LocalRequest): Session | undefined {
+    const { site, flow, shared, demands } = this
+    const session = flow.sessions.find(rawHeaders, placeOf(site), Date.now())
+    if (session === undefined || shared.isRevoked(session, site)) return undefined
+    // The user may have claims that nobody asked for at the login.
+    const isOutdated = session.chosenFor !== demands.digest && this.scopeOf(session) !== 'write'
+    return isOutdated ? undefined : session
+  }
+
+  private scopeOf(session: Session): AdminScope | undefined {
+    return (['write', 'read'] as const).find((scope) => {
+      const claims = this.config[scope]
+      return claims.length > 0 && meets(session, claimsOf({ claims }))
+    })
+  }
+}

@@ -1,0 +1,119 @@
+import type { RouteKey } from '../../../cluster/route-key.ts'
+import type { Fields } from '../../../http/fields.ts'
+import { isPageNavigation } from '../../../net/http/browser-page.ts'
+import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
+import { hostNameOf } from '../../../std/host-name.ts'
+import type { AccessMethod, HostRequest, Identification } from '../../policy/access-method.ts'
+import { claimsOf, type AccessRule } from '../../policy/access-settings.ts'
+import { isSecureUrl } from '../../policy/login-settings.ts'
+import type { FilteredRequest, RequestFilter, Verdict } from '../../policy/request-filter.ts'
+import type { NodeServices } from '../feature.ts'
+import { keptPrivate, withoutForgedCookies, withoutOwnCookies } from './cookies.ts'
+import { CALLBACK_PATH, HAND_OFF_PATH, LOGOUT_PATH, LoginFlow, placeOf } from './login-flow.ts'
+import type { SharedOptions, Site } from './login-flow.ts'
+import { canAct, isOfOtherOrigin, OTHER_ORIGIN } from './other-origins.ts'
+import type { Session } from './sessions.ts'
+import { Demands, meets } from './user.ts'
+
+const LOGIN_REQUIRED = requestError(401, 'login required')
+const ONLY_LOGINS = requestError(404, 'this host serves logins only')
+const UNKNOWN_HOST = requestError(
+  401,
+  'login needs a host of the endpoint from proxy.public_url, proxy.hosts or a tenant',
+)
+
+type Services = Pick<NodeServices, 'config' | 'accessRules' | 'publicOrigins'>
+
+/** `proxy.login`: admits browsers by a session for one host and endpoint. */
+export class EndpointLogin implements AccessMethod {
+  readonly name = 'login'
+  private readonly node: Services
+  private readonly callbackHost: string
+  private readonly flow: LoginFlow
+
+  /** For every endpoint: with x-piko-endpoint, any service can respond under any host. */
+  readonly filter: RequestFilter = {
+    response: (fields, _status, { request }) => {
+      const own = withoutForgedCookies(fields)
+      const { caller } = request as { readonly caller?: object }
+      return caller !== undefined && 'chosenFor' in caller ? keptPrivate(own) : own
+    },
+  }
+
+  constructor(node: Services, callbackUrl: string, shared: SharedOptions) {
+    const config = node.config.proxy.login
+    const demandsOf = ({ key }: Site): Demands => this.demandsOf(key as RouteKey)
+    this.node = node
+    this.callbackHost = new URL(callbackUrl).hostname
+    this.flow = new LoginFlow({ ...shared, port: 'proxy', config, callbackUrl, demandsOf })
+  }
+
+  /** No service responds at the callback host: its service worker could read the codes. */
+  readonly ownHost = ({ request }: HostRequest): Verdict | Promise<ErrorResponse> => {
+    const { host, target, method } = request
+    if (hostNameOf(host) !== this.callbackHost) return undefined
+    const isCallback = method === 'GET' && pathOf(target) === CALLBACK_PATH
+    return isCallback ? this.flow.callback(queryOf(target)) : ONLY_LOGINS
+  }
+
+  identify(asked: FilteredRequest, rule: AccessRule): Identification {
+    const { method, fields } = asked.request
+    const site = this.siteOf(asked)
+    if (site === undefined) return undefined
+    const { sessions } = this.flow
+    const place = placeOf(site)
+    const nowMs = Date.now()
+    const session = sessions.find(fields, place, nowMs)
+    if (session === undefined || this.isOutdated(session, rule, asked.routeKey)) return undefined
+    if (canAct(method, fields) && isOfOtherOrigin(fields, site.url)) return OTHER_ORIGIN
+    const cookie = sessions.renewal(session, place, nowMs)
+    if (cookie === undefined) return { caller: session }
+    return { caller: session, responseFields: ['Set-Cookie', cookie, 'Cache-Control', 'private'] }
+  }
+
+  challenge(asked: FilteredRequest): ErrorResponse | Promise<ErrorResponse> {
+    const { method, fields, target } = asked.request
+    const site = this.siteOf(asked)
+    if (site === undefined || !isSecureUrl(new URL(site.url))) return UNKNOWN_HOST
+    return isPageNavigation(method, fields) ? this.flow.begin(site, target, fields) : LOGIN_REQUIRED
+  }
+
+  ownPath(asked: FilteredRequest): Verdict {
+    const { target, fields } = asked.request
+    if (!target.startsWith('/_piko/')) return undefined
+    const path = pathOf(target)
+    if (path !== HAND_OFF_PATH && path !== LOGOUT_PATH) return undefined
+    const site = this.siteOf(asked)
+    if (site === undefined) return UNKNOWN_HOST
+    if (path === LOGOUT_PATH) return this.flow.logout(site, fields)
+    return this.flow.handOff(site, queryOf(target), fields)
+  }
+
+  hide(fields: Readonly<Fields>): Readonly<Fields> {
+    return withoutOwnCookies(fields)
+  }
+
+  private siteOf({ request, routeKey }: FilteredRequest): Site | undefined {
+    const url = this.node.publicOrigins.of(request.host, routeKey)
+    return url === undefined ? undefined : { url, key: routeKey }
+  }
+
+  /** Whether the rule may ask for a claim that the user has, and that the session has left out. */
+  private isOutdated(session: Session, rule: AccessRule, routeKey: RouteKey): boolean {
+    if (rule.claims.length === 0 || meets(session, claimsOf(rule))) return false
+    return session.chosenFor !== this.demandsOf(routeKey).digest
+  }
+
+  private demandsOf(routeKey: RouteKey): Demands {
+    const rules = this.node.accessRules.of(routeKey)
+    return new Demands(rules.filter(({ allow }) => allow.includes('login')))
+  }
+}
+
+function pathOf(target: string): string {
+  return target.split('?', 1)[0] as string
+}
+
+function queryOf(target: string): URLSearchParams {
+  return new URLSearchParams(target.slice(pathOf(target).length))
+}

@@ -1,0 +1,246 @@
+import { hash, randomBytes } from 'node:crypto'
+import type { Fields } from '../../../http/fields.ts'
+import type { Logger } from '../../../log/logger.ts'
+import type { Counter } from '../../../metrics/counter.ts'
+import type { Family } from '../../../metrics/family.ts'
+import { browserPage, type BrowserPage } from '../../../net/http/browser-page.ts'
+import { localReply, type ErrorResponse } from '../../../net/http/error-response.ts'
+import type { LoginConfig } from '../../policy/login-settings.ts'
+import { Cookie } from './cookies.ts'
+import { isOfOtherOrigin } from './other-origins.ts'
+import { Provider, type ProviderFailure } from './provider.ts'
+import { Seal } from './seal.ts'
+import { Sessions, type Session } from './sessions.ts'
+import type { Demands } from './user.ts'
+
+export const CALLBACK_PATH = '/_piko/callback'
+export const HAND_OFF_PATH = '/_piko/signed-in'
+export const LOGOUT_PATH = '/_piko/logout'
+
+/** What a browser logs in to. */
+export interface Site {
+  /** From the settings, never from a request alone. No slash at its end. */
+  readonly url: string
+  /** The route key of the endpoint; '' for the admin port. */
+  readonly key: string
+}
+
+/** The options that the logins of both ports have in common. */
+export interface SharedOptions {
+  /** The cluster's secret, then those that are accepted, too. */
+  readonly secrets: readonly string[]
+  readonly isRevoked: (session: Session, site: Site) => boolean
+  readonly logger: Logger
+  /** By port and outcome. */
+  readonly logins: Family<Counter>
+}
+
+export interface LoginFlowOptions extends SharedOptions {
+  readonly port: 'proxy' | 'admin'
+  readonly config: LoginConfig
+  /** Precedes CALLBACK_PATH. */
+  readonly callbackUrl: string
+  readonly demandsOf: (site: Site) => Demands
+}
+
+/** The way back to a browser. */
+interface Return {
+  readonly path: string
+  /** The hash of the browser's nonce cookie. */
+  readonly browser: string
+  readonly untilMs: number
+}
+
+type Attempt = Return & { readonly site: Site; readonly verifier: string }
+type HandOff = Return & { readonly session: Omit<Session, 'renewedAtMs'> }
+
+const ATTEMPT_MS = 15 * 60_000
+const HAND_OFF_MS = 60_000
+
+/** The path travels in `state`, which providers limit. */
+const PATH_MAX = 1_200
+/** Name, value and attributes (RFC 6265 §6.1). */
+const COOKIE_BYTES_MAX = 4_096
+
+/**
+ * A login without state on any node. Each step may reach another node.
+ *
+ *     site                       provider         callback host             site
+ *     begin ─── state ─────────▶ form ── code ──▶ callback ── hand-off ───▶ handOff ─▶ the page
+ *     sets the nonce cookie                       redeems the code          needs the nonce cookie,
+ *                                                                           sets the session cookie
+ *
+ * The callback host has no cookie. Whoever brings it a stolen code gets a hand-off that only the
+ * browser that began can use; whoever sends a victim their own hand-off logs nobody in.
+ */
+export class LoginFlow {
+  readonly sessions: Sessions
+  private readonly options: LoginFlowOptions
+  private readonly provider: Provider
+  private readonly attempts: Seal<Attempt>
+  private readonly handOffs: Seal<HandOff>
+  /** One for all attempts and tabs of a browser. */
+  private readonly nonce: Cookie
+
+  constructor(options: LoginFlowOptions) {
+    const { port, config, callbackUrl, secrets, logger } = options
+    this.options = options
+    this.sessions = new Sessions(port, config, secrets)
+    this.provider = new Provider(config, callbackUrl + CALLBACK_PATH, `${port}: login`, logger)
+    this.attempts = new Seal(secrets, ['state', port, config.issuer, config.clientId])
+    this.handOffs = new Seal(secrets, ['hand-off', port, config.issuer, config.clientId])
+    this.nonce = new Cookie(`${port}-nonce`)
+  }
+
+  /** Sends the browser to the provider, and later back to `target`. */
+  async begin(site: Site, target: string, fields: Readonly<Fields>): Promise<ErrorResponse> {
+    const sent = this.nonce.read(fields) ?? ''
+    const nonce = /^[\w-]{43}$/.test(sent) ? sent : randomText()
+    const path = returnPath(target)
+    const verifier = randomText()
+    const untilMs = Date.now() + ATTEMPT_MS
+    const state = this.attempts.close({ site, path, verifier, browser: hashed(nonce), untilMs }, '')
+    // After a logout or a revocation the provider must not let the same user in unasked.
+    const last = this.sessions.find(fields, placeOf(site), Date.now())
+    const isFresh =
+      last === undefined
+        ? this.sessions.signedOut.read(fields) !== undefined
+        : this.options.isRevoked(last, site)
+    const url = await this.provider.authorizationUrl(state, verifier, isFresh)
+    if (!(url instanceof URL)) return this.failurePage(url, site.url + path)
+    return redirect(url.href, [this.nonce.set(nonce, ATTEMPT_MS + HAND_OFF_MS)])
+  }
+
+  async callback(query: URLSearchParams): Promise<ErrorResponse> {
+    const attempt = this.attempts.open(query.get('state') ?? '', '')
+    if (attempt === undefined) return browserPage(NO_ATTEMPT)
+    const { site, path, browser, verifier } = attempt
+    if (Date.now() > attempt.untilMs) return this.expiredPage(site.url + path)
+    const demands = this.options.demandsOf(site)
+    const provided = await this.provider.redeem(query, verifier, demands.areMissingIn)
+    if ('failure' in provided) return this.failurePage(provided, site.url + path)
+    const nowMs = Date.now()
+    const session = { ...demands.userOf(provided), issuedAtMs: nowMs }
+    if (this.sessions.write(session, '', nowMs).length > COOKIE_BYTES_MAX) {
+      const reason = 'the claims that the rules name do not fit into a cookie'
+      return this.failurePage({ failure: 'refused', reason }, site.url + path)
+    }
+    const handOff = { session, path, browser, untilMs: nowMs + HAND_OFF_MS }
+    const ticket = this.handOffs.close(handOff, placeOf(site))
+    return redirect(`${site.url}${HAND_OFF_PATH}?ticket=${ticket}`)
+  }
+
+  handOff(site: Site, query: URLSearchParams, fields: Readonly<Fields>): ErrorResponse {
+    const { sessions, options } = this
+    const handOff = this.handOffs.open(query.get('ticket') ?? '', placeOf(site))
+    if (handOff === undefined) return browserPage(NO_ATTEMPT)
+    const back = site.url + handOff.path
+    const nowMs = Date.now()
+    if (nowMs > handOff.untilMs) return this.expiredPage(back)
+    const nonce = this.nonce.read(fields)
+    if (nonce === undefined) return browserPage({ ...NO_COOKIE, link: tryAgain(back) })
+    // Two tabs began at once, and the other's cookie came last. The page begins anew if it must.
+    if (hashed(nonce) !== handOff.browser) return redirect(back)
+    this.count('done')
+    options.logger.info('logged in', { subject: handOff.session.subject, url: site.url })
+    const cookie = sessions.write(handOff.session, placeOf(site), nowMs)
+    return redirect(back, [cookie, sessions.signedOut.clear()])
+  }
+
+  /** Ends in a page: a redirect to the site would begin the next login. */
+  logout(site: Site, fields: Readonly<Fields>): ErrorResponse {
+    if (isOfOtherOrigin(fields, new URL(site.url).origin)) {
+      const link = { href: site.url + LOGOUT_PATH, text: 'Sign out' }
+      return browserPage({ status: 403, title: 'Sign out?', text: ASKED_BY_OTHER, link })
+    }
+    const link = { href: `${site.url}/`, text: 'Sign in again' }
+    const page = browserPage({ status: 200, title: 'Signed out', text: SIGNED_OUT, link })
+    const { cookie, signedOut } = this.sessions
+    const cookies = [cookie.clear(), this.nonce.clear()]
+    return withCookies(page, [...cookies, signedOut.set('1', this.options.config.lifetimeMs)])
+  }
+
+  private count(outcome: 'done' | 'expired' | ProviderFailure['failure']): void {
+    this.options.logins.with(this.options.port, outcome).inc()
+  }
+
+  private expiredPage(back: string): ErrorResponse {
+    this.count('expired')
+    const text = 'The sign-in took too long.'
+    return browserPage({ status: 400, title: 'Sign-in expired', text, link: tryAgain(back) })
+  }
+
+  private failurePage({ failure, reason }: ProviderFailure, back: string): ErrorResponse {
+    this.count(failure)
+    // The reason of an outage has internal addresses.
+    const note = failure === 'unavailable' ? {} : { note: reason }
+    return {
+      ...browserPage({ ...FAILURES[failure], ...note, link: tryAgain(back) }),
+      detail: reason,
+    }
+  }
+}
+
+const SIGNED_OUT =
+  'You are signed out of this site. Other sites and your provider are not affected.'
+const ASKED_BY_OTHER = 'Another site has sent you here. You are not signed out yet.'
+
+const NO_ATTEMPT: BrowserPage = {
+  status: 400,
+  title: 'Sign-in not valid',
+  text: 'This address belongs to no sign-in. Open the site that you want again.',
+}
+
+const NO_COOKIE: BrowserPage = {
+  status: 400,
+  title: 'Sign-in needs cookies',
+  text: 'This browser did not begin the sign-in, or it blocks the cookies of this site.',
+}
+
+const FAILURES = {
+  unavailable: {
+    status: 503,
+    title: 'Sign-in not available',
+    text: 'The sign-in provider does not respond as it should. Try again later.',
+  },
+  denied: { status: 403, title: 'Sign-in denied', text: 'The provider did not sign you in.' },
+  refused: { status: 502, title: 'Sign-in failed', text: 'The sign-in could not be completed.' },
+} as const satisfies Record<ProviderFailure['failure'], BrowserPage>
+
+/** Names a site in sealed values. */
+export function placeOf({ url, key }: Site): string {
+  return `${url} ${key}`
+}
+
+/**
+ * The path to which a login returns. It is always put behind the site's URL, so that `//x` and
+ * `/\x` remain paths.
+ */
+export function returnPath(target: string): string {
+  const escaped = target.replace(/[^\x21-\x7e]/g, (sign) =>
+    sign > '\xff' ? '' : `%${sign.charCodeAt(0).toString(16).padStart(2, '0')}`,
+  )
+  const shorter = [escaped, escaped.replace(/\?.*/, '')]
+  return shorter.find((path) => path.startsWith('/') && path.length <= PATH_MAX) ?? '/'
+}
+
+function withCookies(reply: ErrorResponse, cookies: readonly string[]): ErrorResponse {
+  return { ...reply, fields: { ...reply.fields, 'Set-Cookie': cookies } }
+}
+
+function redirect(location: string, cookies: readonly string[] = []): ErrorResponse {
+  const fields = { Location: location, 'Cache-Control': 'no-store' }
+  return withCookies(localReply(302, { ...fields, 'Referrer-Policy': 'no-referrer' }), cookies)
+}
+
+function tryAgain(href: string): BrowserPage['link'] {
+  return { href, text: 'Try again' }
+}
+
+function randomText(): string {
+  return randomBytes(32).toString('base64url')
+}
+
+function hashed(nonce: string): string {
+  return hash('sha256', nonce, 'base64url')
+}

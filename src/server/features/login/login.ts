@@ -1,0 +1,36 @@
+import type { RouteKey } from '../../../cluster/route-key.ts'
+import { clusterSecrets } from '../../peers/key-ring.ts'
+import { callbackOrigin, hasLogin } from '../../policy/login-settings.ts'
+import { splitRouteKey } from '../../tenants/route-key.ts'
+import { defineFeature, type FeatureParts, type NodeServices } from '../feature.ts'
+import { DashboardLogin } from './dashboard-login.ts'
+import { EndpointLogin } from './endpoint-login.ts'
+import type { SharedOptions } from './login-flow.ts'
+import { grantOf } from './sessions.ts'
+
+/** Browsers log in at an OpenID provider: to endpoints, and to the dashboard. */
+export const login = defineFeature({
+  build: (node, primary): FeatureParts => {
+    const { proxy, admin } = node.config
+    const callbackUrl = hasLogin(proxy.login) ? callbackOrigin(proxy) : undefined
+    const hasDashboard = primary !== undefined && hasLogin(admin.login)
+    if (callbackUrl === undefined && !hasDashboard) return {}
+    const shared = sharedOptions(node)
+    const adminLogin = hasDashboard ? new DashboardLogin(admin.login, shared) : undefined
+    if (callbackUrl === undefined) return { adminLogin }
+    const method = new EndpointLogin(node, callbackUrl, shared)
+    const { ownHost, filter } = method
+    return { adminLogin, accessMethod: method, ownHost, filterFor: () => filter }
+  },
+})
+
+function sharedOptions({ config, logger, metrics, authentication }: NodeServices): SharedOptions {
+  const help = 'Logins of browsers at the OpenID provider, by port and outcome.'
+  return {
+    secrets: clusterSecrets(config.cluster),
+    logger: logger.child('auth'),
+    logins: metrics.counterFamily('piko_logins_total', help, ['port', 'outcome']),
+    isRevoked: (session, { key }) =>
+      authentication.revoked.has(grantOf(session), splitRouteKey(key as RouteKey).tenantId),
+  }
+}

@@ -1,0 +1,37 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { Seal } from './seal.ts'
+
+const seal = new Seal(['secret'], ['session', 'proxy'])
+
+test('Seal: a value opens at its place and for its purpose only', () => {
+  const text = seal.close({ subject: 'alice' }, 'here')
+  expect(new Seal(['secret'], ['session', 'proxy']).open(text, 'here')).toEqual({
+    subject: 'alice',
+  })
+  expect(Buffer.from(text, 'base64url').toString()).not.toContain('alice')
+  expect(seal.open(text, 'there')).toBeUndefined()
+  for (const purpose of [['state', 'proxy'], ['session', 'admin'], ['sessionproxy']]) {
+    expect(new Seal(['secret'], purpose).open(text, 'here')).toBeUndefined()
+  }
+})
+
+test('Seal: while a secret is replaced, values of the old and the new one open', () => {
+  const [old, learning, writing, done] = [['a'], ['a', 'b'], ['b', 'a'], ['b']].map(
+    (secrets) => new Seal(secrets, []),
+  )
+  expect(writing.open(old.close(1, ''), '')).toBe(1)
+  expect(learning.open(writing.close(1, ''), '')).toBe(1)
+  expect(done.open(writing.close(1, ''), '')).toBe(1)
+  expect(done.open(old.close(1, ''), '')).toBeUndefined()
+})
+
+test('Seal: no other text opens', () => {
+  const text = seal.close('value', '')
+  fc.assert(
+    fc.property(fc.nat(text.length), fc.nat(text.length), fc.string(), (at, count, put) => {
+      const changed = text.slice(0, at) + put + text.slice(at + count)
+      expect(seal.open(changed, '')).toBe(changed === text ? 'value' : undefined)
+    }),
+  )
+})

@@ -1,0 +1,86 @@
+import { randomUUID } from 'node:crypto'
+import { expect, test } from 'vitest'
+import { OPENED_MAX, Sessions } from './sessions.ts'
+import { Demands, meets } from './user.ts'
+
+const CONFIG = { issuer: 'https://id', clientId: 'piko', idleTimeoutMs: 1_000, lifetimeMs: 2_500 }
+const SESSION = { subject: 'alice', groups: [], claims: {}, chosenFor: '', issuedAtMs: 0 }
+
+const sent = (setCookie: string) => ['Cookie', setCookie.split(';')[0]]
+
+const userOf = (idToken, userinfo, ...rules: string[][]) =>
+  new Demands(rules.map((claims) => ({ claims }))).userOf({
+    idToken: { sub: 'alice', ...idToken },
+    userinfo,
+  })
+
+test('Sessions: use moves the idle end, but not the end of the lifetime', () => {
+  const sessions = new Sessions('proxy', CONFIG, ['secret'])
+  let fields = sent(sessions.write(SESSION, 'here', 0))
+  expect(sessions.renewal(sessions.find(fields, 'here', 99), 'here', 99)).toBeUndefined()
+  expect(sessions.find(fields, 'here', 1_000)).toBeUndefined()
+  for (const nowMs of [999, 1_998, 2_499]) {
+    fields = sent(sessions.renewal(sessions.find(fields, 'here', nowMs), 'here', nowMs))
+  }
+  expect(sessions.find(fields, 'here', 2_499)).toBeDefined()
+  expect(sessions.find(fields, 'here', 2_500)).toBeUndefined()
+})
+
+test('Sessions: a cookie that was opened before is valid at its place and whole only', () => {
+  const sessions = new Sessions('proxy', CONFIG, ['secret'])
+  const [name, line] = sent(sessions.write(SESSION, 'here', 0))
+  expect(sessions.find([name, line], 'here', 0)).toBeDefined()
+  expect(sessions.find([name, line], 'there', 0)).toBeUndefined()
+  expect(sessions.find([name, line.replace('=', '=A')], 'here', 0)).toBeUndefined()
+})
+
+test('Sessions: those of another port, provider or client are none', () => {
+  const [, line] = sent(new Sessions('proxy', CONFIG, ['secret']).write(SESSION, '', 0))
+  for (const [port, more] of [
+    ['admin'],
+    ['proxy', { issuer: 'x' }],
+    ['proxy', { clientId: 'x' }],
+  ]) {
+    const sessions = new Sessions(port, { ...CONFIG, ...more }, ['secret'])
+    expect(sessions.find(['Cookie', line.replace('proxy', port)], '', 0)).toBeUndefined()
+  }
+})
+
+test('Sessions: a bounded number stays decrypted, and the others are valid still', () => {
+  const sessions = new Sessions('proxy', CONFIG, ['secret'])
+  const all = Array.from({ length: OPENED_MAX + 1 }, () => sent(sessions.write(SESSION, '', 0)))
+  for (const fields of all) sessions.find(fields, '', 0)
+  expect(sessions.openedCount).toBe(OPENED_MAX)
+  expect(sessions.find(all[0], '', 0)).toBeDefined()
+})
+
+test('Demands: the cookie of a user of 200 groups is small, also if a rule names them all', () => {
+  const groups = Array.from({ length: 200 }, () => randomUUID())
+  expect(userOf({ groups }, {}, [`groups: ${groups[199]}`]).groups).toEqual([groups[199]])
+  const user = userOf(
+    { groups },
+    {},
+    groups.map((group) => `groups: ${group}`),
+    [`groups: ${groups[150]}`],
+  )
+  expect(meets(user, new Map([['groups', [groups[150]]]]))).toBe(true)
+  const cookie = new Sessions('proxy', CONFIG, ['s']).write({ ...user, issuedAtMs: 0 }, '', 0)
+  expect(cookie.length).toBeLessThan(1_000)
+})
+
+test('Demands: a session holds no claim that no rule names', () => {
+  const user = userOf({ name: 'Alice', team: ['a', 'b'] }, { level: 3 }, ['team: b', 'level: 3'])
+  expect(user.claims).toEqual({ team: ['b'], level: ['3'] })
+})
+
+test.each([
+  [{ email: 'a@x', email_verified: true }, {}, 'a@x'],
+  [{}, { email: 'a@x', email_verified: 'true' }, 'a@x'],
+  [{ email: 'a@x' }, {}, undefined],
+  [{ email: 'a@x', email_verified: 'false' }, {}, undefined],
+  [{ email: 'a@x' }, { email: 'b@x', email_verified: true }, 'b@x'],
+])('Demands: of %j and %j the email is %s', (idToken, userinfo, email) => {
+  const user = userOf(idToken, userinfo, ['email: a@x'])
+  expect(user.email).toBe(email)
+  expect(meets(user, new Map([['email', ['a@x']]]))).toBe(email === 'a@x')
+})

@@ -1,0 +1,95 @@
+import type { Grant } from '../../../auth/grant.ts'
+import type { Fields } from '../../../http/fields.ts'
+import type { LoginConfig } from '../../policy/login-settings.ts'
+import { Cookie } from './cookies.ts'
+import { Seal } from './seal.ts'
+import type { User } from './user.ts'
+
+/** A login as the browser's cookie holds it. Times are milliseconds since 1970. */
+export interface Session extends User {
+  readonly issuedAtMs: number
+  readonly renewedAtMs: number
+}
+
+interface Opened {
+  readonly text: string
+  readonly place: string
+  readonly session: Session
+}
+
+/** Cookies that one process keeps decrypted: at most 4 KiB each, twice. */
+export const OPENED_MAX = 4_096
+
+/** A cookie is renewed when this part of the idle timeout has passed, or this time. */
+const RENEWAL_PART = 0.1
+const RENEWAL_MS = 300_000
+
+/** The end of the tag: as good as random, and much shorter to hash than the cookie. */
+const KEY_LENGTH = 12
+
+/** The session cookies of one port. A session is valid at the place that it was made for only. */
+export class Sessions {
+  readonly cookie: Cookie
+  /**
+   * Set from a logout until the next login. A response in flight may bring the session's
+   * cookie back, but not take this one away.
+   */
+  readonly signedOut: Cookie
+  private readonly config: LoginConfig
+  private readonly seal: Seal<Session>
+  private readonly opened = new Map<string, Opened>()
+
+  constructor(port: string, config: LoginConfig, secrets: readonly string[]) {
+    this.config = config
+    this.cookie = new Cookie(`${port}-session`)
+    this.signedOut = new Cookie(`${port}-signed-out`)
+    this.seal = new Seal(secrets, ['session', port, config.issuer, config.clientId])
+  }
+
+  get openedCount(): number {
+    return this.opened.size
+  }
+
+  /** The session of a request, unless it is over. */
+  find(fields: Readonly<Fields>, place: string, nowMs: number): Session | undefined {
+    const text = this.cookie.read(fields)
+    if (text === undefined || this.signedOut.read(fields) !== undefined) return undefined
+    const session = this.open(text, place)
+    return session !== undefined && nowMs < this.endOf(session) ? session : undefined
+  }
+
+  /** The value of Set-Cookie for a session that is used now. */
+  write(session: Omit<Session, 'renewedAtMs'>, place: string, nowMs: number): string {
+    const renewed = { ...session, renewedAtMs: nowMs }
+    return this.cookie.set(this.seal.close(renewed, place), this.endOf(renewed) - nowMs)
+  }
+
+  /** As `write`; undefined while the browser's cookie is recent. */
+  renewal(session: Session, place: string, nowMs: number): string | undefined {
+    const afterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_PART, RENEWAL_MS)
+    return nowMs - session.renewedAtMs < afterMs ? undefined : this.write(session, place, nowMs)
+  }
+
+  private endOf({ issuedAtMs, renewedAtMs }: Session): number {
+    return Math.min(issuedAtMs + this.config.lifetimeMs, renewedAtMs + this.config.idleTimeoutMs)
+  }
+
+  private open(text: string, place: string): Session | undefined {
+    const { opened } = this
+    const known = opened.get(text.slice(-KEY_LENGTH))
+    if (known?.text === text && known.place === place) return known.session
+    const session = this.seal.open(text, place)
+    if (session === undefined) return undefined
+    if (opened.size >= OPENED_MAX) opened.delete(opened.keys().next().value as string)
+    // A slice would keep the whole head of its request in memory.
+    const copy = Buffer.from(text, 'latin1').toString('latin1')
+    opened.set(copy.slice(-KEY_LENGTH), { text: copy, place, session })
+    return session
+  }
+}
+
+/** A session in the place of a token: for revocations and the audit log. It permits nothing. */
+export function grantOf({ subject, issuedAtMs }: Session): Grant {
+  const nothing = { listen: [], connect: [], hosts: [], admin: undefined, tenantId: undefined }
+  return { ...nothing, subject, issuedAtMs, expiresAtMs: 0, keyFingerprint: '' }
+}

@@ -1,0 +1,170 @@
+import { orFile } from '../../config/schema/file-fields.ts'
+import { duration } from '../../config/schema/number-fields.ts'
+import { list, section, type ConfigOf, type Diagnostic } from '../../config/schema/section.ts'
+import { secret, text, url } from '../../config/schema/text-fields.ts'
+import { clientTlsSection } from '../../net/tls/settings.ts'
+import { isLoopback } from '../../std/host-port.ts'
+import { claimList, type AccessRule } from './access-settings.ts'
+
+const NOT_SECURE = 'must begin with https://; only localhost may have http://'
+
+const providerFields = {
+  issuer: url({
+    restricts: true,
+    check: (issuer) => urlMistake('issuer', issuer),
+    help: 'URL of the OpenID provider, as the claim iss of its tokens has it.',
+  }),
+  clientId: text({ restricts: true, help: 'Id that the provider has given Piko.' }),
+  ...orFile(
+    'clientSecret',
+    secret({
+      followsFile: true,
+      help: 'Secret that the provider has given Piko. A public client has none.',
+    }),
+  ),
+  scopes: list({
+    default: ['openid', 'email', 'profile'],
+    help: 'Scopes that a login asks for. Some providers tell groups only with the scope groups.',
+  }),
+  idleTimeoutMs: duration({
+    default: '8h',
+    min: '1s',
+    help: 'How long a session lasts without a request.',
+  }),
+  lifetimeMs: duration({
+    default: '24h',
+    min: '1s',
+    help: 'How long a session lasts at most. Changes at the provider count from the next login.',
+  }),
+  tls: clientTlsSection('the provider'),
+}
+
+/** `proxy.login` */
+export const proxyLoginSection = section(
+  {
+    url: url({
+      check: (written) => urlMistake('url', written) ?? pathMistake(written),
+      help:
+        'URL of a host that leads to the proxy ports and serves logins only. Register it at the ' +
+        'provider, followed by /_piko/callback. By default proxy.public_url with piko-login in ' +
+        'place of the asterisk.',
+    }),
+    ...providerFields,
+  },
+  {
+    help: 'The OpenID provider of the rules that allow login or oauth. login needs client_id.',
+    check: (login) => providerMistakes(login),
+  },
+)
+
+/** `admin.login` */
+export const adminLoginSection = section(
+  {
+    url: url({
+      check: (written) => urlMistake('url', written),
+      help:
+        'URL at which browsers reach the admin ports. Register it at the provider, followed by ' +
+        '/_piko/callback.',
+    }),
+    ...providerFields,
+    read: claimList(
+      'Claims of the users who may read, as in {groups: [ops, dev]}: each of the claims, with ' +
+        'one of its values.',
+    ),
+    write: claimList('Claims of the users who may read and change everything.'),
+  },
+  {
+    help: 'Login to the dashboard at an OpenID provider. Programs then need a token of admin.auth.',
+    *check(login) {
+      yield* providerMistakes(login)
+      const { issuer, clientId, read, write } = login
+      const hasUsers = read.length + write.length > 0
+      if (issuer === '' && clientId === '' && (hasUsers || login.url !== '')) yield 'missing issuer'
+      if (issuer === '') return
+      if (clientId === '') yield 'missing client id'
+      if (login.url === '') yield 'missing url: the provider sends browsers back to it'
+      if (!hasUsers) yield 'missing read or write: name the claims of those who may log in'
+    },
+  },
+)
+
+export type LoginConfig = ConfigOf<typeof proxyLoginSection>
+export type AdminLoginConfig = ConfigOf<typeof adminLoginSection>
+
+interface ProxyLoginSettings {
+  readonly login: LoginConfig
+  readonly publicUrl: string
+  readonly access: readonly AccessRule[]
+}
+
+/** Whether browsers can log in. An issuer alone serves `oauth`. */
+export function hasLogin({ clientId }: Pick<LoginConfig, 'clientId'>): boolean {
+  return clientId !== ''
+}
+
+/** The origin to which the provider sends browsers back; undefined if the settings give none. */
+export function callbackOrigin({ login, publicUrl }: ProxyLoginSettings): string | undefined {
+  if (login.url !== '') return new URL(login.url).origin
+  if (publicUrl === '') return undefined
+  const { protocol, host } = new URL(publicUrl)
+  return host.startsWith('*.') ? `${protocol}//piko-login${host.slice(1)}` : undefined
+}
+
+/** The mistakes of logins that involve other settings of the node. */
+export function* loginMistakes(config: {
+  readonly cluster: { readonly secret: { readonly isSet: boolean } }
+  readonly proxy: ProxyLoginSettings
+  readonly admin: { readonly login: LoginConfig }
+}): Generator<Diagnostic> {
+  for (const at of ['proxy', 'admin'] as const) {
+    if (!hasLogin(config[at].login) || config.cluster.secret.isSet) continue
+    const remedy = 'set the same on all nodes, as of openssl rand -hex 32'
+    yield { at, text: `${at}.login needs cluster.secret, which encrypts the sessions: ${remedy}` }
+  }
+  const mistake = proxyLoginMistake(config.proxy)
+  if (mistake !== undefined) yield { at: 'proxy', text: mistake }
+}
+
+function proxyLoginMistake(proxy: ProxyLoginSettings): string | undefined {
+  if (!hasLogin(proxy.login)) {
+    const rule = proxy.access.find(({ allow }) => allow.includes('login'))
+    return rule && `the rule for ${rule.endpoint} allows login, which needs proxy.login.client_id`
+  }
+  const origin = callbackOrigin(proxy)
+  if (origin === undefined) {
+    return 'proxy.login needs url, or a proxy.public_url such as https://*.piko.example.com'
+  }
+  if (proxy.publicUrl === '') return undefined
+  const publicUrl = new URL(proxy.publicUrl)
+  if (!isSecureUrl(publicUrl)) {
+    return `browsers keep the cookie of proxy.login only over TLS: proxy.public_url ${NOT_SECURE}`
+  }
+  const isShared = publicUrl.hostname === new URL(origin).hostname
+  return isShared ? 'proxy.login.url needs a host of its own, not that of public_url' : undefined
+}
+
+function* providerMistakes(login: {
+  readonly issuer: string
+  readonly clientId: string
+  readonly clientSecret: { readonly isSet: boolean }
+}): Generator<Diagnostic> {
+  if (hasLogin(login) && login.issuer === '') yield 'missing issuer'
+  if (!hasLogin(login) && login.clientSecret.isSet) yield 'client secret without a client id'
+}
+
+function urlMistake(name: string, written: string): string | undefined {
+  if (written === '') return undefined
+  if (/[*?#@]/.test(written)) return `${name} must not have *, ?, # or @`
+  return isSecureUrl(new URL(written)) ? undefined : `${name} ${NOT_SECURE}`
+}
+
+function pathMistake(written: string): string | undefined {
+  const hasPath = written !== '' && new URL(written).pathname !== '/'
+  return hasPath ? 'url must not have a path: Piko adds /_piko/callback' : undefined
+}
+
+/** Whether browsers take the origin as trustworthy (W3C Secure Contexts §3.1). */
+export function isSecureUrl({ protocol, hostname }: URL): boolean {
+  if (protocol === 'https:' || hostname.endsWith('.localhost')) return true
+  return isLoopback(hostname.replace(/^\[|\]$/g, ''))
+}
