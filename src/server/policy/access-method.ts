@@ -57,8 +57,8 @@ export interface AccessMethod {
    * allows this method; `rules` are all those of the endpoint, in order.
    */
   ownPath?(asked: FilteredRequest, rules: readonly AccessRule[]): Verdict | Promise<Verdict>
-  /** Removes what no service may see, from each request to an endpoint with rules. */
-  hide?(fields: Readonly<Fields>): Readonly<Fields>
+  /** A reply of its own for a caller that lacks the rule's claims. */
+  denial?(asked: FilteredRequest, caller: RequestCaller): ErrorResponse | undefined
 }
 
 /** A request whose endpoint is not known yet. */

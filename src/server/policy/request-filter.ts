@@ -30,6 +30,8 @@ export interface RequestFilter {
    * A filter that waits sets its own time limit; if its promise rejects, the client gets a 500.
    */
   request?(filtered: FilteredRequest): Verdict | Promise<Verdict>
+  /** The fields of an admitted request without those that no service may see. */
+  hide?(fields: Readonly<Fields>): Readonly<Fields>
   /** The fields that the client gets with the response of a service. Connections have none. */
   response?(fields: Fields, status: number, filtered: FilteredRequest): Fields
   /** Runs when a listener registers for the endpoint, or renews its token. */

@@ -251,7 +251,7 @@ export class AccessControl {
     const { request, routeKey } = filtered
     return whenKnown(verdictOf(policy.filters, filtered), (errorResponse) =>
       errorResponse === undefined
-        ? this.counted(filtered, policy, filtered)
+        ? this.counted(forService(filtered, policy), policy, filtered)
         : { request, routeKey, errorResponse },
     )
   }
@@ -277,6 +277,14 @@ export class AccessControl {
     const mayBeMisled = wrongPortResponse('proxy', request.target) !== undefined
     return { request, errorResponse: mayBeMisled ? ofProxyPort(denial) : denial }
   }
+}
+
+/** The request without the fields that filters hide. */
+function forService(filtered: FilteredRequest, { filters }: EndpointPolicy): FilteredRequest {
+  const { request } = filtered
+  let { fields } = request
+  for (const filter of filters) fields = filter.hide?.(fields) ?? fields
+  return fields === request.fields ? filtered : { ...filtered, request: { ...request, fields } }
 }
 
 /** The request for the endpoint of its host's rule. */

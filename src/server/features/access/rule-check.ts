@@ -81,7 +81,7 @@ export class RuleCheck {
     if (way === undefined) return refused ?? this.challenge(asking)
     return whenKnown(this.identify(way, asking), (found): Checking => {
       const checked =
-        found && ('status' in found ? { errorResponse: found } : this.vet(found, asking))
+        found && ('status' in found ? { errorResponse: found } : this.vet(way, found, asking))
       if (checked !== undefined && !('errorResponse' in checked)) return checked
       return this.tryFrom(index + 1, asking, refused ?? checked)
     })
@@ -107,13 +107,15 @@ export class RuleCheck {
   }
 
   /** Undefined: the caller is revoked, and has to prove itself anew. */
-  private vet(found: Identified, { asked, rule }: Asking): Checked | undefined {
+  private vet(way: Admission, found: Identified, { asked, rule }: Asking): Checked | undefined {
     const { caller } = found
     if (caller !== undefined && this.options.revoked.has(caller, asked.tenantId)) return undefined
     const hasAll = this.prepare(rule).claims.every(([name, values]) =>
       valuesOf(caller, name).some((value) => values.includes(value)),
     )
-    return hasAll ? found : { errorResponse: OTHER_CLAIMS, caller }
+    if (hasAll) return found
+    const own = caller && this.options.methods.get(way)?.denial?.(asked, caller)
+    return { errorResponse: own ?? OTHER_CLAIMS, caller }
   }
 
   private challenge({ asked, token, rule }: Asking): Checking {

@@ -117,7 +117,6 @@ export class RuleGuard implements EndpointGuard {
   ): Readonly<Fields> {
     let fields = withoutSpellings(received, this.reserved)
     if (serviceFields !== undefined) fields = without(fields, serviceFields)
-    for (const method of this.options.methods.values()) fields = method.hide?.(fields) ?? fields
     // forwardedHead removes the other field that can carry the token.
     const hasToken = token?.credentials.field === 'authorization' && mayBeOwn(token)
     return hasToken ? withoutField(fields, 'authorization') : fields

@@ -1,4 +1,4 @@
-import type { AdminScope } from '../../../auth/grant.ts'
+import type { AdminScope, Grant } from '../../../auth/grant.ts'
 import type { LocalRequest } from '../../../net/edge/local-request.ts'
 import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
 import { PAGES_PATH } from '../../../net/http/static-pages.ts'
@@ -8,7 +8,7 @@ import type { AdminLoginConfig } from '../../policy/login-settings.ts'
 import { CALLBACK_PATH, HAND_OFF_PATH, LOGOUT_PATH, LoginFlow, placeOf } from './login-flow.ts'
 import type { SharedOptions, Site } from './login-flow.ts'
 import { canAct, isOfOtherOrigin, OTHER_ORIGIN } from './other-origins.ts'
-import { grantOf, type Session } from './sessions.ts'
+import type { Session } from './sessions.ts'
 import { Demands, meets } from './user.ts'
 
 const LOGIN_PATH = '/_piko/login'
@@ -65,7 +65,7 @@ export class DashboardLogin implements AdminLogin {
     if (admin !== 'write' && admin !== scope) return LACKS_CLAIMS[scope]
     const cookie = this.flow.sessions.renewal(session, placeOf(this.site), Date.now())
     return {
-      identity: { grant: { ...grantOf(session), admin }, tenantId: '', field: undefined },
+      identity: { grant: grantOf(session, admin), tenantId: '', field: undefined },
       responseFields: { 'cache-control': 'no-store', ...(cookie && { 'set-cookie': cookie }) },
     }
   }
@@ -92,4 +92,10 @@ export class DashboardLogin implements AdminLogin {
       return claims.length > 0 && meets(session, claimsOf({ claims }))
     })
   }
+}
+
+/** A session in the place of a token, for the audit log. */
+function grantOf({ subject }: Session, admin: AdminScope): Grant {
+  const nothing = { listen: [], connect: [], hosts: [], tenantId: undefined }
+  return { ...nothing, admin, subject, expiresAtMs: 0, keyFingerprint: '' }
 }

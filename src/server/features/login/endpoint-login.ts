@@ -1,9 +1,13 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { Fields } from '../../../http/fields.ts'
-import { isPageNavigation } from '../../../net/http/browser-page.ts'
+import { browserPage, isPageNavigation } from '../../../net/http/browser-page.ts'
 import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
 import { hostNameOf } from '../../../std/host-name.ts'
-import type { AccessMethod, HostRequest, Identification } from '../../policy/access-method.ts'
+import type {
+  AccessMethod,
+  HostRequest,
+  Identification,
+  RequestCaller,
+} from '../../policy/access-method.ts'
 import { claimsOf, type AccessRule } from '../../policy/access-settings.ts'
 import { isSecureUrl } from '../../policy/login-settings.ts'
 import type { FilteredRequest, RequestFilter, Verdict } from '../../policy/request-filter.ts'
@@ -31,11 +35,11 @@ export class EndpointLogin implements AccessMethod {
   private readonly callbackHost: string
   private readonly flow: LoginFlow
 
-  /** For every endpoint: with x-piko-endpoint, any service can respond under any host. */
+  /** For every endpoint: with x-piko-endpoint, any service can be reached under any host. */
   readonly filter: RequestFilter = {
-    response: (fields, _status, { request }) => {
+    hide: withoutOwnCookies,
+    response: (fields, _status, { request: { caller } }) => {
       const own = withoutForgedCookies(fields)
-      const { caller } = request as { readonly caller?: object }
       return caller !== undefined && 'chosenFor' in caller ? keptPrivate(own) : own
     },
   }
@@ -89,8 +93,11 @@ export class EndpointLogin implements AccessMethod {
     return this.flow.handOff(site, queryOf(target), fields)
   }
 
-  hide(fields: Readonly<Fields>): Readonly<Fields> {
-    return withoutOwnCookies(fields)
+  denial({ request }: FilteredRequest, caller: RequestCaller): ErrorResponse | undefined {
+    if (!isPageNavigation(request.method, request.fields)) return undefined
+    const text = `You are signed in as ${caller.email ?? caller.subject}, who has no access here.`
+    const link = { href: LOGOUT_PATH, text: 'Sign out' }
+    return browserPage({ status: 403, title: 'No access', text, link })
   }
 
   private siteOf({ request, routeKey }: FilteredRequest): Site | undefined {

@@ -6,7 +6,6 @@ import { defineFeature, type FeatureParts, type NodeServices } from '../feature.
 import { DashboardLogin } from './dashboard-login.ts'
 import { EndpointLogin } from './endpoint-login.ts'
 import type { SharedOptions } from './login-flow.ts'
-import { grantOf } from './sessions.ts'
 
 /** Browsers log in at an OpenID provider: to endpoints, and to the dashboard. */
 export const login = defineFeature({
@@ -31,6 +30,6 @@ function sharedOptions({ config, logger, metrics, authentication }: NodeServices
     logger: logger.child('auth'),
     logins: metrics.counterFamily('piko_logins_total', help, ['port', 'outcome']),
     isRevoked: (session, { key }) =>
-      authentication.revoked.has(grantOf(session), splitRouteKey(key as RouteKey).tenantId),
+      authentication.revoked.has(session, splitRouteKey(key as RouteKey).tenantId),
   }
 }

@@ -1,4 +1,3 @@
-import type { Grant } from '../../../auth/grant.ts'
 import type { Fields } from '../../../http/fields.ts'
 import type { LoginConfig } from '../../policy/login-settings.ts'
 import { Cookie } from './cookies.ts'
@@ -37,13 +36,18 @@ export class Sessions {
   readonly signedOut: Cookie
   private readonly config: LoginConfig
   private readonly seal: Seal<Session>
+  /** Of `cluster.previous_secrets`. Its sessions are renewed at once. */
+  private readonly previous: Seal<Session>
+  private readonly ofPrevious = new WeakSet<Session>()
   private readonly opened = new Map<string, Opened>()
 
   constructor(port: string, config: LoginConfig, secrets: readonly string[]) {
     this.config = config
     this.cookie = new Cookie(`${port}-session`)
     this.signedOut = new Cookie(`${port}-signed-out`)
-    this.seal = new Seal(secrets, ['session', port, config.issuer, config.clientId])
+    const purpose = ['session', port, config.issuer, config.clientId]
+    this.seal = new Seal(secrets.slice(0, 1), purpose)
+    this.previous = new Seal(secrets.slice(1), purpose)
   }
 
   get openedCount(): number {
@@ -67,7 +71,8 @@ export class Sessions {
   /** As `write`; undefined while the browser's cookie is recent. */
   renewal(session: Session, place: string, nowMs: number): string | undefined {
     const afterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_PART, RENEWAL_MS)
-    return nowMs - session.renewedAtMs < afterMs ? undefined : this.write(session, place, nowMs)
+    const isRecent = nowMs - session.renewedAtMs < afterMs && !this.ofPrevious.has(session)
+    return isRecent ? undefined : this.write(session, place, nowMs)
   }
 
   private endOf({ issuedAtMs, renewedAtMs }: Session): number {
@@ -78,18 +83,14 @@ export class Sessions {
     const { opened } = this
     const known = opened.get(text.slice(-KEY_LENGTH))
     if (known?.text === text && known.place === place) return known.session
-    const session = this.seal.open(text, place)
+    const current = this.seal.open(text, place)
+    const session = current ?? this.previous.open(text, place)
     if (session === undefined) return undefined
+    if (current === undefined) this.ofPrevious.add(session)
     if (opened.size >= OPENED_MAX) opened.delete(opened.keys().next().value as string)
     // A slice would keep the whole head of its request in memory.
     const copy = Buffer.from(text, 'latin1').toString('latin1')
     opened.set(copy.slice(-KEY_LENGTH), { text: copy, place, session })
     return session
   }
-}
-
-/** A session in the place of a token: for revocations and the audit log. It permits nothing. */
-export function grantOf({ subject, issuedAtMs }: Session): Grant {
-  const nothing = { listen: [], connect: [], hosts: [], admin: undefined, tenantId: undefined }
-  return { ...nothing, subject, issuedAtMs, expiresAtMs: 0, keyFingerprint: '' }
 }
