@@ -1,6 +1,6 @@
 import { chmodSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { build } from 'esbuild'
+import { build, transformSync } from 'esbuild'
 import type { BuiltPages } from '../src/built-pages.ts'
 import { buildCommit } from './build-commit.ts'
 import { buildPages } from './build-pages.ts'
@@ -9,6 +9,9 @@ import { bundleLicences, LICENCES } from './release/licences.ts'
 const FILE = 'piko.cjs'
 /** The commands that lead to the file; the first documents call the program pico. */
 const LINKS = ['piko', 'pico'] as const
+
+/** Runs on a thread of its own, which starts from a text. */
+const BCRYPT = 'node_modules/bcryptjs/umd/index.js'
 
 /** Node defines these globals as getters, whose calls take 1 to 2 % of the time of a request. */
 const GLOBALS = '"use strict";const{Buffer,performance}=globalThis;'
@@ -39,6 +42,7 @@ export async function bundleProgram(folder: string): Promise<BuiltPages> {
     define: {
       PIKO_BUILD: JSON.stringify({ version, commit: buildCommit() }),
       PIKO_PAGES: JSON.stringify(pages),
+      PIKO_BCRYPT: JSON.stringify(transformSync(readFileSync(BCRYPT), { minify: true }).code),
       'import.meta.url': '""',
     },
     logLevel: 'warning',
@@ -46,7 +50,7 @@ export async function bundleProgram(folder: string): Promise<BuiltPages> {
   })
   chmodSync(join(folder, FILE), 0o755)
   // The list of bundled files, from which a release derives its SBOM.
-  const inputs = [...new Set([...Object.keys(metafile.inputs), ...pageInputs])]
+  const inputs = [...new Set([...Object.keys(metafile.inputs), ...pageInputs, BCRYPT])]
   writeFileSync(join(folder, 'piko.inputs.json'), JSON.stringify(inputs))
   writeFileSync(join(folder, LICENCES), bundleLicences(inputs))
   // Windows lets only administrators create symbolic links.

@@ -57,9 +57,9 @@ export async function readBytes(
   return Buffer.concat(pieces)
 }
 
-/** Keeps one idle connection for the next request to the same target, until `destroy`. */
-export function keptConnections(): Agent {
-  const agent = new Agent({ keepAlive: true, maxFreeSockets: 1 })
+/** Keeps idle connections for the next requests to the same target, until `destroy`. */
+export function keptConnections(idleMax = 1): Agent {
+  const agent = new Agent({ keepAlive: true, maxFreeSockets: idleMax })
   // An agent ignores the `createConnection` of a request, but gets it among the options.
   agent.createConnection = (options, created = () => {}) =>
     (options as CreateConnection).createConnection?.(options, created)

@@ -17,6 +17,8 @@ import { nodeActions } from '../features/nodes/node-actions.ts'
 import { shownConfig } from '../features/nodes/shown-config.ts'
 import { endpointList } from '../features/presence/endpoint-view.ts'
 import { tunnelList } from '../features/presence/tunnel-view.ts'
+import { forwardAuth } from '../features/forward-auth/forward-auth.ts'
+import { passwords } from '../features/passwords/passwords.ts'
 import { revocations } from '../features/revocations/revocations.ts'
 import { shares } from '../features/shares/shares.ts'
 import { tenantRecords } from '../features/tenants/tenant-records.ts'
@@ -48,6 +50,8 @@ const FEATURES: readonly Feature[] = [
   tenantRecords,
   revocations,
   login,
+  passwords,
+  forwardAuth,
 ]
 
 const RESTORE_MS = 5_000

@@ -1,3 +1,4 @@
+import { readUsersFile } from '../../auth/users-file.ts'
 import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import type { ConfigOf, Diagnostic, List } from '../../config/schema/section.ts'
@@ -81,7 +82,14 @@ const ruleFields = {
 }
 
 /** One rule of `proxy.access`. Its values are plain JSON. */
-export const accessRuleSection = section(ruleFields, { check: (rule) => ruleMistakes(rule) })
+export const accessRuleSection = section(ruleFields, {
+  check: (rule) => ruleMistakes(rule),
+  *checkFiles({ usersFile }) {
+    if (usersFile === '') return
+    for (const mistake of readUsersFile(usersFile).mistakes)
+      yield { at: 'usersFile', text: mistake }
+  },
+})
 
 export type AccessRule = { readonly [Key in keyof RuleFields]: ConfigOf<RuleFields[Key]> }
 type RuleFields = typeof ruleFields
@@ -103,6 +111,26 @@ export function claimsOf({ claims }: Pick<AccessRule, 'claims'>): Map<string, st
     values.set(name, [...(values.get(name) ?? []), value])
   }
   return values
+}
+
+/** A rule as a file has it, without the settings that are not set. */
+export function ruleSettings(rule: AccessRule) {
+  const { endpoint, tenant, path: prefix, allow, claims, networks: within, rate } = rule
+  const { preflight, usersFile, forwardUrl, audiences, scopes } = rule
+  return {
+    endpoint,
+    ...(tenant !== '' && { tenant }),
+    ...(prefix !== '' && { path: prefix }),
+    allow,
+    ...(claims.length > 0 && { claims: Object.fromEntries(claimsOf(rule)) }),
+    ...(within.length > 0 && { networks: within }),
+    ...(rate !== '' && { rate }),
+    ...(preflight && { preflight }),
+    ...(usersFile !== '' && { users_file: usersFile }),
+    ...(forwardUrl !== '' && { forward_url: forwardUrl }),
+    ...(audiences.length > 0 && { audiences }),
+    ...(scopes.length > 0 && { scopes }),
+  }
 }
 
 /** Undefined: no limit. */

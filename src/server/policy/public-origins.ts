@@ -38,6 +38,14 @@ export class PublicOrigins {
     return `${protocol}//${name}${port === '' ? '' : `:${port}`}`
   }
 
+  /** The origin that `proxy.public_url` gives to the endpoint, if any. */
+  usualOf(routeKey: RouteKey): string | undefined {
+    return this.of(
+      this.url.hostname.replace('*', () => routeKey),
+      routeKey,
+    )
+  }
+
   private routeKeyOf(name: string): RouteKey | undefined {
     const { hosts, tenants, tenantOf } = this.options
     const dot = name.indexOf('.')
