@@ -13,6 +13,7 @@ import { CaptureLink } from './captures.tsx'
 import { CapturePage } from './capture-page.tsx'
 import { ClientCommands, type CommandEndpoint } from './client-commands.ts'
 import { recentFailures } from './health.ts'
+import { EndpointAccess } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'
 import { TunnelTable } from './tunnel-table.tsx'
 
@@ -68,6 +69,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
           <TunnelTable tunnels={value.connected} changed={refresh} />
         </section>
       )}
+      <EndpointAccess endpoint={endpoint} />
       {(hasTraffic || !isUnknown) && (
         <div class="columns">
           <section>

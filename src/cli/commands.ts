@@ -1,3 +1,4 @@
+import { ACCESS_COMMANDS } from './commands/access-commands.ts'
 import { ADMIN_COMMANDS } from './commands/admin-commands.ts'
 import {
   agentHttpCommand,
@@ -35,6 +36,7 @@ export const COMMANDS: readonly Command[] = [
   eventsCommand,
   ...STATUS_COMMANDS,
   ...ADMIN_COMMANDS,
+  ...ACCESS_COMMANDS,
   ...BACKUP_COMMANDS,
   ...KEY_COMMANDS,
   ...TOKEN_COMMANDS,

@@ -119,6 +119,12 @@ test('every operation responds as the document says, from any node', async () =>
   await api.get('blockEndpoint', { ...shop, body: { reason: 'abuse' } })
   expect(await api.get('listBlocks')).toMatchObject({ blocks: [{ endpoint_id: 'shop' }] })
   expect(await api.get('unblockEndpoint', shop)).toEqual({ durable: false })
+  const rule = { params: { name: 'www' } }
+  await api.get('putAccessRule', { ...rule, body: { endpoint: 'www', allow: ['public'] } })
+  expect(await api.get('listAccessRules')).toMatchObject({ rules: [{ number: 1, name: 'www' }] })
+  const www = { query: { url: 'https://www.example.com' } }
+  expect(await api.get('explainAccess', www)).toMatchObject({ applied: [1], admits: 'everybody' })
+  expect(await api.get('deleteAccessRule', rule)).toEqual({ name: 'www', durable: false })
   await api.get('startCapture', { ...shop, body: { for: '5m' } })
   await send(nodes[0].addresses.proxy, {
     path: '/a?token=s3cret',

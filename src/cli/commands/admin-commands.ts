@@ -24,7 +24,7 @@ interface AdminCommandOptions<Own extends Section> {
 const NO_FLAGS = section({})
 
 /** Defines a command that changes something by one call of the API, and prints its response. */
-function adminCommand<Own extends Section>(options: AdminCommandOptions<Own>): Command {
+export function adminCommand<Own extends Section>(options: AdminCommandOptions<Own>): Command {
   const { word, call, ...texts } = options
   return defineCommand({
     ...texts,

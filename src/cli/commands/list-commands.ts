@@ -34,7 +34,9 @@ interface ListCommandOptions<Item, Own extends Section> {
 }
 
 /** Defines `piko status …` for a list that the API gives for the whole cluster. */
-function listCommand<Item, Own extends Section>(options: ListCommandOptions<Item, Own>): Command {
+export function listCommand<Item, Own extends Section>(
+  options: ListCommandOptions<Item, Own>,
+): Command {
   const { word, path = word, list = word, query, headings, row, ...texts } = options
   return defineCommand({
     arguments: '',

@@ -14,6 +14,7 @@ import type { EventBus } from '../events/event-bus.ts'
 import type { NodeLimits } from '../limits/node-limits.ts'
 import type { AccessMethod, OwnHost } from '../policy/access-method.ts'
 import type { AccessRules } from '../policy/access-rules.ts'
+import type { HostDirectory } from '../policy/host-directory.ts'
 import type { PublicOrigins } from '../policy/public-origins.ts'
 import type { EndpointPolicies, FilterSource, GuardSource } from '../policy/endpoint-policy.ts'
 import type { ProxyPort } from '../proxy/proxy-port.ts'
@@ -49,6 +50,7 @@ export interface NodeServices {
   readonly tenants: TenantDirectory
   readonly quotas: TenantQuotas
   readonly policies: EndpointPolicies
+  readonly hosts: HostDirectory
   readonly accessRules: AccessRules
   readonly publicOrigins: PublicOrigins
   readonly ownHosts: OwnHost[]

@@ -42,7 +42,7 @@ function ruleName({ tenant, endpoint, path }: AccessRule, index: number): string
 }
 
 /** The asterisk of a pattern is matched by that of a wider one, and by nothing else. */
-function coverOf(wider: AccessRule): (rule: AccessRule) => boolean {
+export function coverOf(wider: AccessRule): (rule: AccessRule) => boolean {
   const endpoint = endpointPattern(wider.endpoint.toLowerCase())
   const tenant = endpointPattern(wider.tenant)
   const prefix = segmentsOf(wider.path)

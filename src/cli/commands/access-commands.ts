@@ -1,0 +1,95 @@
+import { section } from '../../config/schema/section.ts'
+import { text } from '../../config/schema/text-fields.ts'
+import type { RuleDocument } from '../../server/features/access/rule-documents.ts'
+import type { ExplanationDocument } from '../../server/features/access/rule-operations.ts'
+import { accessRuleSection, ruleSettings } from '../../server/policy/access-settings.ts'
+import { type Command, defineCommand } from '../command.ts'
+import { ExitCode } from '../exit-code.ts'
+import { callApi } from '../status/admin-client.ts'
+import { apiConfig } from '../status/settings.ts'
+import { renderStatus } from '../status/status-output.ts'
+import { adminCommand } from './admin-commands.ts'
+import { listCommand } from './list-commands.ts'
+
+const list = listCommand({
+  word: 'access',
+  path: 'access/rules',
+  list: 'rules',
+  summary: 'Show the rules of access',
+  description:
+    'Shows the rules in the order in which they are tried. Those of the file have no name.',
+  examples: ['piko status access --output table'],
+  own: section({}),
+  headings: ['RULE', 'NAME', 'ENDPOINT', 'TENANT', 'PATH', 'ADMITS'],
+  row: ({ number, name = '', endpoint, tenant = '', path = '', admits }: RuleDocument) => [
+    number,
+    name,
+    endpoint,
+    tenant,
+    path,
+    admits,
+  ],
+})
+
+const setRule = adminCommand({
+  word: 'set-rule',
+  arguments: '<name>',
+  summary: 'Make or replace a rule of access',
+  description:
+    'Within 2 s all nodes apply the rule. The rules of the configuration are tried first, then ' +
+    'these in the order of their names. Without --allow the rule admits nobody.',
+  examples: [
+    'piko admin set-rule www --endpoint www --allow public --rate 100/s',
+    "piko admin set-rule grafana --endpoint grafana --allow login --claims 'groups: ops'",
+  ],
+  own: accessRuleSection,
+  call: ({ positionals: [name = ''], own }) => ({
+    what: `set rule ${JSON.stringify(name)}`,
+    method: 'PUT',
+    path: `access/rules/${encodeURIComponent(name)}`,
+    body: ruleSettings(own),
+  }),
+})
+
+const deleteRule = adminCommand({
+  word: 'delete-rule',
+  arguments: '<name>',
+  summary: 'Delete a rule of access',
+  description: 'Later rules then decide over its endpoints, or proxy.auth.',
+  examples: ['piko admin delete-rule www'],
+  own: section({}),
+  call: ({ positionals: [name = ''] }) => ({
+    what: `delete rule ${JSON.stringify(name)}`,
+    method: 'DELETE',
+    path: `access/rules/${encodeURIComponent(name)}`,
+  }),
+})
+
+const explain = defineCommand({
+  words: ['access', 'explain'],
+  arguments: '<url>',
+  summary: 'Show which rule of access applies to a URL, and why',
+  description:
+    'Asks a node who may send a request to the URL. It sends no request to the endpoint. For a ' +
+    'TCP connection, the path is /_piko/v1/tcp/<endpoint>.',
+  examples: [
+    'piko access explain https://grafana.piko.example.com/api/health',
+    'piko access explain /api/health --endpoint grafana',
+  ],
+  root: apiConfig,
+  own: section({
+    endpoint: text({ help: 'Endpoint of a request with x-piko-endpoint.' }),
+    tenant: text({ help: 'Tenant of the request, unless its host names one.' }),
+  }),
+  async run({ config, own, positionals: [url = ''], context }) {
+    const query = { url, ...own }
+    const call = { what: `explain ${url}`, method: 'GET', path: 'access/explain', query } as const
+    const value = (await callApi(config, call)) as ExplanationDocument
+    const rows = [[value.endpoint_id, value.admits, value.applied.join(' '), value.why]]
+    const headings = ['ENDPOINT', 'ADMITS', 'RULES', 'WHY']
+    context.print(renderStatus({ value, headings, rows }, config.output))
+    return ExitCode.ok
+  },
+})
+
+export const ACCESS_COMMANDS: readonly Command[] = [list, setRule, deleteRule, explain]

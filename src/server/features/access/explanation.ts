@@ -1,0 +1,76 @@
+import { endpointOfHost } from '../../edge/edge-request.ts'
+import type { AccessRule, Admission } from '../../policy/access-settings.ts'
+import { claimsOf } from '../../policy/access-settings.ts'
+import { CHOICE_REASONS, chooseRules } from '../../policy/rule-choice.ts'
+import type { NodeServices } from '../feature.ts'
+
+/** A request that an operator asks about. */
+export interface Question {
+  /** A whole URL, or a path beside `endpoint`. */
+  readonly url: string
+  readonly endpoint?: string | undefined
+  readonly tenant?: string | undefined
+}
+
+export interface Explanation {
+  readonly endpointId: string
+  readonly tenantId: string
+  readonly target: string
+  /** All that a request for the endpoint can reach. */
+  readonly rules: readonly AccessRule[]
+  readonly applied: readonly AccessRule[]
+  readonly why: string
+  /** Who is admitted, in words. */
+  readonly admits: string
+}
+
+/** The target is taken as written: `URL` would resolve the `..` that rules are wary of. */
+const PARTS = /^(?:https?:\/\/([^/?#@]+))?([/?].*)?$/is
+
+const WHO = {
+  public: 'everybody',
+  token: 'callers with a token',
+  login: 'browsers that logged in',
+  oauth: 'callers with an OAuth token',
+  basic: 'callers with a password',
+  forward: 'callers whom the forward server accepts',
+} as const satisfies Record<Admission, string>
+
+/** Finds the rules for a request as the proxy port does. A text is the mistake of the question. */
+export function explain(node: NodeServices, question: Question): Explanation | string {
+  const { hosts, tenants, accessRules, authentication } = node
+  const [whole, host = '', rest = ''] = PARTS.exec(question.url) ?? []
+  if (whole === undefined) return 'url must be like https://shop.example.com/cart, or a path'
+  const target = rest.startsWith('/') ? rest : `/${rest}`
+  const tcpId = /^\/_piko\/v1\/tcp\/([^/?]+)(?:\?|$)/.exec(target)?.[1]
+  const named = tcpId ?? (question.endpoint || undefined)
+  const ofHost = named === undefined ? hosts.find(host) : undefined
+  const endpointId = named ?? ofHost?.endpointId ?? endpointOfHost(host)
+  if (endpointId === undefined) return 'the url names no endpoint; give the endpoint, too'
+  const tenantId = ofHost?.tenantId || question.tenant || authentication.proxy.tenantOf(host)
+  const rules = accessRules.of(tenants.routeKeyOf(tenantId, endpointId))
+  const choice = chooseRules(rules, { target, isTcp: tcpId !== undefined, fields: [] })
+  const ofPort = authentication.proxy.isOpen ? WHO.public : WHO.token
+  const parts = [
+    ...choice.rules.map((rule) => admitted(rule)),
+    ...(choice.fallsBack ? [ofPort] : []),
+  ]
+  const isClosed = choice.why === 'http-only' || parts.includes('nobody')
+  const narrow = [...new Set(parts)].filter((part) => part !== WHO.public)
+  const admits = isClosed ? 'nobody' : narrow.join('; of those only ') || WHO.public
+  const why = CHOICE_REASONS[choice.why]
+  return { endpointId, tenantId, target, rules, applied: choice.rules, why, admits }
+}
+
+/** Whom a rule admits, in words. */
+export function admitted(rule: AccessRule): string {
+  const { allow, networks, rate, scopes } = rule
+  if (allow.length === 0) return 'nobody'
+  return [
+    allow.map((way) => WHO[way]).join(' or '),
+    ...Array.from(claimsOf(rule), ([name, values]) => `with ${name} ${values.join(' or ')}`),
+    ...(scopes.length === 0 ? [] : [`with the scopes ${scopes.join(' and ')}`]),
+    ...(networks.length === 0 ? [] : [`from ${networks.join(' or ')}`]),
+    ...(rate === '' ? [] : [`up to ${rate}`]),
+  ].join(', ')
+}

@@ -1,0 +1,137 @@
+import { isAuthEnabled } from '../../../auth/settings.ts'
+import { WRITTEN } from '../../admin/api/members.ts'
+import { ApiError, operation } from '../../admin/api/operation.ts'
+import { integer, list, object, optional, text, type ValueOf } from '../../admin/api/schema.ts'
+import type { AccessRule, Admission } from '../../policy/access-settings.ts'
+import { coverOf } from '../../policy/rule-advice.ts'
+import type { NodeServices } from '../feature.ts'
+import { explain } from './explanation.ts'
+import { RULE_SETTINGS, type RuleDocument, ruleDocument, ruleSchema } from './rule-documents.ts'
+import { ACCESS_RULE, readRule, type RuleRecords } from './rule-records.ts'
+
+export interface RuleSource {
+  readonly node: NodeServices
+  readonly made: RuleRecords
+}
+
+const explanation = object('AccessExplanation', 'The rules that decide over a request.', {
+  endpoint_id: text('The endpoint that the request is for.'),
+  tenant_id: text('Its tenant; empty outside of tenants.'),
+  path: text('The path of the request.'),
+  admits: text('Who is admitted, in words.'),
+  applied: list('The numbers of the rules that the request has to meet.', integer('')),
+  why: text('Why these, in words.'),
+  rules: list('All rules of the endpoint that a request can reach.', ruleSchema),
+})
+
+export type ExplanationDocument = ValueOf<typeof explanation>
+
+const written = object('AccessRuleWritten', 'The change is made.', {
+  name: text('The rule.'),
+  ...WRITTEN,
+})
+
+const params = {
+  name: text('The name of a rule: up to 64 of `A-Z a-z 0-9 . _ -`.', {
+    pattern: '^[A-Za-z0-9._-]{1,64}$',
+  }),
+}
+
+const listAccessRules = operation({
+  id: 'listAccessRules',
+  method: 'GET',
+  path: '/access/rules',
+  scope: 'read',
+  summary: 'The rules of access: those of the configuration, then those of the API by name.',
+  response: object('AccessRules', 'The rules of access.', {
+    rules: list('The rules, in the order in which they are tried.', ruleSchema),
+  }),
+  respond: (source: RuleSource) => ({ rules: documents(source, source.node.accessRules.all) }),
+})
+
+const putAccessRule = operation({
+  id: 'putAccessRule',
+  method: 'PUT',
+  path: '/access/rules/{name}',
+  scope: 'write',
+  summary: 'Makes a rule of access on all nodes, or replaces it.',
+  description:
+    'The rules of the configuration are tried first, then these in the order of their names. ' +
+    'A rule that an earlier one overrides is refused with 409.',
+  params,
+  body: object('AccessRuleSettings', 'A rule, as in `proxy.access`.', RULE_SETTINGS),
+  auditFields: ({ endpoint, allow }) => ({ 'endpoint-id': endpoint, allow: allow.join(',') }),
+  response: written,
+  respond: async ({ node, made }: RuleSource, { params: { name }, body }) => {
+    const rule = readRule(body)
+    if (typeof rule === 'string') return new ApiError(400, rule)
+    const missing = rule.allow.find((way) => !isSetUp(node, way))
+    if (missing !== undefined) {
+      const needs = missing === 'token' ? 'keys in proxy.auth' : 'proxy.login'
+      return new ApiError(400, `${missing} needs ${needs} in the configuration`)
+    }
+    const earlier = node.accessRules.all.filter((other) => (made.nameOf(other) ?? '') < name)
+    const winner = earlier.findIndex((other) => coverOf(other)(rule))
+    if (winner >= 0)
+      return new ApiError(409, `it would never apply: rule ${winner + 1} overrides it`)
+    const { endpoint, tenant = '', ...settings } = body
+    return { name, ...(await node.records.put(ACCESS_RULE, name, { endpoint, tenant, settings })) }
+  },
+})
+
+const deleteAccessRule = operation({
+  id: 'deleteAccessRule',
+  method: 'DELETE',
+  path: '/access/rules/{name}',
+  scope: 'write',
+  summary: 'Deletes a rule of access that the API made.',
+  description: 'Later rules then decide over its endpoints, or `proxy.auth`.',
+  params,
+  response: written,
+  respond: async ({ node: { records } }: RuleSource, { params: { name } }) => {
+    if (records.get(ACCESS_RULE, name) !== undefined) {
+      return { name, ...(await records.delete(ACCESS_RULE, name)) }
+    }
+    const advice = 'GET /api/v1/access/rules lists all'
+    return new ApiError(404, `there is no rule ${JSON.stringify(name)}; ${advice}`)
+  },
+})
+
+const explainAccess = operation({
+  id: 'explainAccess',
+  method: 'GET',
+  path: '/access/explain',
+  scope: 'read',
+  summary: 'Which rules of access apply to a request, and why.',
+  query: {
+    url: text('The URL of the request; with `endpoint`, its path is enough.', { maxLength: 4_096 }),
+    endpoint: optional(text('As in `x-piko-endpoint`.', { maxLength: 1_024 })),
+    tenant: optional(text('As in `x-piko-tenant-id`.', { maxLength: 64 })),
+  },
+  response: explanation,
+  respond: (source: RuleSource, { query }) => {
+    const found = explain(source.node, query)
+    if (typeof found === 'string') return new ApiError(400, found)
+    return {
+      endpoint_id: found.endpointId,
+      tenant_id: found.tenantId,
+      path: found.target,
+      admits: found.admits,
+      applied: documents(source, found.applied).map(({ number }) => number),
+      why: found.why,
+      rules: documents(source, found.rules),
+    }
+  },
+})
+
+export const RULE_OPERATIONS = [listAccessRules, putAccessRule, deleteAccessRule, explainAccess]
+
+function documents({ node, made }: RuleSource, rules: readonly AccessRule[]): RuleDocument[] {
+  const numbers = new Map(node.accessRules.all.map((rule, i) => [rule, i + 1]))
+  return rules.map((rule) => ruleDocument(rule, numbers.get(rule) ?? 0, made.nameOf(rule)))
+}
+
+function isSetUp({ accessRules, config }: NodeServices, way: Admission): boolean {
+  if (way === 'token') return isAuthEnabled(config.proxy.auth)
+  return way === 'public' || accessRules.methods.has(way)
+}
