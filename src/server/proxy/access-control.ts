@@ -241,7 +241,8 @@ export class AccessControl {
   private guarded(asked: FilteredRequest, policy: EndpointPolicy, guarded: Guarded): Deciding {
     const { request, errorResponse, responseFields } = guarded
     if (errorResponse !== undefined) return { request, errorResponse }
-    const deciding = this.filtered({ ...asked, request }, policy)
+    const { routeKey, tenantId, clientAddress, isSecure } = asked
+    const deciding = this.filtered({ request, routeKey, tenantId, clientAddress, isSecure }, policy)
     if (responseFields === undefined) return deciding
     return whenKnown(deciding, (decision) => ({ ...decision, responseFields }))
   }

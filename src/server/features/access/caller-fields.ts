@@ -40,6 +40,7 @@ export function withoutSpellings(
 
 /** Percent-encodes what would end a field or a member of a list, or be trimmed or misread. */
 function escaped(text: string): string {
+  if (/^[\w.@:/+=|-]*$/.test(text)) return text
   return text.replaceAll(/[^ -~]+|[%,"]|^ | $/g, (found) =>
     Buffer.from(found).toString('hex').toUpperCase().replaceAll(/../g, '%$&'),
   )

@@ -1,6 +1,7 @@
 import { whenKnown } from '../../../auth/port-gate.ts'
 import { type Fields, fieldValue, withoutField } from '../../../http/fields.ts'
 import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { AccessMethod, Identified } from '../../policy/access-method.ts'
 import type { AccessRule } from '../../policy/access-settings.ts'
 import type { EndpointGuard, ExaminedToken, Guarded } from '../../policy/endpoint-guard.ts'
@@ -106,7 +107,10 @@ export class RuleGuard implements EndpointGuard {
     const named = callerFields(caller)
     const vouched =
       serviceFields === undefined ? named : [...without(serviceFields, named), ...named]
-    return { request: { ...asked.request, fields, grant, caller, vouched }, responseFields }
+    return {
+      request: admittedRequest(asked.request, { fields, grant, caller, vouched }),
+      responseFields,
+    }
   }
 
   /** The client's fields without credentials of Piko's, and without those that Piko sets. */
@@ -120,6 +124,29 @@ export class RuleGuard implements EndpointGuard {
     // forwardedHead removes the other field that can carry the token.
     const hasToken = token?.credentials.field === 'authorization' && mayBeOwn(token)
     return hasToken ? withoutField(fields, 'authorization') : fields
+  }
+}
+
+/** Member by member: a spread that adds members costs more than all else that a rule does. */
+function admittedRequest(
+  request: EdgeRequest,
+  added: Required<Pick<EdgeRequest, 'fields' | 'grant' | 'caller' | 'vouched'>>,
+): Required<Omit<EdgeRequest, 'tenantId'>> {
+  return {
+    protocol: request.protocol,
+    method: request.method,
+    target: request.target,
+    host: request.host,
+    endpointId: request.endpointId,
+    isNamedByHost: request.isNamedByHost,
+    isTcp: request.isTcp,
+    body: request.body,
+    fields: added.fields,
+    lines: request.lines,
+    requestId: request.requestId,
+    grant: added.grant,
+    caller: added.caller,
+    vouched: added.vouched,
   }
 }
 
