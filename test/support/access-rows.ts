@@ -1,4 +1,6 @@
 import type { HostPort } from '../../src/std/host-port.ts'
+import { send } from './http-client.ts'
+import { OpenIdProvider } from './openid-provider.ts'
 import { makeSigningKey, signToken } from './token-keys.ts'
 
 /** A caller at an endpoint, and what it gets over each protocol. */
@@ -17,6 +19,7 @@ export interface AccessRow {
 }
 
 const key = makeSigningKey('HS256')
+const providerKey = makeSigningKey('RS256')
 
 const bearer = async (claims: Record<string, unknown>) => ({
   authorization: `Bearer ${await signToken(key, claims)}`,
@@ -34,11 +37,35 @@ function rulesByEndpoint(): Record<string, readonly object[]> {
     fast: [{ allow: ['public'], rate: '1000/s' }],
     slow: [{ allow: ['public'], rate: '1/h' }],
     path: [{ path: '/open', allow: ['public'] }, { allow: ['token'] }],
+    login: [{ allow: ['login', 'token'], claims: { groups: ['ops'] } }],
     shadowed: [{ allow: ['public'] }, { path: '/open', allow: [] }],
   }
 }
 
-async function rows(_proxy: HostPort): Promise<AccessRow[]> {
+/** Goes through a login as a browser does, and resolves with the cookies of the endpoint's host. */
+async function logIn(proxy: HostPort, provider: OpenIdProvider, user: string) {
+  const cookies = new Map<string, string>()
+  const cookie = () => [...cookies.values()].join('; ')
+  const next = async (url: URL): Promise<URL> => {
+    const own = { host: url.host, 'x-piko-endpoint': '', 'sec-fetch-mode': 'navigate' }
+    const path = url.pathname + url.search
+    const { headers, status, body } = await send(proxy, {
+      path,
+      headers: { ...own, cookie: cookie() },
+    })
+    if (headers.location === undefined) throw new Error(`${url.href}: ${status} ${String(body)}`)
+    for (const set of headers['set-cookie'] ?? []) {
+      if (!set.includes('Max-Age=0')) cookies.set(set.split('=')[0], set.split(';')[0])
+    }
+    return new URL(headers.location, url)
+  }
+  const origin = 'https://login.piko.test'
+  await next(await next(await provider.logIn(await next(new URL(origin)), user)))
+  return { cookie: cookie(), origin }
+}
+
+async function rows(proxy: HostPort, provider: OpenIdProvider): Promise<AccessRow[]> {
+  const [alice, bob] = [await logIn(proxy, provider, 'alice'), await logIn(proxy, provider, 'bob')]
   const ops = await bearer({ sub: 'ann', groups: ['ops'] })
   const sales = await bearer({ sub: 'bob', groups: ['sales'] })
   const elsewhere = await bearer({ piko: { endpoints: ['another'] } })
@@ -58,6 +85,10 @@ async function rows(_proxy: HostPort): Promise<AccessRow[]> {
     { endpoint: 'path', name: 'beside the path', path: '/opened', status: 401, tcp: 403 },
     { endpoint: 'path', name: 'a token', headers: ops, status: 200, tcp: 403 },
     { endpoint: 'shadowed', name: 'anyone', path: '/open', status: 200, passesTls: true },
+    { endpoint: 'login', name: 'a session', headers: alice, status: 200, tcp: 403 },
+    { endpoint: 'login', name: 'another group', headers: bob, status: 403 },
+    { endpoint: 'login', name: 'a token', headers: ops, status: 200, tcp: 403 },
+    { endpoint: 'login', name: 'no session', status: 401, tcp: 403 },
     { endpoint: 'unruled', name: 'a token', headers: ops, status: 200, passesTls: true },
     { endpoint: 'unruled', name: 'no token', status: 401, passesTls: true },
   ]
@@ -65,13 +96,24 @@ async function rows(_proxy: HostPort): Promise<AccessRow[]> {
 
 /** The settings of nodes with every kind of rule, and the callers to try at such a node. */
 export async function accessTable() {
+  const jwk = { ...providerKey.privateKey.export({ format: 'jwk' }), kid: 'a' }
+  const provider = await OpenIdProvider.start({ jwks: { keys: [jwk] } })
+  const client = { client_id: 'piko', client_secret: 'the secret of the client' }
+  const callback = 'https://piko-login.piko.test/_piko/callback'
+  await provider.addClient({ ...client, redirect_uris: [callback] })
   const access = Object.entries(rulesByEndpoint()).flatMap(([id, rules]) =>
     [id, `tls-${id}`].flatMap((endpoint) => rules.map((rule) => ({ endpoint, ...rule }))),
   )
   const proxy = {
     auth: { hmac_secret_key: key.verifier },
     tls: { passthrough: 'unauthenticated' },
+    public_url: 'https://*.piko.test',
+    login: { issuer: provider.issuer, ...client },
     access,
   }
-  return { yaml: JSON.stringify({ proxy }), rows }
+  const cluster = { secret: 'a secret of the cluster with 32 bytes or more' }
+  return {
+    yaml: JSON.stringify({ cluster, proxy }),
+    rows: async (at: HostPort) => rows(at, provider),
+  }
 }
