@@ -4,10 +4,15 @@ import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import { AdminGate } from './admin-gate.ts'
 import { type AuthConfig, hasOwnKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
-import { firstUrlOf } from './issuer-keys.ts'
+import { firstUrlOf, type IssuerLocation } from './issuer-keys.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import { IssuerVerifiers, mappedGrants } from './issuer-verifiers.ts'
-import { JwtVerifier, type JwtVerifierOptions, type TokenVerifier } from './jwt-verifier.ts'
+import {
+  type GrantReader,
+  JwtVerifier,
+  type JwtVerifierOptions,
+  type TokenVerifier,
+} from './jwt-verifier.ts'
 import type { KeySetStatus } from './jwks-keys.ts'
 import type { KeySource } from './key-source.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
@@ -119,6 +124,21 @@ export class Authentication {
     this.sharing?.remove(name)
     this.tenants.set(id, tenant)
     if (tenant !== undefined) this.sharing?.add(this.sharerOf(name, tenant.auth))
+  }
+
+  /**
+   * A verifier for the tokens that an OpenID provider gives to clients of the proxy port. It leaves
+   * the audience to its caller, and keeps the keys loaded until `close`.
+   */
+  providerVerifier(location: IssuerLocation, readGrant: GrantReader): TokenVerifier {
+    const { jwks, leewayMs } = this.options.proxy
+    const { issuer } = location
+    const keys = this.keys.addIssuer(location, jwks)
+    const checks = { issuer, audience: '', leewayMs, requireEndpoints: true, readGrant }
+    return new IssuerVerifiers(
+      new Map([[issuer, this.jwtVerifier({ keys, ...checks })]]),
+      undefined,
+    )
   }
 
   /** The tenants that list the domain. */

@@ -12,6 +12,8 @@ export interface IssuerLocation {
   readonly jwksUrl?: string
   /** The path of a PEM file. */
   readonly rootCas?: string
+  /** In place of `rootCas`. */
+  readonly tls?: { readonly current: ClientTls }
   readonly token?: SecretText
 }
 
@@ -27,7 +29,7 @@ export function firstUrlOf({ issuer, jwksUrl = '' }: IssuerLocation): URL {
 export async function readIssuerKeys(location: IssuerLocation, timeoutMs: number): Promise<string> {
   const { issuer, jwksUrl = '', rootCas = '', token } = location
   const first = firstUrlOf(location)
-  const tls = rootCas === '' ? undefined : trusting(rootCas)
+  const tls = rootCas === '' ? location.tls?.current : trusting(rootCas)
   const accessTo = ({ origin }: URL): DocumentAccess => ({
     tls,
     token: token?.isSet === true && origin === first.origin ? token.reveal() : undefined,

@@ -126,7 +126,12 @@ export class KeySources {
     { cacheTtlMs, timeoutMs }: KeySetTimes,
   ): KeySource {
     const { url, issuer, minKeyBytes } = place
-    const access = issuer && [issuer.issuer, issuer.rootCas, issuer.token?.reveal()]
+    const access = issuer && [
+      issuer.issuer,
+      issuer.rootCas,
+      'tls' in issuer,
+      issuer.token?.reveal(),
+    ]
     const name = JSON.stringify([url, cacheTtlMs, timeoutMs, minKeyBytes, access])
     const known = this.sets.get(name)
     if (known !== undefined) return known

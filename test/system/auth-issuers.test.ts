@@ -103,6 +103,14 @@ test('the admin port with the key set of an issuer gives its tokens no right to 
   expect(await statusesOf(node, token)).toEqual([101, 502, 403])
 })
 
+test('a public endpoint takes the tokens of its service, which no issuer has signed', async () => {
+  const auth = { issuers: [(await startIssuer()).settings] }
+  const access = [{ endpoint: 'www', allow: ['public'] }]
+  const node = await startServer([], JSON.stringify({ proxy: { auth, access } }))
+  const fields = { authorization: 'Bearer of-the-service', 'x-piko-endpoint': 'www' }
+  expect((await knock(node.addresses.proxy, { fields })).status).toBe(502)
+})
+
 test('the token for the keys is read again, and goes to no other origin', async () => {
   const [issuer, other] = await Promise.all([startIssuer(), startIssuer()])
   const file = join(mkdtempSync(join(tmpdir(), 'piko-issuer-')), 'token')

@@ -15,6 +15,7 @@ import { addresses } from '../features/nodes/addresses.ts'
 import { cluster } from '../features/nodes/cluster-view.ts'
 import { nodeActions } from '../features/nodes/node-actions.ts'
 import { shownConfig } from '../features/nodes/shown-config.ts'
+import { oauth } from '../features/oauth/oauth.ts'
 import { endpointList } from '../features/presence/endpoint-view.ts'
 import { tunnelList } from '../features/presence/tunnel-view.ts'
 import { forwardAuth } from '../features/forward-auth/forward-auth.ts'
@@ -52,6 +53,7 @@ const FEATURES: readonly Feature[] = [
   login,
   passwords,
   forwardAuth,
+  oauth,
 ]
 
 const RESTORE_MS = 5_000

@@ -126,6 +126,10 @@ export function* loginMistakes(config: {
 }
 
 function proxyLoginMistake(proxy: ProxyLoginSettings): string | undefined {
+  const resource = proxy.access.find(({ allow }) => allow.includes('oauth'))
+  if (resource !== undefined && proxy.login.issuer === '') {
+    return `the rule for ${resource.endpoint} allows oauth, which needs proxy.login.issuer`
+  }
   if (!hasLogin(proxy.login)) {
     const rule = proxy.access.find(({ allow }) => allow.includes('login'))
     return rule && `the rule for ${rule.endpoint} allows login, which needs proxy.login.client_id`

@@ -1,0 +1,131 @@
+import { TOKEN_FIELD } from '../../../announcement/header-fields.ts'
+import { DENIALS, type Denied } from '../../../auth/denial.ts'
+import { UNKNOWN_ISSUER } from '../../../auth/issuer-verifiers.ts'
+import type { TokenVerifier } from '../../../auth/jwt-verifier.ts'
+import { whenKnown } from '../../../auth/port-gate.ts'
+import { fieldValue, withoutField } from '../../../http/fields.ts'
+import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import { ClientTlsFiles } from '../../../net/tls/client-tls-files.ts'
+import type { EdgeRequest } from '../../edge/edge-request.ts'
+import type { AccessMethod, Identification } from '../../policy/access-method.ts'
+import type { AccessRule } from '../../policy/access-settings.ts'
+import type { FilteredRequest, Verdict } from '../../policy/request-filter.ts'
+import { isBelow, readPath, segmentsOf } from '../../policy/request-path.ts'
+import { defineFeature, type NodeServices } from '../feature.ts'
+import { type AccessToken, readAccessToken } from './access-token.ts'
+import {
+  describedPath,
+  forAnyOrigin,
+  PREFLIGHT_REPLY,
+  ProtectedResource,
+} from './protected-resource.ts'
+
+/** RFC 6750 §2.1; the case of a scheme has no meaning (RFC 9110 §11.1). */
+const BEARER = /^Bearer +(\S+)$/i
+
+const NO_TOKEN = requestError(401, 'access token required')
+const NO_SCOPE = requestError(403, 'insufficient scope')
+const NO_ORIGIN = 'the host is not a public host of the endpoint'
+const NO_KEYS = 'the keys of the login provider are unavailable'
+
+/** Admits the access tokens of `proxy.login.issuer`, and tells clients where to get one. */
+class OAuthMethod implements AccessMethod {
+  readonly name = 'oauth'
+  private readonly node: NodeServices
+  private readonly issuer: string
+  private readonly tls: ClientTlsFiles
+  /** Made when a rule first allows `oauth`; from then on the provider's keys are kept loaded. */
+  private verifier: TokenVerifier | undefined
+
+  constructor(node: NodeServices) {
+    this.node = node
+    const { issuer, tls } = node.config.proxy.login
+    this.issuer = issuer
+    this.tls = new ClientTlsFiles(tls, 'proxy: login: tls', node.logger.child('auth'))
+    const prepare = (): void => {
+      if (node.accessRules.all.some(({ allow }) => allow.includes('oauth'))) this.tokens()
+    }
+    node.accessRules.watch(prepare)
+    prepare()
+  }
+
+  identify(asked: FilteredRequest, rule: AccessRule): Identification | Promise<Identification> {
+    const [, token] = BEARER.exec(fieldValue(asked.request.fields, 'authorization') ?? '') ?? []
+    if (token === undefined) return undefined
+    return whenKnown(this.tokens().verify(token, asked.clientAddress), (verdict) => {
+      if (!('refused' in verdict)) return this.admit(verdict as AccessToken, asked, rule)
+      const mayBeOfPort = verdict.failed?.claim === UNKNOWN_ISSUER && rule.allow.includes('token')
+      return mayBeOfPort ? undefined : this.refuse(verdict, this.resourceOf(asked, rule))
+    })
+  }
+
+  challenge(asked: FilteredRequest, rule: AccessRule): ErrorResponse {
+    // Without it a page never sees the 401. It opens nothing while all callers need a token.
+    const needsToken = rule.allow.every((way) => way === 'oauth' || way === 'token')
+    if (needsToken && isPreflight(asked.request)) return PREFLIGHT_REPLY
+    const isHopeless = this.originOf(asked) === undefined && rule.audiences.length === 0
+    const refusal = isHopeless ? requestError(401, NO_ORIGIN) : NO_TOKEN
+    return this.resourceOf(asked, rule).challenge(refusal)
+  }
+
+  ownPath(asked: FilteredRequest, rules: readonly AccessRule[]): Verdict {
+    const { request } = asked
+    const path = describedPath(request.target)
+    if (path === undefined) return undefined
+    const read = readPath(path)
+    const rule = rules.find((each) => isBelow(read, segmentsOf(each.path)) === 'yes')
+    if (rule?.allow.includes('oauth') !== true) return undefined
+    if (isPreflight(request)) return PREFLIGHT_REPLY
+    if (request.method !== 'GET' && request.method !== 'HEAD') {
+      return { ...requestError(405, 'method not allowed'), fields: { Allow: 'GET, HEAD' } }
+    }
+    const resource = new ProtectedResource(this.originOf(asked), path, rule)
+    return resource.metadata(this.issuer) ?? forAnyOrigin(requestError(404, NO_ORIGIN))
+  }
+
+  private admit(token: AccessToken, asked: FilteredRequest, rule: AccessRule): Identification {
+    const { caller, audiences: found, scopes, subject } = token
+    const resource = this.resourceOf(asked, rule)
+    const expected = resource.audiences()
+    if (!expected.some((audience) => found.includes(audience))) {
+      const failed = { claim: 'aud', found, expected, subject }
+      return this.refuse({ refused: 'invalid-token', failed }, resource)
+    }
+    if (!rule.scopes.every((scope) => scopes.includes(scope))) {
+      return resource.challenge(NO_SCOPE, 'insufficient_scope')
+    }
+    const fields = withoutField(withoutField(asked.request.fields, 'authorization'), TOKEN_FIELD)
+    return { caller, fields }
+  }
+
+  private refuse(denied: Denied, resource: ProtectedResource): ErrorResponse {
+    const { refused } = this.node.authentication.proxy.refuse(denied)
+    const reply = DENIALS[refused]
+    if (reply.status === 401) return resource.challenge(reply, 'invalid_token')
+    return forAnyOrigin(refused === 'busy' ? reply : { ...reply, error: NO_KEYS })
+  }
+
+  private resourceOf(asked: FilteredRequest, rule: AccessRule): ProtectedResource {
+    return new ProtectedResource(this.originOf(asked), asked.request.target, rule)
+  }
+
+  private originOf({ request, routeKey }: FilteredRequest): string | undefined {
+    return this.node.publicOrigins.of(request.host, routeKey)
+  }
+
+  private tokens(): TokenVerifier {
+    const { issuer, tls, node } = this
+    this.verifier ??= node.authentication.providerVerifier({ issuer, tls }, readAccessToken)
+    return this.verifier
+  }
+}
+
+function isPreflight({ method, fields }: EdgeRequest): boolean {
+  return method === 'OPTIONS' && fieldValue(fields, 'access-control-request-method') !== undefined
+}
+
+export const oauth = defineFeature({
+  build: (node) => ({
+    accessMethod: node.config.proxy.login.issuer === '' ? undefined : new OAuthMethod(node),
+  }),
+})

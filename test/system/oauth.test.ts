@@ -1,0 +1,301 @@
+import { once } from 'node:events'
+import { createServer } from 'node:https'
+import {
+  Client,
+  StreamableHTTPClientTransport,
+  UnauthorizedError,
+} from '@modelcontextprotocol/client'
+import { decodeJwt, SignJWT } from 'jose'
+import { expect, onTestFinished, test } from 'vitest'
+import { ApiClient } from '../support/api-client.ts'
+import { readCertificate, TestAuthority } from '../support/certificates.ts'
+import { startCluster } from '../support/cluster.ts'
+import { send } from '../support/http-client.ts'
+import { HttpService } from '../support/http-service.ts'
+import { OpenIdProvider } from '../support/openid-provider.ts'
+import { pageProgram } from '../support/page-program.ts'
+import { type RunningServer, startAgent, startServer } from '../support/piko.ts'
+import { RunningProgram } from '../support/running-program.ts'
+import { makeSigningKey, publicJwk, secondsFromNow, signToken } from '../support/token-keys.ts'
+
+/** Endpoints with `allow: [oauth]`, a real provider, and the official MCP client. */
+
+const HOST = 'tools.piko.test'
+const MCP = `https://${HOST}/mcp`
+const METADATA = '/.well-known/oauth-protected-resource'
+const RULE = { endpoint: 'tools', allow: ['oauth'], scopes: ['call'] }
+const key = makeSigningKey('RS256')
+
+/** A provider as MCP clients need it: they register themselves, and name a `resource`. */
+async function startProvider(): Promise<OpenIdProvider> {
+  const server = { scope: 'call admin', accessTokenFormat: 'jwt' }
+  const provider = await OpenIdProvider.start({
+    jwks: { keys: [{ ...key.privateKey.export({ format: 'jwk' }), kid: 'a' }] },
+    scopes: ['openid', 'offline_access', 'call', 'admin'],
+    features: {
+      registration: { enabled: true },
+      resourceIndicators: { getResourceServerInfo: () => server },
+    },
+    extraTokenClaims: (_context, { accountId }) => provider.users[accountId],
+  })
+  return provider
+}
+
+function settingsOf({ issuer }: OpenIdProvider, access: object[], more = {}): string {
+  const proxy = { public_url: 'https://*.piko.test', login: { issuer }, access, ...more }
+  return JSON.stringify({ proxy })
+}
+
+/** A node with these rules, before a service that notes the fields of what reaches it. */
+async function startGuarded(access: object[], { more = {}, isDown = false } = {}) {
+  const provider = await startProvider()
+  provider.isDown = isDown
+  const node = await startServer([], settingsOf(provider, access, more))
+  const seen: Record<string, unknown>[] = []
+  const service = await HttpService.start((request, response) => {
+    seen.push(request.headers)
+    response.end()
+  })
+  onTestFinished(async () => service.close())
+  await startAgent(node.addresses.upstream, service, { endpointId: 'tools' })
+  /** A token with the provider's key, for the shapes that other providers give theirs. */
+  const sign = async (claims = {}, header = {}) => {
+    const usual = { iss: provider.issuer, sub: 'alice', aud: MCP, scope: 'call' }
+    return new SignJWT({ ...usual, exp: secondsFromNow(600), ...claims })
+      .setProtectedHeader({ alg: 'RS256', kid: 'a', typ: 'at+jwt', ...header })
+      .sign(key.privateKey)
+  }
+  return { provider, node, seen, sign }
+}
+
+async function ask(
+  node: RunningServer,
+  path: string,
+  token?: string,
+  { method = 'GET', ...more } = {},
+) {
+  const bearer = token && { authorization: `Bearer ${token}` }
+  const headers = { host: HOST, 'x-piko-endpoint': '', ...bearer, ...more }
+  return send(node.addresses.proxy, { path, method, headers })
+}
+
+/** What an application gives the MCP client: a place for its state, and a browser. */
+function applicationOf(provider: OpenIdProvider, user: string) {
+  const redirectUrl = 'http://127.0.0.1:1/callback'
+  const state: Record<string, unknown> = {}
+  const metadata = { redirect_uris: [redirectUrl], token_endpoint_auth_method: 'none' }
+  return {
+    saved: state,
+    redirectUrl,
+    clientMetadata: metadata,
+    clientInformation: () => state.client,
+    saveClientInformation: (client) => void (state.client = client),
+    tokens: () => state.tokens,
+    saveTokens: (tokens) => void (state.tokens = tokens),
+    codeVerifier: () => state.verifier,
+    saveCodeVerifier: (verifier) => void (state.verifier = verifier),
+    discoveryState: () => state.discovery,
+    saveDiscoveryState: (discovery) => void (state.discovery = discovery),
+    redirectToAuthorization: async (url) => void (state.back = await provider.logIn(url, user)),
+  }
+}
+
+/** Stands for DNS and a balancer that ends TLS: each request for the host goes to the next node. */
+function fetchThrough(nodes: readonly RunningServer[]) {
+  let turn = 0
+  return async (url, init = {}) => {
+    const { host, pathname: path } = new URL(url)
+    if (host !== HOST) return fetch(url, init)
+    const headers = {
+      ...Object.fromEntries(new Headers(init.headers)),
+      host,
+      'x-piko-endpoint': '',
+    }
+    const { proxy } = nodes[turn++ % nodes.length].addresses
+    const { body, ...head } = await send(proxy, { path, method: init.method, headers }, init.body)
+    return new Response(body, head)
+  }
+}
+
+test('the MCP client logs in by the URL alone, and makes 20 calls to two replicas', async () => {
+  const provider = await startProvider()
+  const yaml = settingsOf(provider, [{ ...RULE, claims: { groups: ['ops'] } }])
+  const nodes = await startCluster(2, { yaml })
+  const path = pageProgram('docs/manage/mcp.md', 'server.mjs')
+  const replicas = nodes.map(async ({ addresses }) => {
+    const [, port] = await new RunningProgram([path, '0']).line(/listening on (\d+)/)
+    const options = { endpointId: 'tools', flags: ['--host-header', 'rewrite'] }
+    await startAgent(addresses.upstream, { port: Number(port) }, options)
+    return `port ${port}`
+  })
+  const expected = new Set(await Promise.all(replicas))
+  const logIn = async (user: string) => {
+    const authProvider = applicationOf(provider, user)
+    const options = { authProvider, fetch: fetchThrough(nodes) }
+    const transport = () => new StreamableHTTPClientTransport(new URL(MCP), options)
+    const client = new Client(
+      { name: 'test', version: '1' },
+      { versionNegotiation: { mode: 'auto' } },
+    )
+    const first = transport()
+    await expect(client.connect(first)).rejects.toThrow(UnauthorizedError)
+    await first.finishAuth(authProvider.saved.back.searchParams)
+    await client.connect(transport())
+    onTestFinished(async () => client.close())
+    return { client, token: authProvider.saved.tokens.access_token }
+  }
+  const { client, token } = await logIn('alice')
+  expect(decodeJwt(token)).toMatchObject({ aud: MCP, scope: 'call' })
+  const answers: string[] = []
+  for (let call = 0; call < 20; call++) {
+    // Nodes have the keys, and need the provider no more.
+    provider.isDown = call >= 10
+    answers.push((await client.callTool({ name: 'where' })).content[0].text)
+  }
+  expect(new Set(answers)).toEqual(expected)
+  provider.isDown = false
+  await expect(logIn('bob')).rejects.toThrow(/403/)
+})
+
+test('metadata and refusals say where to log in, to pages of any origin', async () => {
+  const rules = [
+    { ...RULE, path: '/admin', scopes: ['call', 'admin'] },
+    { endpoint: 'tools', path: '/closed', allow: [] },
+    RULE,
+  ]
+  const { node, provider, seen, sign } = await startGuarded(rules)
+  const metadata = await ask(node, `${METADATA}/mcp`)
+  expect(JSON.parse(String(metadata.body))).toEqual({
+    resource: MCP,
+    authorization_servers: [provider.issuer],
+    bearer_methods_supported: ['header'],
+    scopes_supported: ['call'],
+  })
+  expect(JSON.parse(String((await ask(node, METADATA)).body)).resource).toBe(`https://${HOST}`)
+  const refusals = [
+    await ask(node, '/mcp?a=1'),
+    await ask(node, '/mcp', 'opaque'),
+    await ask(node, '/admin', await sign({ aud: `https://${HOST}/admin` })),
+    await ask(node, '/a"b'),
+  ]
+  const at = `resource_metadata="https://${HOST}${METADATA}`
+  expect(refusals.map(({ status, headers }) => `${status} ${headers['www-authenticate']}`)).toEqual(
+    [
+      `401 Bearer scope="call", ${at}/mcp"`,
+      `401 Bearer error="invalid_token", scope="call", ${at}/mcp"`,
+      `403 Bearer error="insufficient_scope", scope="call admin", ${at}/admin"`,
+      `401 Bearer scope="call", ${at}/a%22b"`,
+    ],
+  )
+  for (const { headers } of refusals) {
+    expect(headers['access-control-expose-headers']).toContain('WWW-Authenticate')
+  }
+  const preflight = {
+    method: 'OPTIONS',
+    origin: 'https://a.test',
+    'access-control-request-method': 'POST',
+  }
+  const preflights = [
+    await ask(node, '/mcp', undefined, preflight),
+    await ask(node, `${METADATA}/mcp`, undefined, preflight),
+  ]
+  expect(preflights.map(({ status }) => status)).toEqual([204, 204])
+  for (const { headers } of [metadata, ...refusals, ...preflights]) {
+    expect(headers['access-control-allow-origin']).toBe('*')
+  }
+  expect((await ask(node, `${METADATA}/closed`)).status).toBe(401)
+  expect((await ask(node, METADATA, undefined, { method: 'POST' })).status).toBe(405)
+  expect(seen).toEqual([])
+})
+
+test('only access tokens for this URL pass, and the service gets a name for them', async () => {
+  const rule = { ...RULE, audiences: ['api://tools'] }
+  const { node, seen, sign } = await startGuarded([{ ...RULE, path: '/admin' }, rule])
+  const plain = { typ: 'JWT' }
+  const cases = [
+    [401, 'another endpoint', sign({ aud: 'https://other.piko.test/mcp' })],
+    [401, 'another path', sign({ aud: `${MCP}2` })],
+    [401, 'another scheme', sign({ aud: `http://${HOST}/mcp` })],
+    [401, 'no audience', sign({ aud: undefined })],
+    [401, 'another issuer', sign({ iss: 'https://id.test' })],
+    [401, 'expired', sign({ exp: 1 })],
+    [401, 'no expiry', sign({ exp: undefined })],
+    [401, 'no subject', sign({ sub: undefined })],
+    [401, 'bound to a key', sign({ cnf: { jkt: 'a' } })],
+    [401, 'an ID token', sign({ aud: 'api://tools', scope: undefined }, plain)],
+    [401, 'an ID token with scopes', sign({ at_hash: 'a' }, plain)],
+    [401, 'an ID token of Keycloak', sign({ typ: 'ID' }, plain)],
+    [401, 'a logout token', sign({}, { typ: 'logout+jwt' })],
+    [403, 'no scope', sign({ scope: 'caller' })],
+    [200, 'RFC 9068', sign({ aud: ['other', MCP] })],
+    [200, 'the whole endpoint', sign({ aud: 'HTTPS://Tools.piko.test:443/' })],
+    [200, 'Keycloak', sign({ aud: 'api://tools', typ: 'Bearer', scope: 'email call' }, plain)],
+    [200, 'Okta', sign({ scope: undefined, scp: ['call'] }, { typ: undefined })],
+  ] as const
+  for (const [status, what, token] of cases) {
+    expect([what, (await ask(node, '/mcp', await token)).status]).toEqual([what, status])
+  }
+  expect(seen).toHaveLength(4)
+  for (const aud of [MCP, `https://${HOST}`, 'api://tools']) {
+    for (const path of ['/admin', '/mcp/../admin']) {
+      expect((await ask(node, path, await sign({ aud }))).status).toBeOneOf([400, 401, 403])
+    }
+  }
+  const token = await sign({ email: 'a@example.com', groups: ['ops'] })
+  await ask(node, '/mcp', token, { 'x-piko-authorization': `Bearer ${token}` })
+  expect(seen[4]).toMatchObject({
+    'x-forwarded-user': 'alice',
+    'x-forwarded-email': 'a@example.com',
+    'x-forwarded-groups': 'ops',
+  })
+  await ask(node, '/mcp', await sign({ email: 'a@example.com', email_verified: false }))
+  expect(seen[5]).not.toHaveProperty('x-forwarded-email')
+  expect(JSON.stringify(seen)).not.toContain('eyJ')
+  await new ApiClient(node).get('revokeTokens', { body: { sub: 'alice' } })
+  expect((await ask(node, '/mcp', token)).status).toBe(401)
+})
+
+test("a host that is not the endpoint's gives no audience and no metadata", async () => {
+  const { node, seen, sign } = await startGuarded([RULE])
+  for (const host of ['tools.elsewhere.test', 'other.piko.test']) {
+    const named = { host, 'x-piko-endpoint': 'tools' }
+    const refusal = await ask(node, '/mcp', await sign({ aud: `https://${host}/mcp` }), named)
+    expect(refusal.status).toBe(401)
+    expect(refusal.headers['www-authenticate']).not.toContain(host)
+    expect((await ask(node, `${METADATA}/mcp`, undefined, named)).status).toBe(404)
+  }
+  expect(seen).toEqual([])
+})
+
+test("without the provider's keys its tokens get a 503, and other callers go on", async () => {
+  const own = makeSigningKey('HS256')
+  const options = { more: { auth: { hmac_secret_key: own.verifier } }, isDown: true }
+  const rules = [{ ...RULE, allow: ['oauth', 'token'] }]
+  const { node, provider, sign } = await startGuarded(rules, options)
+  const token = await sign()
+  const { status, headers, body } = await ask(node, '/mcp', token)
+  expect([status, headers['retry-after']]).toEqual([503, '5'])
+  expect(String(body)).toContain('the keys of the login provider are unavailable')
+  expect((await ask(node, '/mcp', await signToken(own))).status).toBe(200)
+  expect((await ask(node, `${METADATA}/mcp`)).status).toBe(200)
+  provider.isDown = false
+  await expect.poll(async () => (await ask(node, '/mcp', token)).status).toBe(200)
+})
+
+test('the keys of a provider with its own authority load with proxy.login.tls', async () => {
+  const authority = new TestAuthority()
+  const server = createServer(readCertificate(authority.issue()), (_request, response) => {
+    response.end(JSON.stringify({ issuer, jwks_uri: `${issuer}/keys`, keys: [publicJwk(key)] }))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  const issuer = `https://127.0.0.1:${server.address().port}`
+  const login = { issuer, tls: { root_cas: authority.cert } }
+  const { node, sign } = await startGuarded([RULE], { more: { login } })
+  expect((await ask(node, '/mcp', await sign({ iss: issuer }))).status).toBe(200)
+})
+
+test('a rule that allows oauth needs a provider', async () => {
+  const yaml = JSON.stringify({ proxy: { access: [RULE] } })
+  await expect(startServer([], yaml)).rejects.toThrow('which needs proxy.login.issuer')
+})
