@@ -1,14 +1,18 @@
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:https'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { loadConfig } from '../../src/config/read/load-config.ts'
 import { serverConfig } from '../../src/server/settings.ts'
 import { ApiClient } from '../support/api-client.ts'
+import { TestAuthority } from '../support/certificates.ts'
 import { adminPage, metricOf } from '../support/cluster.ts'
 import { CLIENT_SECRET, CLUSTER_SECRET, LoginScene } from '../support/login-scene.ts'
 import { NAVIGATION, Visitor, type NodeOptions } from '../support/login-scene.ts'
-import { WORKERS } from '../support/piko.ts'
+import { startTcpAgent, WORKERS } from '../support/piko.ts'
+import { visitTls } from '../support/tls-visit.ts'
 
 /** `proxy.login` and `admin.login` against a real provider; test/browser has them in Chromium. */
 
@@ -218,6 +222,23 @@ test('login: a session that is used outlives the replacement of cluster.secret',
   await scene.startNode({ cluster: { secret } })
   expect((await visitor.ask(wiki, {})).status).toBe(200)
   expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
+})
+
+test('login: no listener gets the TLS connections of the callback host', async () => {
+  const { scene, node } = await start({ flags: ['--proxy.tls.passthrough', 'on'] })
+  const { cert, key } = new TestAuthority().issue()
+  const files = { cert: readFileSync(cert), key: readFileSync(key) }
+  const service = createServer(files, (_request, response) => response.end()).listen(0, '127.0.0.1')
+  onTestFinished(() => void service.close())
+  await once(service, 'listening')
+  const served = []
+  for (const endpointId of ['other', 'piko-login']) {
+    await startTcpAgent(node.addresses.upstream, service.address(), { endpointId, protocol: 'tls' })
+    await node.log.logged('upstream connected', 4 + served.length)
+    const tls = { servername: `${endpointId}.piko.localhost`, rejectUnauthorized: false }
+    served.push((await visitTls(scene.proxy.port, tls)).isServed)
+  }
+  expect(served).toEqual([true, false])
 })
 
 test('login: with the provider down, only new logins fail, and not for good', async () => {

@@ -125,7 +125,10 @@ export class AccessControl {
    * read. Undefined: the host leads to no endpoint whose service has the certificate.
    */
   decideTls(received: EdgeRequest, client: Client): Deciding | undefined {
-    const { gate, hosts, tenants, policies } = this.options
+    const { gate, hosts, tenants, policies, ownHosts } = this.options
+    // No listener takes over a host of Piko's own by its name.
+    const asked = { request: received, clientAddress: client.namedAddress, isSecure: true }
+    if (ownHosts.some((ownHost) => ownHost(asked) !== undefined)) return undefined
     const target = hosts.find(received.host)
     const tenantId = target?.tenantId || gate.tenantOf(received.host)
     const request = target === undefined ? received : withTarget(received, target)

@@ -34,6 +34,8 @@ export class EndpointLogin implements AccessMethod {
   private readonly node: Services
   private readonly callbackHost: string
   private readonly flow: LoginFlow
+  /** The last rule that a session has met. */
+  private readonly met = new WeakMap<Session, AccessRule>()
 
   /** For every endpoint: with x-piko-endpoint, any service can be reached under any host. */
   readonly filter: RequestFilter = {
@@ -107,8 +109,11 @@ export class EndpointLogin implements AccessMethod {
 
   /** Whether the rule may ask for a claim that the user has, and that the session has left out. */
   private isOutdated(session: Session, rule: AccessRule, routeKey: RouteKey): boolean {
-    if (rule.claims.length === 0 || meets(session, claimsOf(rule))) return false
-    return session.chosenFor !== this.demandsOf(routeKey).digest
+    if (rule.claims.length === 0 || this.met.get(session) === rule) return false
+    if (!meets(session, claimsOf(rule)))
+      return session.chosenFor !== this.demandsOf(routeKey).digest
+    this.met.set(session, rule)
+    return false
   }
 
   private demandsOf(routeKey: RouteKey): Demands {

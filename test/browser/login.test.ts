@@ -1,0 +1,138 @@
+import type { Page } from 'playwright-core'
+import { expect, test } from 'vitest'
+import { formatHostPort } from '../../src/std/host-port.ts'
+import { ApiClient } from '../support/api-client.ts'
+import { openPage, whyNoChromium } from '../support/browser.ts'
+import { openDashboard } from '../support/dashboard-page.ts'
+import { LoginScene } from '../support/login-scene.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+
+/** Logins in a real browser at a real provider. `PIKO_PICTURES=folder` saves what it sees. */
+
+skipTestsIf(whyNoChromium())
+
+async function sees(page: Page, heading: string): Promise<void> {
+  await page.getByRole('heading', { name: heading, exact: true }).waitFor()
+  const folder = process.env['PIKO_PICTURES']
+  if (folder !== undefined) await page.screenshot({ path: `${folder}/${heading}.png` })
+}
+
+async function enter(page: Page, user: string): Promise<void> {
+  await page.getByLabel('User').fill(user)
+  await page.getByRole('button', { name: 'Continue' }).click()
+}
+
+/** Runs in the page. The socket stays in `globalThis.closing`. */
+async function openWebSocket(url: string): Promise<string> {
+  const socket = new WebSocket(url)
+  globalThis.closing = new Promise((resolve) => socket.addEventListener('close', resolve))
+  const opened = new Promise((resolve) => socket.addEventListener('open', resolve))
+  return Promise.race([opened.then(() => 'open'), globalThis.closing.then(() => 'refused')])
+}
+
+test('login: it begins at one node, ends at another, and outlasts all of them', async () => {
+  const scene = await LoginScene.start()
+  const page = await openPage()
+  let node = await scene.startNode()
+  const replace = async () => {
+    const old = node
+    node = await scene.startNode({
+      flags: ['--cluster.join', formatHostPort(old.addresses.gossip)],
+    })
+    await old.stop()
+  }
+  const url = scene.url('grafana', '/d/1?from=now')
+  await page.goto(url)
+  await replace()
+  await enter(page, 'alice')
+  await sees(page, 'Hello alice')
+  expect(page.url()).toBe(url)
+  expect(await page.evaluate('document.cookie')).toBe('')
+  scene.provider.isDown = true
+  await replace()
+  await page.reload()
+  await sees(page, 'Hello alice')
+  expect((await page.goto(scene.url('wiki')))?.status()).toBe(503)
+  await sees(page, 'Sign-in not available')
+})
+
+test('login: two tabs log in at once, and abandoned attempts leave one cookie', async () => {
+  const scene = await LoginScene.start()
+  await scene.startNode()
+  const first = await openPage()
+  const tabs = [first, await first.context().newPage()]
+  const urls = ['/one', '/two'].map((path) => scene.url('wiki', path))
+  await Promise.all(tabs.map(async (tab, i) => tab.goto(urls[i])))
+  const abandoned = await first.context().newPage()
+  for (let i = 0; i < 3; i++) await abandoned.goto(scene.url('wiki'))
+  const cookies = await first.context().cookies()
+  expect(cookies.filter(({ name }) => name.includes('piko'))).toHaveLength(1)
+  for (const tab of tabs) {
+    await enter(tab, 'bob')
+    await sees(tab, 'Hello bob')
+  }
+  expect(tabs.map((tab) => tab.url())).toEqual(urls)
+})
+
+test('login: a wrong group, a logout, a sibling endpoint and a revocation', async () => {
+  const scene = await LoginScene.start()
+  const node = await scene.startNode()
+  const page = await openPage()
+  const url = scene.url('grafana', '/')
+  await page.goto(url)
+  await enter(page, 'bob')
+  await sees(page, 'No access')
+  expect(scene.service.requests).toEqual([])
+  await page.getByRole('link', { name: 'Sign out' }).click()
+  await sees(page, 'Signed out')
+  await page.getByRole('link', { name: 'Sign in again' }).click()
+  await enter(page, 'alice')
+  await sees(page, 'Hello alice')
+
+  const sibling = await page.context().newPage()
+  await sibling.goto(scene.url('www'))
+  const post = async (to) => {
+    await fetch(to, { method: 'POST', mode: 'no-cors', credentials: 'include' }).catch(() => {})
+  }
+  await sibling.evaluate(post, `${url}sibling`)
+  await page.evaluate(post, `${url}own`)
+  const posts = scene.service.requests.filter(({ method }) => method === 'POST')
+  expect(posts.map((request) => request.url)).toEqual(['/own'])
+  const webSocket = url.replace('http', 'ws')
+  expect(await sibling.evaluate(openWebSocket, webSocket)).toBe('refused')
+  expect(await page.evaluate(openWebSocket, webSocket)).toBe('open')
+
+  await new ApiClient(node).call('revokeTokens', { body: { sub: 'alice' } })
+  await page.evaluate('closing.then(() => true)')
+  await page.reload()
+  await enter(page, 'eve')
+  await sees(page, 'Sign-in denied')
+})
+
+test('admin.login: the dashboard signs in, returns to its page, and signs out', async () => {
+  const scene = await LoginScene.start()
+  await scene.startNode({ admin: { login: scene.adminLogin } })
+  scene.provider.users.carol = { groups: ['guests'] }
+  const dashboard = await openDashboard(`${scene.adminUrl}/ui/#/endpoints`)
+  const { page } = dashboard
+  const signIn = async (user: string) => {
+    await page.getByRole('button', { name: 'Continue with single sign-on' }).click()
+    await enter(page, user)
+  }
+  const signOut = async () => {
+    await page.getByRole('link', { name: 'Sign out' }).click()
+    await page.getByRole('link', { name: 'Sign in again' }).click()
+  }
+  await sees(page, 'Sign in')
+  expect(await page.getByLabel('Token').count()).toBe(0)
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await signIn('alice')
+  await page.getByRole('link', { name: 'grafana' }).waitFor()
+  await page.getByText('alice@example.com').waitFor()
+  await sees(page, 'Endpoints')
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await signOut()
+  await signIn('carol')
+  await page.getByText('You are signed in as carol').waitFor()
+  expect(dashboard.faults.filter((fault) => !fault.includes(scene.provider.issuer))).toEqual([])
+})
