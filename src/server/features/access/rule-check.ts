@@ -173,8 +173,11 @@ function valuesOf(caller: RequestCaller | undefined, name: string): string[] {
   const { subject: sub, email, groups, claims = {} } = caller
   const own: Readonly<Record<string, unknown>> = { sub, email, groups }
   const source = Object.hasOwn(claims, name) ? claims : own
-  return [source[name]]
-    .flat()
-    .filter((value) => ['string', 'number', 'boolean'].includes(typeof value))
-    .map(String)
+  const found = source[name]
+  const values: string[] = []
+  for (const value of Array.isArray(found) ? (found as unknown[]) : [found]) {
+    if (typeof value === 'string') values.push(value)
+    else if (typeof value === 'number' || typeof value === 'boolean') values.push(String(value))
+  }
+  return values
 }

@@ -1,4 +1,5 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
+import { isField } from '../../../http/fields.ts'
 import { browserPage, isPageNavigation } from '../../../net/http/browser-page.ts'
 import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
 import { hostNameOf } from '../../../std/host-name.ts'
@@ -50,14 +51,16 @@ export class EndpointLogin implements AccessMethod {
     const config = node.config.proxy.login
     const demandsOf = ({ key }: Site): Demands => this.demandsOf(key as RouteKey)
     this.node = node
-    this.callbackHost = new URL(callbackUrl).hostname
+    this.callbackHost = hostNameOf(new URL(callbackUrl).host)
     this.flow = new LoginFlow({ ...shared, port: 'proxy', config, callbackUrl, demandsOf })
   }
 
   /** No service responds at the callback host: its service worker could read the codes. */
   readonly ownHost = ({ request }: HostRequest): Verdict | Promise<ErrorResponse> => {
     const { host, target, method } = request
-    if (hostNameOf(host) !== this.callbackHost) return undefined
+    const { callbackHost } = this
+    if (!isField(host.slice(0, callbackHost.length), callbackHost)) return undefined
+    if (hostNameOf(host) !== callbackHost) return undefined
     const isCallback = method === 'GET' && pathOf(target) === CALLBACK_PATH
     return isCallback ? this.flow.callback(queryOf(target)) : ONLY_LOGINS
   }
@@ -73,8 +76,10 @@ export class EndpointLogin implements AccessMethod {
     if (session === undefined || this.isOutdated(session, rule, asked.routeKey)) return undefined
     if (canAct(method, fields) && isOfOtherOrigin(fields, site.url)) return OTHER_ORIGIN
     const cookie = sessions.renewal(session, place, nowMs)
-    if (cookie === undefined) return { caller: session }
-    return { caller: session, responseFields: ['Set-Cookie', cookie, 'Cache-Control', 'private'] }
+    const responseFields =
+      cookie === undefined ? undefined : ['Set-Cookie', cookie, 'Cache-Control', 'private']
+    // The filter would hide the cookies too, at the cost of another copy of the request.
+    return { caller: session, fields: withoutOwnCookies(fields), responseFields }
   }
 
   challenge(asked: FilteredRequest): ErrorResponse | Promise<ErrorResponse> {
