@@ -1,6 +1,10 @@
+import { onTestFinished } from 'vitest'
 import type { HostPort } from '../../src/std/host-port.ts'
+import { basic, HTPASSWD } from './htpasswd.ts'
 import { send } from './http-client.ts'
+import { HttpService } from './http-service.ts'
 import { OpenIdProvider } from './openid-provider.ts'
+import { settingsFile } from './piko.ts'
 import { makeSigningKey, signToken } from './token-keys.ts'
 
 /** A caller at an endpoint, and what it gets over each protocol. */
@@ -26,7 +30,7 @@ const bearer = async (claims: Record<string, unknown>) => ({
 })
 
 /** The rules of each endpoint. Its twin `tls-<endpoint>` has the same. */
-function rulesByEndpoint(): Record<string, readonly object[]> {
+function rulesByEndpoint(forwardUrl: string): Record<string, readonly object[]> {
   return {
     public: [{ allow: ['public'] }],
     nobody: [{ allow: [] }],
@@ -38,6 +42,8 @@ function rulesByEndpoint(): Record<string, readonly object[]> {
     slow: [{ allow: ['public'], rate: '1/h' }],
     path: [{ path: '/open', allow: ['public'] }, { allow: ['token'] }],
     login: [{ allow: ['login', 'token'], claims: { groups: ['ops'] } }],
+    basic: [{ allow: ['basic'], users_file: settingsFile(HTPASSWD.bob) }],
+    forward: [{ allow: ['forward'], forward_url: forwardUrl }],
     shadowed: [{ allow: ['public'] }, { path: '/open', allow: [] }],
   }
 }
@@ -89,6 +95,10 @@ async function rows(proxy: HostPort, provider: OpenIdProvider): Promise<AccessRo
     { endpoint: 'login', name: 'another group', headers: bob, status: 403 },
     { endpoint: 'login', name: 'a token', headers: ops, status: 200, tcp: 403 },
     { endpoint: 'login', name: 'no session', status: 401, tcp: 403 },
+    { endpoint: 'basic', name: 'right', headers: basic('bob', 'secret'), status: 200, tcp: 403 },
+    { endpoint: 'basic', name: 'wrong', headers: basic('bob', 'guess'), status: 401, tcp: 403 },
+    { endpoint: 'forward', name: 'yes', headers: { 'x-badge': 'good' }, status: 200, tcp: 403 },
+    { endpoint: 'forward', name: 'no', headers: { 'x-badge': 'bad' }, status: 401, tcp: 403 },
     { endpoint: 'unruled', name: 'a token', headers: ops, status: 200, passesTls: true },
     { endpoint: 'unruled', name: 'no token', status: 401, passesTls: true },
   ]
@@ -101,8 +111,13 @@ export async function accessTable() {
   const client = { client_id: 'piko', client_secret: 'the secret of the client' }
   const callback = 'https://piko-login.piko.test/_piko/callback'
   await provider.addClient({ ...client, redirect_uris: [callback] })
-  const access = Object.entries(rulesByEndpoint()).flatMap(([id, rules]) =>
-    [id, `tls-${id}`].flatMap((endpoint) => rules.map((rule) => ({ endpoint, ...rule }))),
+  const judge = await HttpService.start(({ headers }, response) => {
+    response.writeHead(headers['x-badge'] === 'good' ? 200 : 401).end()
+  })
+  onTestFinished(async () => judge.close())
+  const access = Object.entries(rulesByEndpoint(`http://127.0.0.1:${judge.port}/`)).flatMap(
+    ([id, rules]) =>
+      [id, `tls-${id}`].flatMap((endpoint) => rules.map((rule) => ({ endpoint, ...rule }))),
   )
   const proxy = {
     auth: { hmac_secret_key: key.verifier },
