@@ -5,7 +5,7 @@ import { send } from './http-client.ts'
 import { HttpService } from './http-service.ts'
 import { OpenIdProvider } from './openid-provider.ts'
 import { settingsFile } from './piko.ts'
-import { makeSigningKey, signToken } from './token-keys.ts'
+import { makeSigningKey, secondsFromNow, signToken } from './token-keys.ts'
 
 /** A caller at an endpoint, and what it gets over each protocol. */
 export interface AccessRow {
@@ -44,6 +44,7 @@ function rulesByEndpoint(forwardUrl: string): Record<string, readonly object[]> 
     login: [{ allow: ['login', 'token'], claims: { groups: ['ops'] } }],
     basic: [{ allow: ['basic'], users_file: settingsFile(HTPASSWD.bob) }],
     forward: [{ allow: ['forward'], forward_url: forwardUrl }],
+    oauth: [{ allow: ['oauth'], scopes: ['call'] }],
     shadowed: [{ allow: ['public'] }, { path: '/open', allow: [] }],
   }
 }
@@ -72,6 +73,20 @@ async function logIn(proxy: HostPort, provider: OpenIdProvider, user: string) {
 
 async function rows(proxy: HostPort, provider: OpenIdProvider): Promise<AccessRow[]> {
   const [alice, bob] = [await logIn(proxy, provider, 'alice'), await logIn(proxy, provider, 'bob')]
+  const accessToken = async (claims = {}) => {
+    const usual = {
+      iss: provider.issuer,
+      sub: 'alice',
+      aud: 'https://oauth.piko.test',
+      scope: 'call',
+    }
+    const token = await signToken(
+      providerKey,
+      { ...usual, exp: secondsFromNow(600), ...claims },
+      'a',
+    )
+    return { authorization: `Bearer ${token}` }
+  }
   const ops = await bearer({ sub: 'ann', groups: ['ops'] })
   const sales = await bearer({ sub: 'bob', groups: ['sales'] })
   const elsewhere = await bearer({ piko: { endpoints: ['another'] } })
@@ -99,6 +114,14 @@ async function rows(proxy: HostPort, provider: OpenIdProvider): Promise<AccessRo
     { endpoint: 'basic', name: 'wrong', headers: basic('bob', 'guess'), status: 401, tcp: 403 },
     { endpoint: 'forward', name: 'yes', headers: { 'x-badge': 'good' }, status: 200, tcp: 403 },
     { endpoint: 'forward', name: 'no', headers: { 'x-badge': 'bad' }, status: 401, tcp: 403 },
+    { endpoint: 'oauth', name: 'its token', headers: await accessToken(), status: 200, tcp: 403 },
+    {
+      endpoint: 'oauth',
+      name: 'another scope',
+      headers: await accessToken({ scope: 'a' }),
+      status: 403,
+    },
+    { endpoint: 'oauth', name: "Piko's token", headers: ops, status: 401, tcp: 403 },
     { endpoint: 'unruled', name: 'a token', headers: ops, status: 200, passesTls: true },
     { endpoint: 'unruled', name: 'no token', status: 401, passesTls: true },
   ]
