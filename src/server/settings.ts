@@ -1,3 +1,4 @@
+import { acmeMistakes, acmeSection } from './features/acme/settings.ts'
 import { eventsSection } from './features/event-feed/settings.ts'
 import { clusterSection } from './peers/settings.ts'
 import { duration } from '../config/schema/number-fields.ts'
@@ -39,6 +40,7 @@ export const serverConfig = section(
     proxy: proxySection,
     upstream: upstreamSection,
     admin: adminSection,
+    acme: acmeSection,
     limits: limitsSection,
     events: eventsSection,
     webhooks: webhookItems,
@@ -70,6 +72,7 @@ export const serverConfig = section(
       yield* sharedPorts(config)
       yield* clusterMistakes(config)
       yield* loginMistakes(config)
+      yield* acmeMistakes(config)
       yield* foreignTenants(config.proxy.hosts, config.upstream.tenants)
     },
   },

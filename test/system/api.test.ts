@@ -119,6 +119,7 @@ test('every operation responds as the document says, from any node', async () =>
   await api.get('blockEndpoint', { ...shop, body: { reason: 'abuse' } })
   expect(await api.get('listBlocks')).toMatchObject({ blocks: [{ endpoint_id: 'shop' }] })
   expect(await api.get('unblockEndpoint', shop)).toEqual({ durable: false })
+  expect(await api.get('listCertificates')).toEqual({ certificates: [] })
   const rule = { params: { name: 'www' } }
   await api.get('putAccessRule', { ...rule, body: { endpoint: 'www', allow: ['public'] } })
   expect(await api.get('listAccessRules')).toMatchObject({ rules: [{ number: 1, name: 'www' }] })

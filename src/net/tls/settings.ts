@@ -84,6 +84,12 @@ export function serverTlsSection(
         'Further certificates. A client gets the one for the name that it connects to; an exact ' +
         'name overrides a wildcard. For all other names it gets cert.',
     }),
+    acme: flag({
+      restricts: true,
+      help:
+        'Whether the port gets certificates from the authority in acme, for the names that cert ' +
+        'and certs do not have. Turns TLS on.',
+    }),
     clientCas: path({
       restricts: true,
       help:
@@ -105,12 +111,12 @@ export function serverTlsSection(
     ],
     *check(tls) {
       yield* halfCertificate(tls)
-      if (tls.enabled && tls.cert === '') yield { at: 'enabled', text: 'missing cert' }
+      if (tls.enabled && tls.cert === '' && !tls.acme) yield { at: 'enabled', text: 'missing cert' }
       const twice = tls.certs.find(({ cert }, i) =>
         tls.certs.some((c, j) => j < i && c.cert === cert),
       )
       if (twice !== undefined) yield { at: 'certs', text: `certs has ${twice.cert} twice` }
-      if (tls.cert !== '' || tls.key !== '') return
+      if (tls.cert !== '' || tls.key !== '' || tls.acme) return
       if (tls.clientCas !== '') yield { at: 'client_cas', text: 'missing cert' }
       if (tls.certs.length > 0) {
         yield { at: 'certs', text: 'missing cert, which clients get for all other names' }

@@ -3,6 +3,7 @@ import { openApiDocument } from '../admin/api/open-api.ts'
 import { operation, type DescribedOperation, type BoundOperation } from '../admin/api/operation.ts'
 import { table } from '../admin/api/schema.ts'
 import { access } from '../features/access/access.ts'
+import { acme } from '../features/acme/acme.ts'
 import { backup } from '../features/backup/backup.ts'
 import { blocks } from '../features/blocks/blocks.ts'
 import { eventFeed } from '../features/event-feed/event-feed.ts'
@@ -54,6 +55,7 @@ const FEATURES: readonly Feature[] = [
   passwords,
   forwardAuth,
   oauth,
+  acme,
 ]
 
 const RESTORE_MS = 5_000

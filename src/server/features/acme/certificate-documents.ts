@@ -1,0 +1,38 @@
+import {
+  integer,
+  list,
+  object,
+  optional,
+  text,
+  time,
+  type ValueOf,
+  word,
+} from '../../admin/api/schema.ts'
+
+export const CERTIFICATE_STATES = ['valid', 'pending', 'deferred', 'failing'] as const
+
+export type CertificateState = (typeof CERTIFICATE_STATES)[number]
+
+const certificate = object('Certificate', 'A host name that gets an automatic certificate.', {
+  name: text('The host name, or a wildcard such as `*.piko.example.com`.'),
+  state: word(
+    '`valid`: it has a certificate. `pending`: the first one is being ordered. `deferred`: the ' +
+      'weekly budget is used up. `failing`: the last order failed; with `expires`, the ' +
+      'certificate before still serves.',
+    CERTIFICATE_STATES,
+  ),
+  source: word('Whether the settings name it, or an endpoint needs it.', ['settings', 'endpoint']),
+  issued: optional(time('From when the certificate is valid; missing without one.')),
+  expires: optional(time('When the certificate expires; missing without one.')),
+  next_attempt: optional(time('When it is ordered or renewed next; missing if nothing needs it.')),
+  failures: integer('How many attempts in a row have failed.'),
+  last_error: optional(text('Why the last attempt failed or was deferred.')),
+})
+
+export const certificateList = object('Certificates', 'The automatic certificates.', {
+  directory: optional(text('The authority; missing if no port has `tls.acme`.')),
+  certificates: list('Sorted by name.', certificate),
+})
+
+export type CertificateDocument = ValueOf<typeof certificate>
+export type CertificatesDocument = ValueOf<typeof certificateList>

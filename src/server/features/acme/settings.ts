@@ -1,0 +1,156 @@
+import { orFile, path } from '../../../config/schema/file-fields.ts'
+import { duration, integer } from '../../../config/schema/number-fields.ts'
+import { list, section, type ConfigOf, type Diagnostic } from '../../../config/schema/section.ts'
+import { address, choice, secret, text, url } from '../../../config/schema/text-fields.ts'
+import { unusableAuthorities } from '../../../net/tls/settings.ts'
+
+export const CHALLENGE_TYPES = ['dns-01', 'tls-alpn-01', 'http-01'] as const
+
+export type ChallengeType = (typeof CHALLENGE_TYPES)[number]
+
+const rfc2136Section = section(
+  {
+    server: address({ help: 'Address of the primary name server, such as ns1.example.com:53.' }),
+    zone: text({ help: 'The zone that gets the records. By default the server is asked for it.' }),
+    keyName: text({ help: 'Name of the TSIG key that signs the updates.' }),
+    keyAlgorithm: choice(['hmac-sha256', 'hmac-sha384', 'hmac-sha512'], {
+      help: 'Algorithm of the key.',
+    }),
+    ...orFile('keySecret', secret({ followsFile: true, help: 'Secret of the key, in base64.' })),
+  },
+  {
+    help: 'A name server that takes dynamic updates (RFC 2136), such as BIND, Knot or PowerDNS.',
+    *check({ server, zone, keyName, keySecret }) {
+      if (server === undefined) {
+        if (zone !== '' || keyName !== '' || keySecret.isSet) yield 'missing server'
+        return
+      }
+      if (keyName === '') yield 'missing key name'
+      if (!keySecret.isSet) yield 'missing key secret'
+      else if (!/^[a-z\d+/]+={0,2}$/i.test(keySecret.reveal())) {
+        yield { at: 'keySecret', text: 'key secret is not base64' }
+      }
+    },
+  },
+)
+
+const dnsSection = section(
+  {
+    hook: path({ help: 'Program that creates and removes the TXT record of a challenge.' }),
+    rfc2136: rfc2136Section,
+    delayMs: duration({
+      default: '10s',
+      max: '10m',
+      help: 'How long a new record takes to reach all name servers of its zone.',
+    }),
+  },
+  {
+    help: 'How Piko creates the DNS records of dns-01. A wildcard certificate needs it.',
+    *check({ hook, rfc2136 }) {
+      if (hook !== '' && rfc2136.server !== undefined) yield 'set hook or rfc2136, not both'
+    },
+  },
+)
+
+const externalAccountSection = section(
+  {
+    keyId: text({ help: 'Id of the key that the authority has given you.' }),
+    ...orFile('hmacKey', secret({ followsFile: true, help: 'The key, in base64url.' })),
+  },
+  {
+    help: 'External account binding, for authorities that know their customers.',
+    *check({ keyId, hmacKey }) {
+      if (keyId === '' && hmacKey.isSet) yield 'missing key id'
+      if (keyId !== '' && !hmacKey.isSet) yield 'missing hmac key'
+      if (hmacKey.isSet && !/^[\w+/-]+={0,2}$/.test(hmacKey.reveal())) {
+        yield { at: 'hmacKey', text: 'hmac key is not base64url' }
+      }
+    },
+  },
+)
+
+/** `acme` */
+export const acmeSection = section(
+  {
+    email: text({
+      check: (email) =>
+        /^([^\s@,?]+@[^\s@,?]+)?$/.test(email) ? undefined : 'email is not one mail address',
+      help: 'Address at which the authority can reach you.',
+    }),
+    directory: url({
+      default: 'https://acme-v02.api.letsencrypt.org/directory',
+      schemes: ['https'],
+      help: "URL of the authority's directory. Using it means that you agree to its terms.",
+    }),
+    rootCas: path({
+      help:
+        'PEM file with the authorities that must have signed the certificate of the directory, ' +
+        "instead of Node's own list and the system's.",
+    }),
+    externalAccount: externalAccountSection,
+    challenges: list({
+      of: choice(CHALLENGE_TYPES, { help: 'A type of challenge.' }),
+      help:
+        'How Piko proves that it has a name; after a failure it tries the next. By default ' +
+        'dns-01 if dns is set, tls-alpn-01, and http-01 if proxy.redirect_addr is set.',
+    }),
+    dns: dnsSection,
+    weeklyBudget: integer({
+      default: 40,
+      min: 0,
+      max: 100_000,
+      help:
+        'How many new names of endpoints below one domain get a certificate within 7 days. ' +
+        "Let's Encrypt allows 50. Renewals do not count.",
+    }),
+  },
+  {
+    help: 'Automatic certificates (ACME) for the ports with tls.acme. All nodes need the same.',
+    checkFiles: ({ rootCas }) => unusableAuthorities(rootCas, 'root_cas'),
+    *check({ directory, challenges, dns }) {
+      if (directory === '') yield { at: 'directory', text: 'missing directory' }
+      if (challenges.includes('dns-01') && !hasDns(dns)) {
+        yield { at: 'challenges', text: 'dns-01 needs dns.hook or dns.rfc2136' }
+      }
+    },
+  },
+)
+
+export type AcmeConfig = ConfigOf<typeof acmeSection>
+export type AcmeDnsConfig = ConfigOf<typeof dnsSection>
+
+type Ports = Readonly<
+  Record<'proxy' | 'upstream' | 'admin', { readonly tls: { readonly acme: boolean } }>
+>
+
+/** Whether a port of the node has automatic certificates. */
+export function usesAcme({ proxy, upstream, admin }: Ports): boolean {
+  return proxy.tls.acme || upstream.tls.acme || admin.tls.acme
+}
+
+export function hasDns({ hook, rfc2136 }: AcmeDnsConfig): boolean {
+  return hook !== '' || rfc2136.server !== undefined
+}
+
+interface NodeSettings {
+  readonly stateDir: string
+  readonly stateUrl: { readonly isSet: boolean }
+  readonly cluster: {
+    readonly join: readonly unknown[]
+    readonly secret: { readonly isSet: boolean }
+  }
+}
+
+/** The mistakes of automatic certificates that involve other settings of the node. */
+export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnostic> {
+  if (!usesAcme(config)) return
+  const { stateDir, stateUrl, cluster } = config
+  if (stateDir === '' && !stateUrl.isSet) {
+    const reason = 'each start would order all certificates again'
+    yield { at: 'acme', text: `tls.acme needs state_dir or state_url: ${reason}` }
+  }
+  if (cluster.join.length > 0 && !cluster.secret.isSet) {
+    const reason = 'nodes share certificates and challenges only with it'
+    yield { at: 'acme', text: `tls.acme needs cluster.secret in a cluster: ${reason}` }
+  }
+}
