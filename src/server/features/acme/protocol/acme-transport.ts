@@ -1,0 +1,99 @@
+import type { IncomingHttpHeaders } from 'node:http'
+import { readText, retryAfterMs, sendRequest } from '../../../../net/outbound/http-request.ts'
+import { networkError } from '../../../../net/outbound/route.ts'
+import type { ClientTls } from '../../../../net/tls/client-tls.ts'
+import { toError } from '../../../../std/errors.ts'
+import { AcmeError, oneLine, problemError } from './acme-error.ts'
+
+const REQUEST_TIMEOUT_MS = 30_000
+const RESPONSE_BYTES_MAX = 256 * 1_024
+const URL_LENGTH_MAX = 2_048
+
+export interface AcmeRequest {
+  readonly method: 'GET' | 'HEAD' | 'POST'
+  readonly url: string
+  readonly body?: string
+  readonly tls: ClientTls | undefined
+  readonly signal: AbortSignal
+}
+
+export interface AcmeResponse {
+  readonly status: number
+  readonly text: string
+  /** Undefined if the text is no JSON. */
+  readonly json: unknown
+  readonly location: string | undefined
+  readonly nonce: string | undefined
+  /** 0 without the field. */
+  readonly retryAfterMs: number
+}
+
+/** One request to the authority, bounded in time and size. Resolves whatever the status is. */
+export async function exchange(request: AcmeRequest): Promise<AcmeResponse> {
+  const { method, body, tls, signal } = request
+  const url = httpsUrl(request.url)
+  signal.throwIfAborted()
+  const limit = new AbortController()
+  const abort = (): void => limit.abort()
+  const timer = setTimeout(abort, REQUEST_TIMEOUT_MS)
+  signal.addEventListener('abort', abort)
+  let isAnswered = false
+  try {
+    const headers = body === undefined ? {} : { 'content-type': 'application/jose+json' }
+    const response = await sendRequest({ url, tls, method, headers, body, signal: limit.signal })
+    isAnswered = true
+    const text = await readText(response, RESPONSE_BYTES_MAX)
+    return responseOf(response.statusCode ?? 0, response.headers, text)
+  } catch (cause) {
+    signal.throwIfAborted()
+    if (limit.signal.aborted) throw new AcmeError('network', `no answer from ${url.origin} in time`)
+    if (isAnswered) throw new AcmeError('response', `cannot read from ${url.origin}`, { cause })
+    const { message } = networkError({ url, tls }, toError(cause), url.origin)
+    throw new AcmeError('network', message, { cause })
+  } finally {
+    clearTimeout(timer)
+    signal.removeEventListener('abort', abort)
+  }
+}
+
+/** Returns a response of success, and throws the problem of any other. */
+export function accepted(response: AcmeResponse): AcmeResponse {
+  const { status, json } = response
+  if (status >= 200 && status < 300) return response
+  const facts = { status, retryAfterMs: response.retryAfterMs }
+  throw problemError(`the authority responded with ${status}`, json, facts)
+}
+
+/** Returns a part of a response, and throws if it is missing or did not parse. */
+export function required<Value>(value: Value | undefined, what: string): Value {
+  if (value === undefined) throw new AcmeError('response', `the authority sent no valid ${what}`)
+  return value
+}
+
+/** RFC 8555 §6.1 requires HTTPS. */
+export function httpsUrl(text: string): URL {
+  const url = text.length <= URL_LENGTH_MAX && URL.canParse(text) ? new URL(text) : undefined
+  if (url?.protocol === 'https:') return url
+  throw new AcmeError('response', `the authority named a URL that is not https: ${oneLine(text)}`)
+}
+
+function responseOf(status: number, headers: IncomingHttpHeaders, text: string): AcmeResponse {
+  const nonce = headers['replay-nonce']
+  return {
+    status,
+    text,
+    json: parseJson(text),
+    location: headers.location,
+    // RFC 8555 §6.5.1: clients ignore invalid values.
+    nonce: typeof nonce === 'string' && /^[\w-]+$/.test(nonce) ? nonce : undefined,
+    retryAfterMs: retryAfterMs(headers['retry-after'], Date.now()),
+  }
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,111 @@
+import {
+  createHash,
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  randomBytes,
+  sign,
+  X509Certificate,
+} from 'node:crypto'
+import { der, readDer, sequence, TAG } from './der.ts'
+
+// node:crypto reads certificates, but writes none and hides their extensions.
+
+const OID = {
+  commonName: Buffer.from('0603550403', 'hex'),
+  subjectAltName: Buffer.from('0603551d11', 'hex'),
+  authorityKeyIdentifier: Buffer.from('0603551d23', 'hex'),
+  extensionRequest: Buffer.from('06092a864886f70d01090e', 'hex'),
+  acmeIdentifier: Buffer.from('06082b0601050507011f', 'hex'),
+  ecdsaWithSha256: Buffer.from('06082a8648ce3d040302', 'hex'),
+} as const
+
+const CRITICAL = der(TAG.boolean, Buffer.of(0xff))
+const DAY_MS = 86_400_000
+
+/** The protocol in the ClientHello of a TLS-ALPN-01 validation (RFC 8737 §6.2). */
+export const ACME_TLS_PROTOCOL = 'acme-tls/1'
+
+/** A new private key of the curve P-256 as PEM, for an account or a certificate. */
+export function newPrivateKey(): string {
+  return generateKeyPairSync('ec', {
+    namedCurve: 'P-256',
+    publicKeyEncoding: { type: 'spki', format: 'pem' },
+    privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
+  }).privateKey
+}
+
+/**
+ * A certificate request (RFC 2986 §4) as DER. Its subject is empty: a common name has at most 64
+ * characters, and RFC 8555 §7.4 needs none.
+ */
+export function certificateRequest(names: readonly string[], key: string): Buffer {
+  const extensions = der(TAG.set, sequence(alternativeNames(names)))
+  const attributes = der(0xa0, sequence(OID.extensionRequest, extensions))
+  const version = der(TAG.integer, Buffer.of(0))
+  return signed(sequence(version, sequence(), publicKeyInfo(key), attributes), key)
+}
+
+/** The self-signed certificate that answers a TLS-ALPN-01 challenge (RFC 8737 §3), as PEM. */
+export function alpnCertificate(
+  name: string,
+  keyAuthorization: string,
+): { cert: string; key: string } {
+  const key = newPrivateKey()
+  const digest = der(TAG.octetString, createHash('sha256').update(keyAuthorization).digest())
+  const proof = sequence(OID.acmeIdentifier, CRITICAL, der(TAG.octetString, digest))
+  const commonName = der(TAG.utf8String, Buffer.from('ACME challenge'))
+  const subject = sequence(der(TAG.set, sequence(OID.commonName, commonName)))
+  const content = sequence(
+    der(0xa0, der(TAG.integer, Buffer.of(2))),
+    der(TAG.integer, Buffer.of(1), randomBytes(15)),
+    sequence(OID.ecdsaWithSha256),
+    subject,
+    sequence(time(Date.now() - DAY_MS), time(Date.now() + 7 * DAY_MS)),
+    subject,
+    publicKeyInfo(key),
+    der(0xa3, sequence(alternativeNames([name]), proof)),
+  )
+  return { cert: new X509Certificate(signed(content, key)).toString(), key }
+}
+
+/**
+ * The name of a chain's first certificate at its authority (RFC 9773 §4.1). Undefined if it has no
+ * authority key identifier.
+ */
+export function certificateId(chain: string): string | undefined {
+  const [certificate] = readDer(new X509Certificate(chain).raw)
+  const fields = readDer(readDer(certificate?.content)[0]?.content)
+  const serial = fields.find(({ tag }) => tag === TAG.integer)?.content
+  const [extensions] = readDer(fields.find(({ tag }) => tag === 0xa3)?.content)
+  const oid = OID.authorityKeyIdentifier
+  const extension = readDer(extensions?.content).find(({ content }) =>
+    oid.equals(content.subarray(0, oid.length)),
+  )
+  const [identifier] = readDer(readDer(extension?.content).at(-1)?.content)
+  const keyId = readDer(identifier?.content).find(({ tag }) => tag === 0x80)?.content
+  if (keyId === undefined || serial === undefined) return undefined
+  return `${keyId.toString('base64url')}.${serial.toString('base64url')}`
+}
+
+function alternativeNames(names: readonly string[]): Buffer {
+  const list = sequence(...names.map((name) => der(0x82, Buffer.from(name))))
+  return sequence(OID.subjectAltName, der(TAG.octetString, list))
+}
+
+function publicKeyInfo(key: string): Buffer {
+  return createPublicKey(key).export({ type: 'spki', format: 'der' })
+}
+
+function signed(content: Buffer, key: string): Buffer {
+  const signature = sign('sha256', content, createPrivateKey(key))
+  const bits = der(TAG.bitString, Buffer.of(0), signature)
+  return sequence(content, sequence(OID.ecdsaWithSha256), bits)
+}
+
+/** RFC 5280 §4.1.2.5: years have two digits until 2049. */
+function time(dateMs: number): Buffer {
+  const text = `${new Date(dateMs).toISOString().slice(0, 19).replaceAll(/\D/g, '')}Z`
+  if (text >= '2050') return der(TAG.generalizedTime, Buffer.from(text))
+  return der(TAG.utcTime, Buffer.from(text.slice(2)))
+}

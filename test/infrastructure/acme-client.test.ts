@@ -1,0 +1,226 @@
+import { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { createSecureContext, createServer as createTlsServer } from 'node:tls'
+import { beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { SecretText } from '../../src/config/schema/secret-text.ts'
+import { ClientTls } from '../../src/net/tls/client-tls.ts'
+import { AcmeClient } from '../../src/server/features/acme/protocol/acme-client.ts'
+import type { PlacedOrder } from '../../src/server/features/acme/protocol/acme-client.ts'
+import type { ChallengeSolver } from '../../src/server/features/acme/protocol/challenge-solver.ts'
+import { alpnCertificate, newPrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
+import { describeError } from '../../src/std/errors.ts'
+import { readCertificate, TestAuthority } from '../support/certificates.ts'
+import { cleanUp, startShared } from '../support/clean-up.ts'
+import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/pebble.ts'
+import type { AuthorityResponse } from '../support/pebble.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+
+skipTestsIf(PEBBLE_OBSTACLE)
+
+let pebble: Pebble
+const published = new Map<string, string>()
+
+const http: ChallengeSolver = {
+  type: 'http-01',
+  present: async ({ token, keyAuthorization }) => void published.set(token, keyAuthorization),
+  cleanUp: async ({ token }) => void published.delete(token),
+}
+
+beforeAll(async () => {
+  if (PEBBLE_OBSTACLE !== undefined) return undefined
+  return startShared(async () => {
+    // Ten refusals in a row end a request: 1 in 10 million.
+    pebble = await Pebble.start({ badNoncePercent: 20, reusesAuthorizations: true })
+    const server = createServer(({ url }, response) => {
+      response.end(published.get(url!.replace('/.well-known/acme-challenge/', '')))
+    })
+    await once(server.listen(pebble.httpPort, '127.0.0.1'), 'listening')
+    cleanUp(async () => server.close().closeAllConnections())
+  })
+})
+
+beforeEach(() => {
+  pebble.intercept = undefined
+  pebble.requests.length = 0
+  published.clear()
+})
+
+function newClient(options = {}, authority = pebble): AcmeClient {
+  const tls = new ClientTls({ rootCas: readFileSync(authority.directoryCa) })
+  const { directory } = authority
+  const account = { accountKey: newPrivateKey(), email: 'ops@example.com' }
+  return new AcmeClient({ directory, tls, ...account, ...options })
+}
+
+const requestsTo = (name: string) => pebble.requests.filter(({ resource }) => resource === name)
+
+/** Changes Pebble's successful responses for one kind of resource. */
+function change(name: string, edit: (response: AuthorityResponse) => Partial<AuthorityResponse>) {
+  pebble.intercept = async ({ resource }, pass) => {
+    const response = await pass()
+    return resource === name && response.status < 300
+      ? { ...response, ...edit(response) }
+      : response
+  }
+}
+
+const replacing = (from: string | RegExp, to: string) => (response: AuthorityResponse) => ({
+  body: String(response.body).replace(from, to),
+})
+
+test('AcmeClient: HTTP-01 gives a certificate, also for a name of more than 64 bytes', async () => {
+  const names = [`${'a'.repeat(60)}.long.test`, 'short.test']
+  const issued = await newClient().order(names, http)
+  const certificate = new X509Certificate(issued.chain)
+  expect(names.map((name) => certificate.checkHost(name))).toEqual(names)
+  expect(Math.round((issued.notAfterMs - issued.notBeforeMs) / 86_400_000)).toBe(90)
+  expect(published.size).toBe(0)
+})
+
+test('AcmeClient: TLS-ALPN-01 gives a certificate', async () => {
+  const server = createTlsServer({ ALPNProtocols: ['acme-tls/1'] }, (socket) => {
+    socket.on('error', () => {}).end()
+  })
+  await once(server.listen(pebble.tlsPort, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  const issued = await newClient().order(['alpn.test'], {
+    type: 'tls-alpn-01',
+    present: async ({ name, keyAuthorization }) =>
+      server.addContext(name, createSecureContext(alpnCertificate(name, keyAuthorization))),
+    cleanUp: async () => {},
+  })
+  expect(new X509Certificate(issued.chain).subjectAltName).toBe('DNS:alpn.test')
+})
+
+test('AcmeClient: a renewal names its predecessor once, and needs no second proof', async () => {
+  const client = newClient()
+  const { chain } = await client.order(['renew.test'], http)
+  const none = { ...http, present: () => Promise.reject(new Error('not needed')) }
+  await client.order(['renew.test'], none, { replaces: chain })
+  await client.order(['renew.test'], none, { replaces: chain })
+  await newClient().order(['renew.test'], http, { replaces: chain })
+  const orders = pebble.orders.filter(({ names }) => names.includes('renew.test'))
+  expect(orders.map(({ replaces }) => replaces !== undefined)).toEqual([false, true, false, false])
+})
+
+test('AcmeClient: it reads the window of ARI, and refuses an empty one', async () => {
+  const client = newClient()
+  const { chain } = await client.order(['ari.test'], http)
+  await pebble.setRenewalWindow(chain, new Date(1_000), new Date(2_000))
+  const info = { startMs: 1_000, endMs: 2_000, retryAfterMs: 6 * 3_600_000 }
+  expect(await client.renewalInfo(chain)).toEqual(info)
+  await pebble.setRenewalWindow(chain, new Date(1_000), new Date(1_000))
+  await expect(client.renewalInfo(chain)).rejects.toMatchObject({ code: 'response' })
+  change('dir', replacing('"renewalInfo"', '"other"'))
+  expect(await newClient().renewalInfo(chain)).toBeUndefined()
+})
+
+test.each(['authZ', 'chalZ', 'my-order', 'finalize-order', 'certZ'])(
+  'AcmeClient: another client finishes an order that was stopped after %s',
+  async (step) => {
+    const names = [`${step.toLowerCase()}.resume.test`]
+    const accountKey = newPrivateKey()
+    const stop = new AbortController()
+    pebble.intercept = async ({ resource }, pass) => {
+      const response = await pass()
+      if (resource === step && response.status === 200) stop.abort(new Error('stopped'))
+      return response
+    }
+    let resume: PlacedOrder | undefined
+    const options = { signal: stop.signal, onPlaced: (it: PlacedOrder) => void (resume = it) }
+    await expect(newClient({ accountKey }).order(names, http, options)).rejects.toThrow('stopped')
+    const issued = await newClient({ accountKey }).order(names, http, { resume })
+    expect(issued.key).toBe(resume?.key)
+    expect(pebble.orderCount(names[0])).toBe(1)
+  },
+)
+
+test('AcmeClient: a failed proof is explained, and its order gives way to a new one', async () => {
+  const client = newClient()
+  let resume: PlacedOrder | undefined
+  const wrong = { ...http, present: (it, signal) => http.present({ ...it, token: 'x' }, signal) }
+  const failed = client.order(['wrong.test'], wrong, { onPlaced: (it) => void (resume = it) })
+  await expect(failed).rejects.toMatchObject({
+    code: 'refused',
+    type: 'unauthorized',
+    message: expect.stringMatching(/could not validate wrong.test: unauthorized: .*did not match/),
+  })
+  await client.order(['wrong.test'], http, { resume })
+  await client.order(['wrong.test'], http, { resume: { ...resume!, url: `${resume!.url}x` } })
+  expect(pebble.orderCount('wrong.test')).toBe(3)
+})
+
+test('AcmeClient: a rate limit is reported with its wait, and not tried again', async () => {
+  const client = newClient()
+  const { chain } = await client.order(['limit.test'], http)
+  const detail = `too\n\u001B[1m many${'!'.repeat(9_999)}`
+  pebble.intercept = () => problem(429, { type: 'rateLimited', detail, retryAfter: '3600' })
+  pebble.requests.length = 0
+  await expect(client.order(['limit.test'], http, { replaces: chain })).rejects.toMatchObject({
+    type: 'rateLimited',
+    detail: expect.stringMatching(/^too \[1m many!{488}$/),
+    retryAfterMs: 3_600_000,
+  })
+  expect(pebble.requests).toHaveLength(1)
+})
+
+test('AcmeClient: polls obey Retry-After, and give up on one that is too long', async () => {
+  const asking = (seconds: string) => (response: AuthorityResponse) => ({
+    headers: { ...response.headers, 'retry-after': seconds },
+  })
+  change('chalZ', asking('1'))
+  await newClient().order(['patient.test'], http)
+  const waitedMs = requestsTo('authZ').at(-1)!.timeMs - requestsTo('chalZ').at(-1)!.timeMs
+  expect(waitedMs).toBeGreaterThan(990)
+  change('chalZ', asking('7200'))
+  const failure = { code: 'timeout', retryAfterMs: 7_200_000 }
+  await expect(newClient().order(['patient.test'], http)).rejects.toMatchObject(failure)
+})
+
+test('AcmeClient: it stops after ten refused nonces', async () => {
+  pebble.intercept = ({ resource }, pass) =>
+    resource === 'sign-me-up' ? problem(400, { type: 'badNonce', detail: 'no' }) : pass()
+  await expect(newClient().order(['nonce.test'], http)).rejects.toMatchObject({ type: 'badNonce' })
+  expect(requestsTo('sign-me-up')).toHaveLength(10)
+})
+
+const other = readCertificate(new TestAuthority().issue({ names: ['DNS:bad.test'] }))
+
+test.each([
+  ['dir', replacing(/https:/g, 'http:'), 'a URL that is not https'],
+  ['dir', () => ({ body: '<html>' }), 'no valid directory'],
+  ['dir', () => ({ body: ' '.repeat(256 * 1_024 + 1) }), 'too large'],
+  ['dir', () => ({ status: 302 }), 'responded with 302'],
+  ['order-plz', () => ({ headers: {} }), 'no valid order URL'],
+  ['authZ', replacing('bad.test', 'other.test'), 'no valid name'],
+  ['authZ', replacing(/"token": "/g, '"token": "../'), 'no valid token'],
+  ['authZ', replacing('http-01', 'http-02'), 'offers no http-01 challenge for bad.test'],
+  ['certZ', () => ({ body: other.cert }), 'is for another key'],
+  ['certZ', ({ body }) => ({ body: `${String(body)}${other.key}` }), 'other than certificates'],
+])('AcmeClient: it refuses a bad response of %s (%#)', async (resource, edit, message) => {
+  change(resource, edit)
+  const error = await newClient().order(['bad.test'], http).catch(describeError)
+  expect(error).toContain(message)
+})
+
+test('AcmeClient: it names an authority that is down or not trusted', async () => {
+  const untrusting = newClient({ tls: new ClientTls({ rootCas: pebble.rootPem }) })
+  const failure = { code: 'network', message: expect.stringContaining('certificate') }
+  await expect(untrusting.order(['down.test'], http)).rejects.toMatchObject(failure)
+  pebble.intercept = () => 'drop'
+  await expect(newClient().order(['down.test'], http)).rejects.toThrow('no answer from https://')
+})
+
+test('AcmeClient: an external account is bound once, by its key', async () => {
+  const strict = await Pebble.start({ requiresBinding: true, httpPort: pebble.httpPort })
+  const order = (options: object) => newClient(options, strict).order(['bound.test'], http)
+  const bound = (key: string) => ({ keyId: strict.binding.keyId, hmacKey: new SecretText(key) })
+  await expect(order({})).rejects.toMatchObject({ type: 'externalAccountRequired' })
+  await expect(order({ binding: bound('A'.repeat(43)) })).rejects.toMatchObject({ code: 'refused' })
+  const accountKey = newPrivateKey()
+  await order({ accountKey, binding: bound(strict.binding.hmacKey) })
+  await order({ accountKey })
+  expect(strict.orderCount()).toBe(2)
+})
