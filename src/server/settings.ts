@@ -16,6 +16,7 @@ import { loginMistakes } from './policy/login-settings.ts'
 import { proxySection } from './proxy/settings.ts'
 import { webhookItems } from './features/webhooks/settings.ts'
 import { upstreamSection } from './tunnels/settings.ts'
+import { agentHostMistakes } from './tunnels/agent-host.ts'
 import { workerCountField } from '../workers/worker-count.ts'
 
 const shutdownSection = section(
@@ -70,6 +71,7 @@ export const serverConfig = section(
     advise: ({ proxy, upstream }) => tenantlessRules(proxy.access, upstream.tenantNamespaces),
     *check(config) {
       yield* sharedPorts(config)
+      yield* agentHostMistakes(config)
       yield* clusterMistakes(config)
       yield* loginMistakes(config)
       yield* acmeMistakes(config)

@@ -7,6 +7,7 @@ import { GOSSIPED_FEATURES } from '../announcement/node-announcement.ts'
 import { openLog, type ProgramLog } from '../log/json-logger.ts'
 import { TcpTransport } from '../mux/tcp-transport.ts'
 import { joinSockets } from '../net/socket/join-sockets.ts'
+import { MOVED } from '../net/socket/moved-connection.ts'
 import { assert } from '../std/assert.ts'
 import type { CallPreamble } from './calls/call-handlers.ts'
 import { StreamKind } from './peers/gossip-port.ts'
@@ -146,6 +147,7 @@ export class Worker {
     // The client has gone while its connection was on its way.
     if (socket === undefined) return this.reports.ended(id)
     socket.once('close', () => this.reports.ended(id))
+    socket.once(MOVED, () => this.primary.tell('moved', id))
     const { proxy, upstream, gossipPort } = this.parts
     const ports = { proxy, upstream, gossip: gossipPort }
     ports[port].adopt(socket)

@@ -43,7 +43,8 @@ test.each(['proxy', 'admin', 'gossip'] as const)(
   async (port) => {
     expect(await agentAt(port)).toBe(
       `HOST is the ${port} port of a Piko node; ` +
-        'change the URL (connect.url) to its upstream port (8001 by default)',
+        'change the URL (connect.url) to its upstream port (8001 by default)' +
+        (port === 'proxy' ? ', or to the host of its upstream.public_url' : ''),
     )
   },
 )

@@ -15,5 +15,6 @@ export function explainWrongPort(
     portOfError(answer) ?? (answer.isFromNode && answer.status === 404 ? 'upstream' : undefined)
   if (met === undefined || met === wanted) return undefined
   const advice = `change the URL (connect.url) to its ${portWithDefault(wanted)}`
-  return `${url.host} is the ${met} port of a Piko node; ${advice}`
+  const shared = met === 'proxy' ? ', or to the host of its upstream.public_url' : ''
+  return `${url.host} is the ${met} port of a Piko node; ${advice}${shared}`
 }

@@ -1,4 +1,4 @@
-import type { Server, Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import type { Ticking } from '../loop/coarse-timer.ts'
 import { Http1Connection, type Http1Port } from './http1-connection.ts'
 
@@ -16,15 +16,27 @@ export class Http1Connections implements Ticking {
 
   /** Reads requests from a socket, whose first bytes may have arrived. */
   accept(socket: Socket): void {
-    this.connections.set(socket, new Http1Connection(socket, this.port))
+    this.add(new Http1Connection(socket, this.port))
+  }
+
+  /** Takes in a connection; one of another port must be at its last request. */
+  add(connection: Http1Connection): void {
+    const { socket } = connection
+    this.connections.set(socket, connection)
     socket.once('close', () => this.connections.delete(socket))
+  }
+
+  /** Gives up a connection whose request is in flight, and is its last one. */
+  remove(socket: Socket): Http1Connection {
+    const connection = this.connections.get(socket) as Http1Connection
+    this.connections.delete(socket)
+    connection.last()
+    return connection
   }
 
   /** Forgets a connection whose request is in flight. Returns the bytes behind the request. */
   handOver(socket: Socket): Buffer {
-    const connection = this.connections.get(socket) as Http1Connection
-    this.connections.delete(socket)
-    return connection.handOver()
+    return this.remove(socket).handOver()
   }
 
   /** Requests and upgraded connections in flight. */
@@ -44,13 +56,12 @@ export class Http1Connections implements Ticking {
   }
 
   /**
-   * Accepts no more connections. Resolves when the last one has closed behind its last response.
-   * `closeSilent` is called to close the connections that have sent nothing yet.
+   * Closes each connection behind its last response. `closeSilent` is called to close the
+   * connections that have sent nothing yet.
    */
-  async drain(server: Server, closeSilent: () => void): Promise<void> {
+  drain(closeSilent: () => void): void {
     setTimeout(closeSilent, IDLE_MS).unref()
     this.closeWhenIdle()
-    await new Promise((resolve) => server.close(resolve))
   }
 
   /** A request may be on its way on an idle connection. Closing at once would lose it. */

@@ -108,6 +108,12 @@ export class LocalServer {
     adoptConnection(this.server, socket)
   }
 
+  /** Takes over a connection of another port, with the request that was read there. */
+  takeOver(connection: Http1Connection, request: Http1Request): void {
+    this.connections.add(connection)
+    this.take(request)
+  }
+
   /** Gives up the socket of a request for good. Returns the bytes behind the request. */
   handOver({ socket }: LocalRequest): Buffer {
     return this.connections.handOver(socket)

@@ -4,9 +4,11 @@ import type { ErrorResponse } from './error-response.ts'
 /** The ports of a node. */
 export type PortName = 'proxy' | 'upstream' | 'admin' | 'gossip'
 
+const LISTENER_ROUTES = /^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\//
+
 /** The routes that exist on one port only, with the programs that use them. */
 const ROUTES: readonly (readonly [route: RegExp, port: PortName, users: string])[] = [
-  [/^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\//, 'upstream', 'agents and SDK listeners use'],
+  [LISTENER_ROUTES, 'upstream', 'agents and SDK listeners use'],
   [/^\/_piko\/v1\/tcp\//, 'proxy', 'piko forward and SDK clients use'],
   [/^\/(?:status\/|api\/v1\/|(?:health|ready|metrics)$)/, 'admin', 'operators use'],
 ]
@@ -22,6 +24,11 @@ export function wrongPortResponse(port: PortName, path: string): ErrorResponse |
   if (right === undefined || right === port) return undefined
   const error = `this is the ${port} port; ${users} the ${portWithDefault(right)}`
   return { status: 404, error, kind: 'request' }
+}
+
+/** Whether the path is one at which listeners register. */
+export function isListenerPath(path: string): boolean {
+  return LISTENER_ROUTES.test(path)
 }
 
 /**

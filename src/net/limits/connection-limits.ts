@@ -3,6 +3,7 @@ import { Server as TlsServer } from 'node:tls'
 import type { Bans } from './bans.ts'
 import type { DescriptorReserve } from './descriptor-reserve.ts'
 import type { NetworkSet } from './network-set.ts'
+import { MOVED, whenGone } from '../socket/moved-connection.ts'
 import { peerAddress } from '../socket/peer-address.ts'
 import type { YoungGenerationGc } from '../loop/young-generation-gc.ts'
 import { SilentConnections } from './first-byte-wait.ts'
@@ -73,6 +74,8 @@ export class ConnectionLimits {
   private silent: SilentConnections | undefined
   private readonly countByAddress = new Map<string, number>()
   private openCount = 0
+  /** Open connections that another port serves. The server still counts them. */
+  private movedCount = 0
   private emptySinceMs = performance.now()
   private emptied: (() => void) | undefined
 
@@ -86,7 +89,7 @@ export class ConnectionLimits {
   configure({ max, maxPerAddress }: Pick<ConnectionLimitsOptions, 'max' | 'maxPerAddress'>): void {
     this.max = max
     this.maxPerAddress = maxPerAddress
-    if (this.server !== undefined) limitServer(this.server, max)
+    this.limitServer()
   }
 
   /** When the port had a connection last. A new port counts as just used. */
@@ -111,7 +114,7 @@ export class ConnectionLimits {
     const { exceeded } = this.options
     if (port.handOver !== undefined) return this.handOver(server, port.refusal, port.handOver)
     this.server = server
-    limitServer(server, this.max)
+    this.limitServer()
     server.on('drop', (dropped) => exceeded('max_connections', dropped?.remoteAddress ?? ''))
     const refusal = server instanceof TlsServer ? '' : port.refusal
     const readers = server.rawListeners('connection')
@@ -137,6 +140,7 @@ export class ConnectionLimits {
     server.on('connection', (socket: Socket) => {
       if (this.options.reserve?.isTakenBy(socket) === true) return this.closeForReserve(socket)
       this.count(socket)
+      socket.once(MOVED, () => this.moved(socket))
       if (!this.isWithinLimits(socket, refusal)) return
       this.options.youngGc?.add(CONNECTION_BYTES)
       // The socket may fail while it waits and has no other error listener.
@@ -147,23 +151,27 @@ export class ConnectionLimits {
 
   /** Limits a port whose connections go to another process before anything is read from them. */
   private handOver(server: Server, refusal: string, handOver: HandOver): void {
-    const { exceeded } = this.options
     Object.assign(server, { pauseOnConnect: true })
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket): void => {
       socket.on('error', destroyIt)
-      if (this.max > 0 && this.openCount >= this.max) {
-        exceeded('max_connections', peerAddress(socket))
-        socket.destroy()
-        return
-      }
-      this.count(socket)
-      if (!this.isWithinLimits(socket, server instanceof TlsServer ? '' : refusal)) return
+      if (!this.admit(socket, server instanceof TlsServer ? '' : refusal)) return
       // The connection lives on when this process closes its descriptor.
       const watchers = socket.rawListeners('close')
       socket.removeAllListeners('close')
       handOver(socket, () => watchers.forEach((watcher) => void watcher.call(socket)))
     })
+  }
+
+  /** Counts a connection that the server has not limited. False: it is refused or held. */
+  admit(socket: Socket, refusal: string): boolean {
+    if (this.max > 0 && this.openCount >= this.max) {
+      this.options.exceeded('max_connections', peerAddress(socket))
+      socket.destroy()
+      return false
+    }
+    this.count(socket)
+    return this.isWithinLimits(socket, refusal)
   }
 
   /** The port closes: connections that have sent nothing are ended. */
@@ -173,11 +181,27 @@ export class ConnectionLimits {
 
   private count(socket: Socket): void {
     this.openCount += 1
-    socket.once('close', () => {
+    whenGone(socket, () => {
       this.openCount -= 1
       this.emptySinceMs = performance.now()
       if (this.openCount === 0) this.emptied?.()
     })
+  }
+
+  private moved(socket: Socket): void {
+    this.movedCount += 1
+    this.limitServer()
+    socket.once('close', () => {
+      this.movedCount -= 1
+      this.limitServer()
+    })
+  }
+
+  /** The operating system's socket is closed before a Socket is made of it. */
+  private limitServer(): void {
+    if (this.server === undefined) return
+    const maxConnections = this.max === 0 ? undefined : this.max + this.movedCount
+    Object.assign(this.server, { maxConnections })
   }
 
   /** The descriptor is reserved for other ports. */
@@ -198,7 +222,7 @@ export class ConnectionLimits {
       return false
     }
     this.countByAddress.set(address, count + 1)
-    socket.once('close', () => this.closed(address))
+    whenGone(socket, () => this.closed(address))
     if (bans?.holds(socket, address) !== true) return true
     exceeded('flood_ban', address)
     return false
@@ -216,11 +240,6 @@ export class ConnectionLimits {
     if (count > 0) this.countByAddress.set(address, count)
     else this.countByAddress.delete(address)
   }
-}
-
-/** The operating system's socket is closed before a Socket is made of it. 0 is no limit. */
-function limitServer(server: Server, max: number): void {
-  Object.assign(server, { maxConnections: max === 0 ? undefined : max })
 }
 
 function destroyIt(this: Socket): void {

@@ -1,4 +1,4 @@
-import type { Server, Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { PerTurnQueue, throttled } from '../../net/limits/per-turn-queue.ts'
 import type { Ticking } from '../../net/loop/coarse-timer.ts'
@@ -108,10 +108,15 @@ export class ClientConnections implements Ticking {
     this.http2.stay()
   }
 
-  /** Accepts no more connections. Resolves when all have closed behind their last response. */
-  async drain(server: Server, closeSilent: () => void): Promise<void> {
+  /** Gives up an HTTP/1.1 connection whose request is in flight. */
+  remove(socket: Socket): Http1Connection {
+    return this.http1.remove(socket)
+  }
+
+  /** Closes each connection behind its last response. */
+  drain(closeSilent: () => void): void {
     this.http2.drain()
-    await this.http1.drain(server, closeSilent)
+    this.http1.drain(closeSilent)
   }
 
   destroy(): void {

@@ -17,6 +17,8 @@ import {
   type RequestIds,
   withoutRequestId,
 } from './request-ids.ts'
+import { isListenerPath } from '../../net/http/port-routes.ts'
+import { hostNameOf } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
 
 /**
@@ -55,6 +57,8 @@ export interface EdgeSettings {
   readonly ids?: RequestIds | undefined
   /** Whether `x-piko-endpoint` names the endpoint; otherwise only the host does. */
   readonly endpointHeader?: boolean
+  /** The host under which listeners register at this port. It names no endpoint. */
+  readonly agentHost?: string | undefined
 }
 
 /**
@@ -77,7 +81,7 @@ const TCP_NEEDS_UPGRADE: ErrorResponse = {
  */
 export function readEdgeRequest(
   { protocol, method, target, fields, lines, hasBody, error: headError }: ReceivedHead,
-  { fieldsMax, ids, endpointHeader = true }: EdgeSettings,
+  { fieldsMax, ids, endpointHeader = true, agentHost }: EdgeSettings,
 ): EdgeRequest | RequestViolation {
   if (headError !== undefined) return { status: 400, error: headError }
   if (method === 'CONNECT') return { status: 400, error: 'CONNECT is not supported' }
@@ -102,13 +106,14 @@ export function readEdgeRequest(
   const tcpEndpointId = tcpEndpointOf(place.target)
   if (tcpEndpointId === null) return { status: 400, error: 'invalid endpoint id' }
   const named = tcpEndpointId ?? namedId
+  const isNamedByHost = named === undefined && !isAgentHost(place.host, agentHost)
   return {
     protocol,
     method,
     target: place.target,
     host: place.host,
-    endpointId: named ?? endpointOfHost(place.host),
-    isNamedByHost: named === undefined,
+    endpointId: isNamedByHost ? endpointOfHost(place.host) : named,
+    isNamedByHost,
     isTcp: tcpEndpointId !== undefined,
     body: bodyOf(deciding, hasBody),
     // A second id, or one that is malformed, gives way to the one that is logged.
@@ -116,6 +121,17 @@ export function readEdgeRequest(
     lines,
     requestId: ids?.of(sentId),
   }
+}
+
+/** Whether the value of a Host field is the host under which listeners register. */
+export function isAgentHost(host: string, agentHost: string | undefined): boolean {
+  return agentHost !== undefined && hostNameOf(host) === agentHost
+}
+
+/** Whether a listener asks for a tunnel. Under other hosts, the same paths belong to services. */
+export function isDial(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
+  if (request.isNamedByHost) return false
+  return isAgentHost(request.host, agentHost) && isListenerPath(request.target)
 }
 
 function withOneId(fields: Readonly<Fields>, id: string | undefined): Fields {

@@ -22,6 +22,8 @@ export interface PortGuard {
    * a load balancer.
    */
   attach(server: Server, silenceMs: () => number, introduce?: Introduction): void
+  /** Counts a connection that moves here from another port. False: it is refused or held. */
+  admit(socket: Socket): boolean
   /** Takes changed limits. Open connections and present bans stay. */
   configure(limits: PortLimits): void
   /** Bans an address that floods this node. */
@@ -107,6 +109,7 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
           if (limit !== undefined) exceeded.note(limit, address)
         },
       }),
+    admit: (socket) => connections.admit(socket, REFUSAL.toString()),
     configure: (changed) => {
       exempt.replace(changed.exempt)
       bans.configure(banLimits(changed))

@@ -73,7 +73,9 @@ export function portAccess(settings: PortSettings): PortAccess[] {
 
 /** Which hosts may use a port, and what they need. */
 function accessTo(port: PortName, host: string, settings: PortSettings): string {
-  const hosts = isLoopback(host) ? 'this machine' : EVERY_HOST
+  const isShared = port === 'upstream' && settings.upstream.shareProxyPort === true
+  const isLocal = isLoopback(host) && (!isShared || isLoopback(settings.proxy.bindAddr.host))
+  const hosts = isLocal ? 'this machine' : EVERY_HOST
   if (port === 'gossip') {
     if (settings.cluster.secret.isSet) return `${hosts} with cluster.secret`
     return bypassesKeys(settings) ? 'closed: cluster.secret is not set' : hosts
@@ -89,5 +91,5 @@ function accessTo(port: PortName, host: string, settings: PortSettings): string 
     ...(proofs.length > 0 ? [proofs.join(' or ')] : []),
     ...(keys.some((key) => key.endsWith('client_cas')) ? ['a client certificate'] : []),
   ]
-  return `${hosts} with ${needs.join(' and ')}`
+  return `${hosts} with ${needs.join(' and ')}${isShared ? ', through the proxy port' : ''}`
 }

@@ -1,4 +1,5 @@
 import type { ServerConfig } from '../settings.ts'
+import { agentHostOf } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
 import type { ProcessParts } from './process-parts.ts'
 
@@ -67,6 +68,7 @@ export class NodeTraffic implements Traffic {
     const { hosts, proxy, notices, webPages, limits, tls, tracing } = this.parts
     limits.reload(config)
     hosts.configure(config.proxy.hosts)
+    this.parts.agentHost = agentHostOf(config)
     proxy.reload(config.proxy)
     this.parts.upstream.proxyTimeoutMs = config.proxy.timeoutMs
     notices.configure(config.proxy)

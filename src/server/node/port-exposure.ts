@@ -13,6 +13,7 @@ export interface PortSettings {
   }
   readonly proxy: PortKeys & { readonly access: readonly AccessRule[] }
   readonly upstream: PortKeys & {
+    readonly shareProxyPort?: boolean
     readonly tenants: readonly unknown[]
     readonly tenantNamespaces: boolean | undefined
   }
@@ -133,7 +134,9 @@ export function isOpen(settings: PortSettings, port: (typeof PORTS)[number]): bo
 export function plainTokenPorts(settings: PortSettings): string[] {
   return PORTS.filter((port) => {
     const { bindAddr, tls } = settings[port]
-    return !isLoopback(bindAddr.host) && tls.cert === '' && portKeys(settings, port).length > 0
+    const isShared = port === 'proxy' && settings.upstream.shareProxyPort === true
+    const takesTokens = isShared || portKeys(settings, port).length > 0
+    return !isLoopback(bindAddr.host) && tls.cert === '' && takesTokens
   })
 }
 

@@ -21,6 +21,7 @@ import type { ServerConfig } from '../settings.ts'
 import { ClaimedHosts } from '../tunnels/claimed-hosts.ts'
 import { Placement } from '../tunnels/placement.ts'
 import { PublicUrls } from '../tunnels/public-urls.ts'
+import { agentHostOf } from '../tunnels/agent-host.ts'
 import { TlsNotices } from '../tunnels/tls-notices.ts'
 import { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { Features } from './features.ts'
@@ -55,6 +56,8 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     lingerMs: this.config.proxy.holdMs,
     logger: this.logger.child('upstream'),
   })
+  /** The host under which listeners register at the proxy port. */
+  agentHost = agentHostOf(this.config)
   readonly placement = new Placement(this.nodeId, () => this.table.stayingCount)
   readonly upstream = this.buildUpstreamPort()
   readonly database = this.config.stateUrl.isSet ? new Database(this.config.stateUrl) : undefined
@@ -142,6 +145,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
         publicUrl: config.proxy.publicUrl,
         tenants,
       }),
+      agentHost: () => this.agentHost,
       passesTls: config.proxy.tls.passthrough !== 'off',
       proxyTimeoutMs: config.proxy.timeoutMs,
       limits: config.upstream.limits,
@@ -157,6 +161,8 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       config: config.proxy,
       security: this.tls.security('proxy'),
       upstreams: this.router,
+      agentHost: () => this.agentHost,
+      upstreamPort: this.upstream,
       choices: new ListenerChoices({ listeners: table.listeners, tags }),
       policies: this.policies,
       tracer: this.tracing?.requests,

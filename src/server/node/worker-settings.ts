@@ -16,7 +16,8 @@ export function workerSettings(config: ServerConfig, count: number, isText: bool
       ...upstream,
       limits: {
         ...upstream.limits,
-        maxConnections: 0,
+        // The primary process does not know which connections of the proxy port are tunnels.
+        maxConnections: upstream.shareProxyPort ? share(upstream.limits.maxConnections) : 0,
         maxTunnels: share(upstream.limits.maxTunnels),
       },
     },

@@ -129,7 +129,7 @@ export class AccessControl {
     // No listener takes over a host of Piko's own by its name.
     const asked = { request: received, clientAddress: client.namedAddress, isSecure: true }
     if (ownHosts.some((ownHost) => ownHost(asked) !== undefined)) return undefined
-    const target = hosts.find(received.host)
+    const target = received.isNamedByHost ? hosts.find(received.host) : undefined
     const tenantId = target?.tenantId || gate.tenantOf(received.host)
     const request = target === undefined ? received : withTarget(received, target)
     const resolved = this.resolved(request, tenantId)

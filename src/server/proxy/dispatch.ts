@@ -5,13 +5,14 @@ import { wantsUpgrade } from '../../http/hop-by-hop.ts'
 import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
-import type { Http1Request } from '../../net/edge/http1-request.ts'
+import { Http1Request } from '../../net/edge/http1-request.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { acceptWebSocket, handshakeRefusal } from '../../websocket/accept.ts'
 import {
+  isDial,
   loopRefusal,
   readEdgeRequest,
   refusalOf,
@@ -45,10 +46,18 @@ export interface DispatchOptions {
   readonly connections: DisappearedClients<ClientConnection>
   readonly tokenConnections: TokenConnections
   readonly edge: () => EdgeSettings
+  /** Takes the request of a listener, and its connection. */
+  readonly dialled: (request: Http1Request) => void
   /** The settings that hold now. */
   readonly config: () => ProxyConfig
   /** Whether the node leaves: each response then closes its connection. */
   readonly isLeaving: () => boolean
+}
+
+const NEEDS_HTTP1: ErrorResponse = {
+  status: 426,
+  error: 'listeners connect with a WebSocket over HTTP/1.1',
+  kind: 'request',
 }
 
 interface Exchange {
@@ -75,6 +84,10 @@ export class Dispatch {
   request(asked: ClientRequest): void {
     const request = readEdgeRequest(asked.head, this.options.edge())
     if ('error' in request) return this.refuse(asked, { ...request, kind: 'request' })
+    if (isDial(request, this.options.edge())) {
+      if (asked instanceof Http1Request) return this.options.dialled(asked)
+      return this.refuse(asked, NEEDS_HTTP1)
+    }
     const refusal = refusalOf(request, asked.expectation)
     if (refusal !== undefined) return this.refuse(asked, refusal)
     this.decide(asked, request, (client, decision) => this.carryRequest(asked, client, decision))
@@ -85,6 +98,7 @@ export class Dispatch {
     const request = readEdgeRequest(asked.head, this.options.edge())
     const ordinary = (): void => this.request(asked)
     if ('error' in request || loopRefusal(request.fields) !== undefined) return ordinary()
+    if (isDial(request, this.options.edge())) return ordinary()
     const upgrade = wantsUpgrade(request.fields)
     if (upgrade === undefined || isPlainWithBody(request, asked)) return ordinary()
     const read = (body: Uint8Array): void =>

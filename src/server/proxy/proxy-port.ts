@@ -21,6 +21,7 @@ import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { AttemptsShared, RetryLimit, UpstreamSource } from '../routing/attempts.ts'
+import type { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { AccessControl } from './access-control.ts'
 import { PinnedConnections } from './pinned-connections.ts'
 import { Dispatch } from './dispatch.ts'
@@ -38,6 +39,9 @@ export interface ProxyPortOptions extends UploadMemory {
   /** The port speaks TLS. */
   readonly security?: PortSecurity | undefined
   readonly upstreams: UpstreamSource
+  /** The host under which listeners register here; it may change with a reload. */
+  readonly agentHost: () => string | undefined
+  readonly upstreamPort: Pick<UpstreamPort, 'takeOver'>
   readonly choices: ListenerChoices
   readonly tracer: AttemptsShared['tracer']
   readonly retryAllowance: RetryLimit
@@ -86,8 +90,8 @@ export class ProxyPort {
     const { config, security, upstreams, timer, exceeded, guard } = options
     const refused = new RefusedRequests(options)
     this.config = config
-    this.edge = this.edgeSettings()
     this.options = options
+    this.edge = this.edgeSettings()
     this.tokenConnections = new TokenConnections(options.revoked)
     this.connections = this.createConnections(refused)
     const { connections } = this
@@ -115,6 +119,7 @@ export class ProxyPort {
         dispatch: this.dispatch,
         policies: options.policies,
         hasCertificate: security !== undefined,
+        agentHost: options.agentHost,
         helloMs: headerMs,
       })
       this.passthrough.attach(this.server)
@@ -174,9 +179,10 @@ export class ProxyPort {
     const { connections, server } = this
     this.leave()
     const { guard } = this.options
-    const drained = connections.drain(server, () => guard.close())
+    connections.drain(() => guard.close())
+    // The server would wait for tunnels as well, which end later.
+    server.close()
     this.spliced.start()
-    await drained
     await guard.untilEmpty()
     this.spliced.stop()
     this.timeouts.stop()
@@ -192,7 +198,8 @@ export class ProxyPort {
 
   private edgeSettings(): EdgeSettings {
     const { http, endpointHeader } = this.config
-    return { fieldsMax: http.maxHeaders, ids: this.ids, endpointHeader }
+    const agentHost = this.options.agentHost()
+    return { fieldsMax: http.maxHeaders, ids: this.ids, endpointHeader, agentHost }
   }
 
   private createConnections(refused: RefusedRequests): ClientConnections {
@@ -231,6 +238,8 @@ export class ProxyPort {
       routes: this.routes,
       refused,
       edge: () => this.edge,
+      dialled: (request) =>
+        this.options.upstreamPort.takeOver(this.connections.remove(request.socket), request),
       guard,
       origins: this.options.origins,
       slowBodies: this.timeouts.slowBodies,

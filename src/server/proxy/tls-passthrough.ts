@@ -2,7 +2,7 @@ import type { Server, Socket } from 'node:net'
 import { type ClientHello, ClientHelloReader } from '../../first-bytes/client-hello.ts'
 import type { ErrorResponse } from '../../net/http/error-response.ts'
 import { addFirstStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
-import { type EdgeRequest, endpointOfHost } from '../edge/edge-request.ts'
+import { type EdgeRequest, endpointOfHost, isAgentHost } from '../edge/edge-request.ts'
 import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { Dispatch } from './dispatch.ts'
 
@@ -11,6 +11,8 @@ export interface TlsPassthroughOptions {
   readonly policies: EndpointPolicies
   /** Whether the port speaks TLS itself; otherwise it speaks HTTP in clear text. */
   readonly hasCertificate: boolean
+  /** The host under which listeners register. No service takes it over. */
+  readonly agentHost: () => string | undefined
   /** How long a ClientHello may take. */
   readonly helloMs: () => number
 }
@@ -78,9 +80,10 @@ export class TlsPassthrough {
 
   /** False: the TLS of this port serves the connection. */
   private carry(socket: Socket, host = ''): boolean {
-    const { dispatch, hasCertificate } = this.options
+    const { dispatch, hasCertificate, agentHost } = this.options
     const otherwise = hasCertificate ? undefined : UNKNOWN_NAME
-    if (!dispatch.tls(socket, tlsRequest(host), otherwise)) return false
+    const request = tlsRequest(host, !isAgentHost(host, agentHost()))
+    if (!dispatch.tls(socket, request, otherwise)) return false
     this.watch(socket)
     this.connectionCount += 1
     socket.once('close', () => (this.connectionCount -= 1))
@@ -89,8 +92,9 @@ export class TlsPassthrough {
 }
 
 /** A TLS connection, as access control, metrics and logs see it. */
-function tlsRequest(host: string): EdgeRequest {
+function tlsRequest(host: string, isNamedByHost: boolean): EdgeRequest {
   const protocol = 'TLS'
-  const place = { host, endpointId: endpointOfHost(host), isNamedByHost: true, target: '' }
+  const endpointId = isNamedByHost ? endpointOfHost(host) : undefined
+  const place = { host, endpointId, isNamedByHost, target: '' }
   return { ...place, protocol, method: protocol, isTcp: true, body: 'none', fields: [] }
 }

@@ -66,6 +66,8 @@ export interface HandshakeOptions {
   readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
   /** The hosts that the listeners of each tenant may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
+  /** The host under which listeners dial the proxy port. None may claim it. */
+  readonly agentHost?: () => string | undefined
   readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
   readonly placement: Placement
   readonly tunnels: TunnelSet
@@ -204,7 +206,10 @@ export class Handshake {
       return { status: 403, error: 'hosts can be claimed with a token only: set upstream.auth' }
     }
     const ofTenant = tenantId === '' ? ANY_HOST : (this.options.tenantHosts.get(tenantId) ?? [])
-    const denied = hosts.find((host) => !covers(grant.hosts, host) || !covers(ofTenant, host))
+    const agentHost = this.options.agentHost?.()
+    const denied = hosts.find(
+      (host) => host === agentHost || !covers(grant.hosts, host) || !covers(ofTenant, host),
+    )
     return denied === undefined
       ? undefined
       : { status: 403, error: `host not permitted: ${denied}` }

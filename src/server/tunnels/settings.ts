@@ -1,4 +1,11 @@
-import { bytes, duration, impliedFlag, integer, number } from '../../config/schema/number-fields.ts'
+import {
+  bytes,
+  duration,
+  flag,
+  impliedFlag,
+  integer,
+  number,
+} from '../../config/schema/number-fields.ts'
 import { section, type ConfigOf } from '../../config/schema/section.ts'
 import { address, url } from '../../config/schema/text-fields.ts'
 import { connectionLimitFields } from '../../net/limits/settings.ts'
@@ -113,6 +120,12 @@ export const upstreamSection = section(
     publicUrl: url({
       reload: true,
       help: 'URL at which agents reach the upstream ports. The dashboard shows commands with it.',
+    }),
+    shareProxyPort: flag({
+      reload: true,
+      help:
+        'Whether agents may also register at the proxy port, under the host of public_url, with ' +
+        'the keys and limits of this port. It needs keys, and excludes tls.client_cas.',
     }),
     allowedOrigins: allowedOrigins('register as upstreams here'),
     tls: serverTlsSection(unusedClientTlsSection('nodes never connect to this port'), {

@@ -5,9 +5,12 @@ import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { MuxShared } from '../../mux/mux-connection.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
+import type { Http1Connection } from '../../net/edge/http1-connection.ts'
+import type { Http1Request } from '../../net/edge/http1-request.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import { LocalServer } from '../../net/edge/local-server.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
+import { moveConnection } from '../../net/socket/moved-connection.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
@@ -58,6 +61,8 @@ export interface UpstreamPortOptions {
   /** The hosts that the listeners of each tenant may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
   readonly publicUrls: PublicUrls
+  /** The host under which listeners dial the proxy port. */
+  readonly agentHost?: () => string | undefined
   /** Whether clients of this node reach services that have a certificate of their own. */
   readonly passesTls: boolean
   readonly proxyTimeoutMs: number
@@ -161,6 +166,15 @@ export class UpstreamPort {
   /** Takes a connection that another process has accepted, in place of `listen`. */
   adopt(socket: Socket): void {
     this.server.adopt(socket)
+  }
+
+  /** Takes a listener that has dialled the proxy port. The limits of this port hold from now on. */
+  takeOver(connection: Http1Connection, request: Http1Request): void {
+    const { socket } = request
+    moveConnection(socket)
+    if (this.guard.admit(socket)) return this.server.takeOver(connection, request)
+    connection.handOver()
+    socket.pause()
   }
 
   /** Listeners that dial are refused with 503 from now on; those that have a tunnel keep it. */

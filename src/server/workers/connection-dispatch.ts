@@ -14,7 +14,7 @@ interface Connection extends HandedConnection {
   /** Until the worker has taken it, this process can give it to another one. */
   socket: Socket | undefined
   /** To be called at its end. */
-  readonly ended: () => void
+  ended: () => void
 }
 
 interface Place {
@@ -82,6 +82,17 @@ export class ConnectionDispatch {
     connection.socket = undefined
     place.isTaking = false
     this.next()
+  }
+
+  /**
+   * A connection of the proxy port has become a tunnel: the port's limits and its drain forget it.
+   * It still counts here, so that tunnels are spread over the workers.
+   */
+  moved(taker: ConnectionTaker, id: number): void {
+    const connection = this.places.get(taker)?.connections.get(id)
+    if (connection === undefined) return
+    connection.ended()
+    connection.ended = () => {}
   }
 
   /** Connections of the worker have ended. */

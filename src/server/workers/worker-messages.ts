@@ -102,6 +102,8 @@ export interface WorkerMethods {
 export interface PrimaryMethods {
   /** The connection has arrived: nothing was read from it before. */
   taken(id: number): void
+  /** A connection of the proxy port belongs to the upstream port now. */
+  moved(id: number): void
   /** Connections have ended. */
   ended(ids: readonly number[]): void
   keysChanged(changes: readonly KeyChange[]): void

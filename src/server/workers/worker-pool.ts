@@ -255,6 +255,7 @@ export class WorkerPool {
     }
     return {
       taken: (connection) => act(({ taker }) => this.dispatch.taken(taker, connection)),
+      moved: (connection) => act(({ taker }) => this.dispatch.moved(taker, connection)),
       ended: (connections) => act(({ taker }) => this.dispatch.ended(taker, connections)),
       keysChanged: (changes) => {
         this.keys?.change(id, changes)

@@ -39,10 +39,13 @@ export const addresses = definePrimaryFeature({
   operations: [getAddresses],
   build: (node, { configuration }) => ({
     addressOf: (name) => {
-      const { publicUrl, tls } = configuration.inForce[name]
+      const { inForce } = configuration
+      const { publicUrl } = inForce[name]
+      const dialled = inForce.upstream.shareProxyPort ? 'proxy' : name
+      const { tls } = inForce[dialled]
       return {
         ...(publicUrl !== '' && { url: publicUrl }),
-        port: node[name].port,
+        port: node[dialled].port,
         tls: tls.cert !== '',
         needs_token: !node.authentication[name].isOpen,
       }
