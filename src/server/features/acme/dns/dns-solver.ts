@@ -1,0 +1,56 @@
+import { createHash } from 'node:crypto'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts'
+import type { AcmeDnsConfig } from '../settings.ts'
+import { runHook } from './run-hook.ts'
+import { updateZone, type TxtChange } from './update-zone.ts'
+
+/** The limit of time for one change of a record. */
+const CHANGE_TIMEOUT_MS = 120_000
+
+/**
+ * Answers DNS-01 (RFC 8555 §8.4) through the hook or the name server of `acme.dns`. It makes one
+ * change at a time, since many hooks read a zone, edit it and write it back. `onLeftOver` hears of
+ * records that it could not remove.
+ */
+export function dnsSolver(
+  config: AcmeDnsConfig,
+  onLeftOver: (error: unknown) => void = () => {},
+): ChallengeSolver {
+  let last: Promise<unknown> = Promise.resolve()
+  const change = (txt: TxtChange, signal?: AbortSignal): Promise<void> => {
+    const done = last.then(() => apply(config, txt, signal))
+    last = done.catch(() => {})
+    return done
+  }
+  return {
+    type: 'dns-01',
+    present: (challenge, signal) => change({ action: 'present', ...recordOf(challenge) }, signal),
+    settle: (_challenges, signal) => delay(config.delayMs, undefined, { signal }),
+    cleanUp: (challenge) => change({ action: 'cleanup', ...recordOf(challenge) }).catch(onLeftOver),
+  }
+}
+
+function recordOf({ name, keyAuthorization }: Challenge): Omit<TxtChange, 'action'> {
+  const value = createHash('sha256').update(keyAuthorization).digest('base64url')
+  return { name: `_acme-challenge.${name}.`, value }
+}
+
+async function apply(config: AcmeDnsConfig, txt: TxtChange, signal?: AbortSignal): Promise<void> {
+  signal?.throwIfAborted()
+  const limit = new AbortController()
+  const abort = (): void => limit.abort(signal?.reason)
+  const late = (): void => limit.abort(new Error(`the change of ${txt.name} took over 2 minutes`))
+  const timer = setTimeout(late, CHANGE_TIMEOUT_MS)
+  signal?.addEventListener('abort', abort)
+  try {
+    if (config.hook === '') await updateZone(config.rfc2136, txt, limit.signal)
+    else await runHook(config.hook, [txt.action, txt.name, txt.value], limit.signal)
+  } catch (error) {
+    limit.signal.throwIfAborted()
+    throw error
+  } finally {
+    clearTimeout(timer)
+    signal?.removeEventListener('abort', abort)
+  }
+}

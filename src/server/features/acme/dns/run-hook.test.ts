@@ -1,0 +1,42 @@
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { describeError } from '../../../../std/errors.ts'
+import { MASK } from '../../../../std/mask-url.ts'
+import { runHook } from './run-hook.ts'
+
+const shell = (script: string, args: string[] = [], { signal } = new AbortController()) =>
+  runHook('/bin/sh', ['-c', script, 'hook', ...args], signal).catch(describeError)
+
+test('runHook: arguments arrive as they are, and a failure gives the last words', async () => {
+  expect(await shell('echo "$1" >&2; exit 3', ['$(id) *'])).toMatch(/exit code 3: \$\(id\) \*$/)
+  expect(await shell('yes | head -c 1000000 >&2; echo end >&2; exit 1')).toMatch(/^.{0,400}y end$/)
+  expect(await shell('echo fine >&2')).toBeUndefined()
+})
+
+test("runHook: a hook lacks Piko's variables, and its own secrets do not print", async () => {
+  onTestFinished(() => void vi.unstubAllEnvs())
+  vi.stubEnv('PIKO_CLUSTER_SECRET', 'of-the-cluster')
+  vi.stubEnv('DNS_API_TOKEN', 'of-the-provider')
+  const said = await shell('echo "<$PIKO_CLUSTER_SECRET> <$DNS_API_TOKEN>" >&2; exit 1')
+  expect(said).toContain(`: <> <${MASK}>`)
+})
+
+test('runHook: a missing program is named, and not looked for in the PATH', async () => {
+  const error = await runHook('true', [], new AbortController().signal).catch(describeError)
+  expect(error).toMatch(/^cannot run the hook true: .*ENOENT/)
+})
+
+test('runHook: the signal ends the hook and its children', async () => {
+  const file = join(mkdtempSync(join(tmpdir(), 'piko-hook-')), 'pid')
+  const stop = new AbortController()
+  const ended = shell('sleep 300 & echo $! >"$1"; wait', [file], stop)
+  await expect.poll(() => readFileSync(file, 'utf8')).toMatch(/\d\n/)
+  const pid = Number(readFileSync(file, 'utf8'))
+  stop.abort()
+  expect(await ended).toContain('aborted')
+  const state = () => spawnSync('ps', ['-o', 'stat=', '-p', String(pid)]).stdout.toString()
+  await expect.poll(state).toMatch(/^(Z.*\n)?$/)
+})

@@ -1,0 +1,70 @@
+import { spawn, type ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import { resolve } from 'node:path'
+import { MASK } from '../../../../std/mask-url.ts'
+import { oneLine } from '../protocol/acme-error.ts'
+
+const OUTPUT_LENGTH_MAX = 300
+/** A child of the hook may keep its standard error open. */
+const OUTPUT_WAIT_MS = 1_000
+/** Shorter values of variables are too likely to be ordinary words. */
+const SECRET_LENGTH_MIN = 8
+const SECRET_VARIABLE = /KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH/i
+
+/**
+ * Runs the program of `acme.dns.hook`, without a shell. It rejects with the end of the program's
+ * standard error unless that exits with 0. The signal kills the program and its children.
+ */
+export async function runHook(
+  path: string,
+  args: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  // Piko's own variables may hold its keys.
+  const variables = Object.entries(process.env).filter(([name]) => !/^PI[KC]O_/.test(name))
+  const child = spawn(resolve(path), args, {
+    env: Object.fromEntries(variables),
+    stdio: ['ignore', 'ignore', 'pipe'],
+    detached: process.platform !== 'win32',
+  })
+  let output = ''
+  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+    output = (output + text).slice(-64 * 1_024)
+  })
+  try {
+    await once(child, 'exit', { signal })
+    if (child.exitCode === 0) return
+    if (!child.stderr.closed) {
+      const patience = { signal: AbortSignal.timeout(OUTPUT_WAIT_MS) }
+      await once(child.stderr, 'close', patience).catch(() => {})
+    }
+  } catch (cause) {
+    kill(child)
+    throw new Error(`cannot run the hook ${path}`, { cause })
+  } finally {
+    child.stderr.destroy()
+  }
+  const said = oneLine(withoutSecrets(output).trimEnd().slice(-OUTPUT_LENGTH_MAX))
+  const end = child.signalCode ?? `exit code ${child.exitCode}`
+  throw new Error(`the hook ${path} ended with ${end}${said === '' ? '' : `: ${said}`}`)
+}
+
+/** The text reaches logs and the API, and a hook that traces itself prints its credentials. */
+function withoutSecrets(output: string): string {
+  let text = output
+  for (const [name, value = ''] of Object.entries(process.env)) {
+    const isSecret = SECRET_VARIABLE.test(name) && value.length >= SECRET_LENGTH_MIN
+    if (isSecret) text = text.replaceAll(value, MASK)
+  }
+  return text
+}
+
+function kill(child: ChildProcess): void {
+  if (child.pid === undefined) return
+  try {
+    process.kill(-child.pid, 'SIGKILL')
+  } catch {
+    // Windows has no process groups.
+    child.kill('SIGKILL')
+  }
+}

@@ -1,0 +1,79 @@
+import { createHmac, timingSafeEqual } from 'node:crypto'
+import type { SecretText } from '../../../../config/schema/secret-text.ts'
+import { CLASS, readName, TYPE, words, writeName, writeRecord } from './dns-message.ts'
+import type { DnsResponse } from './dns-message.ts'
+
+/** A key that a name server shares with Piko (RFC 8945). */
+export interface TsigKey {
+  readonly keyName: string
+  /** For example `hmac-sha256`. */
+  readonly keyAlgorithm: string
+  /** In base64. */
+  readonly keySecret: SecretText
+}
+
+/** How far the clocks may differ; RFC 8945 §10 recommends this value. */
+const FUDGE_SECONDS = 300
+
+const ERRORS: Readonly<Record<number, string>> = {
+  16: 'it has another secret for the key (BADSIG)',
+  17: 'it has no key of this name and algorithm (BADKEY)',
+  18: 'its clock differs by more than 5 minutes (BADTIME)',
+}
+
+/** Appends the signature to a message without additional records (RFC 8945 §4.2). */
+export function signMessage(
+  message: Buffer,
+  key: TsigKey,
+  dateMs: number,
+): { bytes: Buffer; mac: Buffer } {
+  const timers = Buffer.concat([Buffer.alloc(6), words(FUDGE_SECONDS)])
+  timers.writeUIntBE(Math.floor(dateMs / 1_000), 0, 6)
+  const noError = words(0, 0)
+  const mac = macOf(key, [message], [timers, noError])
+  const id = message.subarray(0, 2)
+  const algorithm = writeName(key.keyAlgorithm)
+  const data = Buffer.concat([algorithm, timers, words(mac.length), mac, id, noError])
+  const record = writeRecord({ name: key.keyName, type: TYPE.tsig, class: CLASS.any, ttl: 0, data })
+  const bytes = Buffer.concat([message, record])
+  bytes.writeUInt16BE(1, 10)
+  return { bytes, mac }
+}
+
+/**
+ * Why a response is not the key's answer to the request with `requestMac` (RFC 8945 §5.4), or
+ * undefined if it is. Throws a RangeError if the signature is malformed.
+ */
+export function signatureProblem(
+  { bytes, records }: DnsResponse,
+  key: TsigKey,
+  { requestMac, dateMs }: { readonly requestMac: Buffer; readonly dateMs: number },
+): string | undefined {
+  const record = records.at(-1)
+  const additional = bytes.readUInt16BE(10)
+  if (record?.type !== TYPE.tsig || additional === 0) return 'its response is not signed'
+  const { end } = readName(bytes, record.dataStart)
+  const macEnd = end + 10 + bytes.readUInt16BE(end + 8)
+  const error = bytes.readUInt16BE(macEnd + 2)
+  if (error !== 0) return ERRORS[error] ?? `it refused the signature with the error ${error}`
+  const unsigned = Buffer.from(bytes.subarray(0, record.start))
+  unsigned.writeUInt16BE(bytes.readUInt16BE(macEnd), 0)
+  unsigned.writeUInt16BE(additional - 1, 10)
+  const covered = [words(requestMac.length), requestMac, unsigned]
+  const expected = macOf(key, covered, [bytes.subarray(end, end + 8), bytes.subarray(macEnd + 2)])
+  const mac = bytes.subarray(end + 10, macEnd)
+  if (mac.length !== expected.length || !timingSafeEqual(mac, expected)) {
+    return 'its response has a wrong signature'
+  }
+  const skewSeconds = Math.abs(dateMs / 1_000 - bytes.readUIntBE(end, 6))
+  return skewSeconds > bytes.readUInt16BE(end + 6) ? ERRORS[18] : undefined
+}
+
+/** RFC 8945 §4.3: the message, the key's name, class, TTL and algorithm, then times and errors. */
+function macOf(key: TsigKey, message: readonly Buffer[], rest: readonly Buffer[]): Buffer {
+  const { keyName, keyAlgorithm, keySecret } = key
+  const variables = [writeName(keyName), words(CLASS.any, 0, 0), writeName(keyAlgorithm), ...rest]
+  return createHmac(keyAlgorithm.replace('hmac-', ''), Buffer.from(keySecret.reveal(), 'base64'))
+    .update(Buffer.concat([...message, ...variables]))
+    .digest()
+}

@@ -1,0 +1,124 @@
+import { randomInt } from 'node:crypto'
+import { connect } from 'node:net'
+import { addAbortSignal } from 'node:stream'
+import { assert } from '../../../../std/assert.ts'
+import { formatHostPort, type HostPort } from '../../../../std/host-port.ts'
+import { CLASS, OPCODE, readName, readResponse, TYPE, words, writeMessage } from './dns-message.ts'
+import type { DnsRecord, DnsResponse } from './dns-message.ts'
+import { signatureProblem, signMessage, type TsigKey } from './tsig.ts'
+
+/** One value to add to a TXT record, or to remove from it. Its other values stay. */
+export interface TxtChange {
+  readonly action: 'present' | 'cleanup'
+  /** Ends with a dot. */
+  readonly name: string
+  readonly value: string
+}
+
+export interface NameServer extends TsigKey {
+  readonly server: HostPort | undefined
+  /** Empty: the server is asked. */
+  readonly zone: string
+}
+
+interface Request {
+  readonly opcode: number
+  readonly name: string
+  readonly updates: readonly DnsRecord[]
+}
+
+const TTL_SECONDS = 30
+const SILENCE_MS = 10_000
+const ALIASES_MAX = 8
+const NO_SUCH_NAME = 3
+
+/** RFC 2136 §2.2. */
+const CODES: Readonly<Record<number, string>> = {
+  1: 'FORMERR',
+  2: 'SERVFAIL',
+  3: 'NXDOMAIN',
+  4: 'NOTIMP',
+  5: 'REFUSED',
+  9: 'NOTAUTH',
+  10: 'NOTZONE',
+}
+
+/** Changes a TXT record by a signed dynamic update (RFC 2136). A repetition changes nothing. */
+export async function updateZone(
+  target: NameServer,
+  change: TxtChange,
+  signal: AbortSignal,
+): Promise<void> {
+  const { server } = target
+  assert(server !== undefined, 'rfc2136 has a server')
+  const ask = (request: Request): Promise<DnsResponse> =>
+    exchange({ ...target, server }, request, signal)
+  try {
+    const { name, zone } =
+      target.zone === '' ? await locate(change.name, ask) : { ...change, zone: target.zone }
+    const data = Buffer.concat([Buffer.of(change.value.length), Buffer.from(change.value)])
+    // §2.5.1 adds to a set of records, and §2.5.4 deletes one record from it.
+    const isAdded = change.action === 'present'
+    const how = isAdded
+      ? { class: CLASS.internet, ttl: TTL_SECONDS }
+      : { class: CLASS.none, ttl: 0 }
+    const updates = [{ name, type: TYPE.txt, data, ...how }]
+    const { code } = await ask({ opcode: OPCODE.update, name: zone, updates })
+    if (code !== 0) throw new Error(`it answered ${CODES[code] ?? code} for the zone ${zone}`)
+  } catch (cause) {
+    const message = `the name server ${formatHostPort(server)} did not update ${change.name}`
+    throw new Error(message, { cause })
+  }
+}
+
+/** The name at the end of any aliases, and its zone. An answer names the zone in its SOA record. */
+async function locate(
+  first: string,
+  ask: (request: Request) => Promise<DnsResponse>,
+): Promise<{ name: string; zone: string }> {
+  let name = first
+  for (let aliases = 0; aliases <= ALIASES_MAX; aliases++) {
+    const { bytes, code, records } = await ask({ opcode: OPCODE.query, name, updates: [] })
+    const owner = name
+    const alias = records.find((record) => record.type === TYPE.cname && record.name === owner)
+    if (alias === undefined) {
+      const zone = records.find(({ type }) => type === TYPE.soa)?.name
+      if (zone !== undefined && (code === 0 || code === NO_SUCH_NAME)) return { name, zone }
+      throw new Error(`it has no zone for ${name}${code === 0 ? '' : ` (${CODES[code] ?? code})`}`)
+    }
+    name = readName(bytes, alias.dataStart).name
+  }
+  throw new Error('the name has too many aliases')
+}
+
+async function exchange(
+  target: TsigKey & { readonly server: HostPort },
+  request: Request,
+  signal: AbortSignal,
+): Promise<DnsResponse> {
+  const message = writeMessage({ id: randomInt(65_536), ...request })
+  const { bytes, mac } = signMessage(message, target, Date.now())
+  const received = await send(target.server, bytes, signal)
+  try {
+    const response = readResponse(received)
+    const problem = signatureProblem(response, target, { requestMac: mac, dateMs: Date.now() })
+    if (problem === undefined) return response
+    throw new Error(problem)
+  } catch (error) {
+    throw error instanceof RangeError ? new Error('its response is malformed') : error
+  }
+}
+
+/** Over TCP, where a message follows its length (RFC 1035 §4.2.2) and none is lost or cut. */
+async function send(server: HostPort, message: Buffer, signal: AbortSignal): Promise<Buffer> {
+  const socket = addAbortSignal(signal, connect({ ...server, timeout: SILENCE_MS }))
+  socket.once('timeout', () => socket.destroy(new Error('it did not answer in time')))
+  socket.write(Buffer.concat([words(message.length), message]))
+  let received = Buffer.of()
+  for await (const piece of socket as AsyncIterable<Buffer>) {
+    received = Buffer.concat([received, piece])
+    const end = received.length < 2 ? Infinity : 2 + received.readUInt16BE(0)
+    if (received.length >= end) return received.subarray(2, end)
+  }
+  throw new Error('it closed the connection')
+}

@@ -1,0 +1,139 @@
+import { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect, createServer, type AddressInfo } from 'node:net'
+import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { SecretText } from '../../src/config/schema/secret-text.ts'
+import { ClientTls } from '../../src/net/tls/client-tls.ts'
+import { readResponse, words } from '../../src/server/features/acme/dns/dns-message.ts'
+import { dnsSolver } from '../../src/server/features/acme/dns/dns-solver.ts'
+import { updateZone } from '../../src/server/features/acme/dns/update-zone.ts'
+import { AcmeClient } from '../../src/server/features/acme/protocol/acme-client.ts'
+import { newPrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
+import { describeError } from '../../src/std/errors.ts'
+import { startShared } from '../support/clean-up.ts'
+import { BIND_OBSTACLE, KEY_ALGORITHMS, startNameServer } from '../support/name-server.ts'
+import type { NameServer } from '../support/name-server.ts'
+import { Pebble, PEBBLE_OBSTACLE } from '../support/pebble.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+
+const OBSTACLE = PEBBLE_OBSTACLE ?? BIND_OBSTACLE
+skipTestsIf(OBSTACLE)
+
+let bind: NameServer
+
+beforeAll(async () => {
+  if (OBSTACLE !== undefined) return undefined
+  return startShared(async () => void (bind = await startNameServer()))
+})
+
+const rfc2136 = (changes = {}) => ({
+  server: { host: '127.0.0.1', port: bind.port },
+  zone: '',
+  keyName: 'HMAC-sha256.',
+  keyAlgorithm: 'hmac-sha256',
+  keySecret: new SecretText(bind.secret),
+  ...changes,
+})
+
+/** Resolves with the description of the error, if there is one. */
+const update = (changes: object, txt = {}) =>
+  updateZone(
+    rfc2136(changes),
+    { action: 'present', name: 'a.example.test.', value: 'one', ...txt },
+    new AbortController().signal,
+  ).catch(describeError)
+
+function order(pebble: Pebble, names: string[], config: object) {
+  const tls = new ClientTls({ rootCas: readFileSync(pebble.directoryCa) })
+  const client = new AcmeClient({ directory: pebble.directory, tls, accountKey: newPrivateKey() })
+  return client.order(names, dnsSolver({ hook: '', delayMs: 0, ...config }))
+}
+
+const NAMES = ['*.example.test', 'example.test']
+
+test('dnsSolver: a hook proves a wildcard and its base name, after the delay', async () => {
+  const pebble = await Pebble.start()
+  const { chain } = await order(pebble, NAMES, { hook: pebble.hook, delayMs: 1_000 })
+  expect(new X509Certificate(chain).checkHost('a.example.test')).toBe('*.example.test')
+  const first = pebble.requests.findIndex(({ resource }) => resource === 'chalZ')
+  expect(pebble.requests[first]!.timeMs - pebble.requests[first - 1]!.timeMs).toBeGreaterThan(990)
+  const error = await order(pebble, NAMES, { hook: '/bin/false' }).catch(describeError)
+  expect(error).toBe(
+    'cannot publish the dns-01 challenge: the hook /bin/false ended with exit code 1',
+  )
+})
+
+test('dnsSolver: RFC 2136 proves a wildcard and its base name, and leaves no record', async () => {
+  const pebble = await Pebble.start({ dnsServer: `127.0.0.1:${bind.port}` })
+  const { chain } = await order(pebble, NAMES, { rfc2136: rfc2136() })
+  expect(new X509Certificate(chain).checkHost('example.test')).toBe('example.test')
+  expect(await bind.txt('_acme-challenge.example.test')).toEqual([])
+})
+
+test.each(KEY_ALGORITHMS)('updateZone: %s adds and removes single values', async (keyAlgorithm) => {
+  const key = { keyName: keyAlgorithm, keyAlgorithm, zone: 'example.test' }
+  const name = `${keyAlgorithm}.example.test.`
+  for (const value of ['one', 'two', 'two'])
+    expect(await update(key, { name, value })).toBeUndefined()
+  expect(await bind.txt(name)).toEqual(['one', 'two'])
+  expect(await update(key, { name, action: 'cleanup' })).toBeUndefined()
+  expect(await bind.txt(name)).toEqual(['two'])
+})
+
+test('updateZone: it follows an alias into another zone', async () => {
+  expect(await update({}, { name: '_acme-challenge.alias.fixed.test.' })).toBeUndefined()
+  expect(await bind.txt('proof.example.test')).toEqual(['one'])
+})
+
+test.each([
+  [{ keySecret: new SecretText('d3Jvbmc=') }, {}, 'another secret for the key (BADSIG)'],
+  [{ keyName: 'other' }, {}, 'no key of this name and algorithm (BADKEY)'],
+  [{ keyName: 'a..b' }, {}, 'a..b is not a DNS name'],
+  [{}, { name: 'a.fixed.test.' }, 'REFUSED for the zone fixed.test.'],
+  [{}, { name: 'a.other.test.' }, 'no zone for a.other.test.'],
+  [{ zone: 'example.test' }, { name: 'a.other.test.' }, 'NOTZONE'],
+])('updateZone: a refusal is explained (%#)', async (changes, txt, message) => {
+  const error = await update(changes, txt)
+  expect(error).toContain(message)
+  expect(error).not.toContain(bind.secret)
+})
+
+test('updateZone: a wrong clock is named', async () => {
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - 3_600_000 })
+  onTestFinished(() => void vi.useRealTimers())
+  expect(await update({})).toContain('BADTIME')
+})
+
+/** The settings for a relay to BIND that changes its responses. */
+async function relayed(edit: (response: Buffer) => Buffer) {
+  const relay = createServer((client) => {
+    const server = connect(bind.port, '127.0.0.1')
+    client.on('error', () => {}).pipe(server)
+    server.once('data', (framed: Buffer) => {
+      const response = edit(framed.subarray(2))
+      client.end(Buffer.concat([words(response.length), response]))
+      server.destroy()
+    })
+  })
+  await once(relay.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void relay.close())
+  const { port } = relay.address() as AddressInfo
+  return { server: { host: '127.0.0.1', port }, zone: 'example.test' }
+}
+
+test('updateZone: it believes only the signed response to its own request', async () => {
+  let first: Buffer | undefined
+  const replaying = await relayed((response) => (first ??= response))
+  expect(await update(replaying)).toBeUndefined()
+  expect(await update(replaying, { value: 'two' })).toContain('wrong signature')
+  const succeeding = await relayed((response) => response.fill(0, 3, 4))
+  expect(await update(succeeding, { name: 'a.other.test.' })).toContain('wrong signature')
+  const unsigned = await relayed((response) =>
+    response.subarray(0, readResponse(response).records.at(-1)!.start).fill(0, 10, 12),
+  )
+  expect(await update(unsigned)).toContain('not signed')
+  expect(await update(await relayed((it) => it.subarray(0, -1)))).toContain('malformed')
+  const looping = await relayed((response) => response.fill(Buffer.of(0xc0, 12), 12, 14))
+  expect(await update(looping)).toContain('malformed')
+})
