@@ -1,5 +1,6 @@
-import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -30,13 +31,14 @@ test('runHook: a missing program is named, and not looked for in the PATH', asyn
 })
 
 test('runHook: the signal ends the hook and its children', async () => {
-  const file = join(mkdtempSync(join(tmpdir(), 'piko-hook-')), 'pid')
+  const pipe = join(mkdtempSync(join(tmpdir(), 'piko-hook-')), 'pipe')
+  execFileSync('mkfifo', [pipe])
   const stop = new AbortController()
-  const ended = shell('sleep 300 & echo $! >"$1"; wait', [file], stop)
-  await expect.poll(() => readFileSync(file, 'utf8')).toMatch(/\d\n/)
-  const pid = Number(readFileSync(file, 'utf8'))
+  const ended = shell('sleep 300 >"$1" & wait', [pipe], stop)
+  const ofChild = await open(pipe)
+  onTestFinished(async () => ofChild.close())
   stop.abort()
   expect(await ended).toContain('aborted')
-  const state = () => spawnSync('ps', ['-o', 'stat=', '-p', String(pid)]).stdout.toString()
-  await expect.poll(state).toMatch(/^(Z.*\n)?$/)
+  // The pipe ends with the child.
+  expect(await ofChild.readFile('utf8')).toBe('')
 })
