@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest'
+import { readCertificate, TestAuthority } from '../../../../../test/support/certificates.ts'
+import { issuedCertificate } from './issued-certificate.ts'
+
+const authority = new TestAuthority()
+const issue = (options = {}) =>
+  readCertificate(authority.issue({ names: ['DNS:*.a.test'], ...options }))
+const good = issue()
+const expired = issue({ expired: true })
+
+test('issuedCertificate: it keeps the certificates of a chain, and no text between them', () => {
+  const text = `first\n${good.cert}\nsecond\n${authority.pem}`
+  const { chain } = issuedCertificate(text, { names: ['*.a.test'], key: good.key })
+  expect(chain).toBe(good.cert + authority.pem)
+})
+
+test.each([
+  ['is missing', '{}', good.key, '*.a.test'],
+  ['is for another key', good.cert, expired.key, '*.a.test'],
+  ['is not for b.a.test', good.cert, good.key, 'b.a.test'],
+  ['expired on', expired.cert, expired.key, '*.a.test'],
+  ['is not signed by the next', good.cert + new TestAuthority().pem, good.key, '*.a.test'],
+  ['has too long a chain', good.cert + authority.pem.repeat(6), good.key, '*.a.test'],
+])('issuedCertificate: it refuses one that %s', (why, text, key, name) => {
+  expect(() => issuedCertificate(text, { names: [name], key })).toThrow(why)
+})

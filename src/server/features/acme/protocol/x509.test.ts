@@ -1,0 +1,40 @@
+import { createPublicKey, X509Certificate } from 'node:crypto'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { der, readDer, sequence, TAG } from './der.ts'
+import { alpnCertificate, certificateId } from './x509.ts'
+
+const hex = (text: string) => Buffer.from(text, 'hex')
+const whole = ({ tag, content }: { tag: number; content: Buffer }) => der(tag, content)
+
+test('der: values of every length are read back, and a cut one is left out', () => {
+  const lengths = fc.oneof(fc.integer({ min: 0, max: 300 }), fc.constant(65_535))
+  fc.assert(
+    fc.property(lengths, (length) => {
+      const content = Buffer.alloc(length, 7)
+      const bytes = der(TAG.octetString, content)
+      expect(readDer(bytes).map((value) => value.content.equals(content))).toEqual([true])
+      expect(readDer(bytes.subarray(0, -1))).toEqual([])
+    }),
+  )
+})
+
+test('certificateId: it gives the example of RFC 9773 §4.1, with its leading zero', () => {
+  const { cert } = alpnCertificate('example.com', 'proof')
+  expect(certificateId(cert)).toBeUndefined()
+  const [content, ...signature] = readDer(readDer(new X509Certificate(cert).raw)[0]!.content)
+  const fields = readDer(content!.content).map(whole)
+  const keyId = sequence(der(0x80, hex('69885b6b87464041e1b37b847ba0ae2cde01c8d4')))
+  fields[1] = der(TAG.integer, hex('0087654321'))
+  fields[7] = der(0xa3, sequence(sequence(hex('0603551d23'), der(TAG.octetString, keyId))))
+  const example = new X509Certificate(sequence(sequence(...fields), ...signature.map(whole)))
+  expect(certificateId(example.toString())).toBe('aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE')
+})
+
+test('alpnCertificate: it is signed by its own key, for one name of any length', () => {
+  const name = `${'a'.repeat(63)}.${'b'.repeat(63)}.${'c'.repeat(63)}.test`
+  const { cert, key } = alpnCertificate(name, 'proof')
+  const certificate = new X509Certificate(cert)
+  expect(certificate.subjectAltName).toBe(`DNS:${name}`)
+  expect(certificate.verify(createPublicKey(key))).toBe(true)
+})
