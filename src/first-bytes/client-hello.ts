@@ -2,11 +2,12 @@ import { hostNameOf, isHostOrWildcard } from '../std/host-name.ts'
 
 /**
  * - undefined: more bytes are needed
- * - hello: `serverName` is the host that the client asks for (SNI), as it was sent
+ * - hello: `serverName` is the host that the client asks for (SNI), as it was sent; `isAcme`
+ *   marks a client that offers only the protocol of TLS-ALPN-01
  * - invalid: no TLS, or no ClientHello that has one reading
  */
 export type ClientHello =
-  | { readonly kind: 'hello'; readonly serverName: string | undefined }
+  | { readonly kind: 'hello'; readonly serverName: string | undefined; readonly isAcme?: true }
   | { readonly kind: 'invalid' }
   | undefined
 
@@ -28,6 +29,10 @@ const MESSAGE_BYTES_FIRST = 2_048
 const CLIENT_HELLO = 1
 const SERVER_NAME_EXTENSION = 0
 const HOST_NAME = 0
+const ALPN_EXTENSION = 16
+
+/** The protocol with which an authority checks a challenge (RFC 8737 §3). */
+export const ACME_PROTOCOL = 'acme-tls/1'
 
 const INVALID = { kind: 'invalid' } as const
 
@@ -116,9 +121,11 @@ function parseHello(body: Uint8Array): ClientHello {
   // Old clients send no extensions at all.
   const extensions = hello.isAtEnd ? new Cursor(body.subarray(body.length)) : hello.vector(2)
   let serverNames: Cursor | undefined
+  let isAcme = false
   while (!extensions.isAtEnd) {
     const type = extensions.number(2)
     const content = extensions.vector(2)
+    if (type === ALPN_EXTENSION) isAcme = offersOnlyAcme(content)
     if (type !== SERVER_NAME_EXTENSION) continue
     // Which of two counts depends on the reader.
     if (serverNames !== undefined) return INVALID
@@ -127,7 +134,15 @@ function parseHello(body: Uint8Array): ClientHello {
   if (hello.isBroken || !hello.isAtEnd || extensions.isBroken) return INVALID
   if (serverNames === undefined) return { kind: 'hello', serverName: undefined }
   const serverName = parseServerName(serverNames)
-  return serverName === undefined ? INVALID : { kind: 'hello', serverName }
+  if (serverName === undefined) return INVALID
+  return { kind: 'hello', serverName, ...(isAcme && { isAcme }) }
+}
+
+/** Reads the list of protocols (RFC 7301 §3.1). */
+function offersOnlyAcme(extension: Cursor): boolean {
+  const list = extension.vector(2)
+  const first = list.vector(1).rest()
+  return list.isAtEnd && !list.isBroken && String.fromCharCode(...first) === ACME_PROTOCOL
 }
 
 /** The only name in the extension (RFC 6066 §3); undefined if it is malformed or not alone. */

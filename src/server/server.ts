@@ -4,6 +4,7 @@ import type { ValueSources } from '../config/schema/settled-values.ts'
 import type { Logger } from '../log/logger.ts'
 import { DrainProgress } from '../log/drain-progress.ts'
 import { SYSTEM_TIMERS } from '../net/loop/timers.ts'
+import { hasTls } from '../net/tls/settings.ts'
 import { assert } from '../std/assert.ts'
 import { formatDuration } from '../std/duration.ts'
 import type { Metrics } from '../metrics/metrics.ts'
@@ -25,6 +26,7 @@ export interface ServerAddresses {
   readonly upstream: HostPort
   readonly admin: HostPort
   readonly gossip: HostPort
+  readonly redirect?: HostPort
 }
 
 export interface ServerOptions {
@@ -101,11 +103,13 @@ export class Server implements Reloadable<ServerConfig> {
     // Listeners before clients, so that a request finds upstreams when it can be sent.
     const upstream = await parts.upstream.listen(config.upstream.bindAddr)
     const proxy = await parts.proxy.listen(config.proxy.bindAddr)
+    const { redirectAddr } = config.proxy
+    const redirect = redirectAddr && (await parts.redirect?.listen(redirectAddr))
     this.advertisePorts(own, { proxy, admin })
     // Ready last: everything that a request needs is there.
     parts.admin.ready()
     parts.rebalancer.start()
-    const addresses = { proxy, upstream, admin, gossip }
+    const addresses = { proxy, upstream, admin, gossip, ...(redirect && { redirect }) }
     this.logger.info('node started', {
       'node-id': this.nodeId,
       version: VERSION,
@@ -172,6 +176,7 @@ export class Server implements Reloadable<ServerConfig> {
     await traffic.sendListenersAway(departure())
     await clientsGone
     await traffic.close()
+    await parts.redirect?.close()
     clearTimeout(cut)
     progress.stop()
     await features.flush()
@@ -207,7 +212,7 @@ export class Server implements Reloadable<ServerConfig> {
     const proxyAddress = own.of(proxy, config.proxy.advertiseAddr)
     const adminAddress = own.of(admin, config.admin.advertiseAddr)
     // Before the address: a node that knows the address must not connect in the clear.
-    if (config.admin.tls.cert !== '') membership.advertise(ADMIN_TLS_KEY, 'true')
+    if (hasTls(config.admin.tls)) membership.advertise(ADMIN_TLS_KEY, 'true')
     membership.advertise(PROXY_ADDRESS_KEY, formatHostPort(proxyAddress))
     membership.advertise(ADMIN_ADDRESS_KEY, formatHostPort(adminAddress))
   }

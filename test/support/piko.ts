@@ -31,11 +31,13 @@ export { ENDPOINT }
 export interface RunningServer {
   readonly addresses: ServerAddresses
   readonly log: LogWatch
+  /** The node itself, for records that no operation of the API writes. */
+  readonly server?: Server
   /** Shuts it down, once. */
   stop(): Promise<void>
 }
 
-export interface StartingServer extends Pick<RunningServer, 'log' | 'stop'> {
+export interface StartingServer extends Pick<RunningServer, 'log' | 'stop' | 'server'> {
   readonly started: Promise<ServerAddresses>
 }
 
@@ -76,8 +78,8 @@ export async function startServer(
   flags: readonly string[] = [],
   yaml = '',
 ): Promise<RunningServer> {
-  const { started, log, stop } = beginServer(flags, yaml)
-  return { addresses: await started, log, stop }
+  const { started, ...node } = beginServer(flags, yaml)
+  return { addresses: await started, ...node }
 }
 
 /** Starts a node without waiting until it is ready. */
@@ -93,7 +95,7 @@ export function beginServer(flags: readonly string[], yaml = ''): StartingServer
     UPSTREAM_PORTS.add(addresses.upstream)
     return addresses
   })
-  return { started, log, stop }
+  return { started, log, stop, server }
 }
 
 /** `PIKO_TEST_WORKERS=2` runs the nodes of all tests with two workers; after `make piko`. */

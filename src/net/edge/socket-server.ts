@@ -1,9 +1,10 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } from 'node:tls'
 import { errorResponseBytes, badRequest } from '../http/error-response.ts'
-import { readFirstBytes } from '../socket/first-bytes.ts'
+import { addFirstStep, readFirstBytes } from '../socket/first-bytes.ts'
 import { inheritPeer } from '../socket/peer-address.ts'
 import { connectionBelow } from '../socket/socket-below-tls.ts'
+import { type AlpnChallenges, alpnChallengeStep } from '../tls/alpn-challenges.ts'
 import { type HandshakeFailure, handshakeFailure } from '../tls/handshake-failure.ts'
 import type { ServerTls } from '../tls/server-tls.ts'
 
@@ -16,6 +17,7 @@ const PREFACE_MS = 2_000
 /** The TLS of a port, and the callback for failed handshakes. */
 export interface PortSecurity {
   readonly tls: ServerTls
+  readonly challenges?: AlpnChallenges
   readonly handshakeFailed: (failure: HandshakeFailure) => void
 }
 
@@ -52,6 +54,7 @@ export function createSocketServer(options: SocketServerOptions): Server {
     else http1(socket)
   })
   secure(server, security)
+  if (security.challenges) addFirstStep(server, alpnChallengeStep(security.challenges))
   return server
 }
 
@@ -66,7 +69,7 @@ function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void
   })
   tls.keep(server)
   server.prependListener('tlsClientError', (error, socket) => {
-    const failure = handshakeFailure(error, socket)
+    const failure = handshakeFailure(error, socket, tls.hadNoCertificate(socket))
     if (failure.isPlain) {
       connectionBelow(socket)?.write(
         errorResponseBytes(badRequest('this port speaks TLS: use https')),

@@ -51,13 +51,18 @@ export function adoptConnection(server: Server, socket: Socket): void {
   server.emit('connection', socket)
 }
 
+const PRIVILEGES =
+  'ports below 1024 need privileges: on Linux, give the service ' +
+  'AmbientCapabilities=CAP_NET_BIND_SERVICE, or lower net.ipv4.ip_unprivileged_port_start ' +
+  'with sysctl'
+
 function explain(address: HostPort, what: string, cause: Error): string {
   const place = `${what} port: listen on ${formatHostPort(address)}`
   switch (errorCode(cause)) {
     case 'EADDRINUSE':
       return `${place}: port ${address.port} is already in use; stop what uses it or choose another`
     case 'EACCES':
-      return `${place}: not permitted; ports below 1024 need privileges`
+      return `${place}: not permitted; ${PRIVILEGES}`
     case 'EADDRNOTAVAIL':
       return `${place}: this machine has no such address`
     default:

@@ -21,11 +21,15 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
 ]
 
 /** Describes the failure of a `tlsClientError` event. */
-export function handshakeFailure(error: Error, socket: TLSSocket): HandshakeFailure {
+export function handshakeFailure(
+  error: Error,
+  socket: TLSSocket,
+  hadNoCertificate = false,
+): HandshakeFailure {
   const isPlain = PLAIN_CODES.has(errorCode(error) ?? '')
   return {
     clientIp: peerAddress(connectionBelow(socket) ?? socket),
-    reason: isPlain ? 'the client does not speak TLS' : reasonOf(error, socket),
+    reason: isPlain ? 'the client does not speak TLS' : reasonOf(error, socket, hadNoCertificate),
     isPlain,
   }
 }
@@ -35,7 +39,15 @@ const CLOSED = 'the client closed the connection; it may not trust the certifica
 /** OpenSSL's error codes for plain, unencrypted bytes. */
 const PLAIN_CODES = new Set(['ERR_SSL_HTTP_REQUEST', 'ERR_SSL_WRONG_VERSION_NUMBER'])
 
-function reasonOf(error: Error, socket: TLSSocket): string {
+/** What OpenSSL finds without a certificate, in TLS 1.2 and 1.3. */
+const WITHOUT_CERTIFICATE = /no shared cipher|no suitable signature algorithm/
+
+function reasonOf(error: Error, socket: TLSSocket, hadNoCertificate: boolean): string {
+  if (hadNoCertificate && WITHOUT_CERTIFICATE.test(error.message)) {
+    return socket.servername
+      ? `no certificate for ${socket.servername} yet; see piko status certificates`
+      : 'the client names no host (SNI), and the port has no tls.cert'
+  }
   // Set after OpenSSL's handshake by Node's check, as a code: CERT_HAS_EXPIRED.
   const refusal: unknown = socket.authorizationError
   if (typeof refusal === 'string') return `client certificate: ${refusal}`

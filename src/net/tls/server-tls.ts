@@ -4,6 +4,7 @@ import {
   type SecureContextOptions,
   type Server,
   type TlsOptions,
+  type TLSSocket,
 } from 'node:tls'
 import { callbackify } from 'node:util'
 import { hostNameOf } from '../../std/host-name.ts'
@@ -18,12 +19,18 @@ import {
 import { TICKET_PERIOD_MS, ticketKeys, type TicketScope } from './ticket-keys.ts'
 import { MIN_TLS_VERSION, TLS_CIPHERS } from './tls-versions.ts'
 
-/** Paths of PEM files; '' where there is none. */
+/** Paths of PEM files; '' where there is none. Without `cert`, other names are refused. */
 export interface ServerTlsFiles extends CertificateFiles {
   /** Authorities of client certificates. With them, clients without a certificate are refused. */
   readonly clientCas: string
   /** The certificate is chosen by its host names, and so needs some. */
   readonly isNamed?: boolean
+}
+
+/** A certificate with its chain, and its key, as PEM. */
+export interface CertificatePair {
+  readonly cert: string | Buffer
+  readonly key: string | Buffer
 }
 
 /**
@@ -32,7 +39,7 @@ export interface ServerTlsFiles extends CertificateFiles {
  */
 export type CertificateSource = (
   name: string,
-) => LoadedCertificate | undefined | Promise<LoadedCertificate | undefined>
+) => CertificatePair | undefined | Promise<CertificatePair | undefined>
 
 const SESSION_ID_CONTEXT = 'piko'
 
@@ -50,7 +57,9 @@ export class ServerTls {
   /** The period of the ticket keys that all servers have. */
   private ticketPeriod = 0
   private current: Loaded
-  private contexts = new WeakMap<LoadedCertificate, SecureContext>()
+  private contexts = new WeakMap<CertificatePair, SecureContext>()
+  /** Handshakes with a name for which there is no certificate. */
+  private readonly unserved = new WeakSet<TLSSocket>()
 
   /**
    * Clients for whose name `certificateFor` has none get the certificate of `files`. Without
@@ -67,29 +76,41 @@ export class ServerTls {
     this.current = load(files)
   }
 
-  get certificate(): LoadedCertificate {
-    return this.current
+  /** Undefined without `cert`. */
+  get certificate(): LoadedCertificate | undefined {
+    return this.current.own
+  }
+
+  /** Whether a handshake had to fail because no certificate is there for its name, or for none. */
+  hadNoCertificate(socket: TLSSocket): boolean {
+    return this.current.own === undefined && (!socket.servername || this.unserved.has(socket))
   }
 
   /** The options for creating a server, which must then be handed to `keep`. */
   get serverOptions(): TlsOptions {
+    const { unserved } = this
+    const contextFor = async (name: string) => this.contextFor(hostNameOf(name))
     const asksForCertificate = this.files.clientCas !== ''
     return {
-      ...contextOf(this.current),
+      ...contextOf(this.current.own, this.current.ca),
       requestCert: asksForCertificate,
       rejectUnauthorized: asksForCertificate,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       ALPNProtocols: ['http/1.1'],
-      SNICallback: callbackify(async (name: string) => this.contextFor(hostNameOf(name))),
+      SNICallback: callbackify(async function (this: TLSSocket, name: string) {
+        const context = await contextFor(name)
+        if (context === undefined) unserved.add(this)
+        return context
+      }),
     }
   }
 
   /** Undefined is the context of the port. Every other asks for the same client certificates. */
   private async contextFor(name: string): Promise<SecureContext | undefined> {
     const found = await this.certificateFor(name)
-    if (found === undefined || found === this.current) return undefined
+    if (found === undefined || found === this.current.own) return undefined
     const context =
-      this.contexts.get(found) ?? createSecureContext(contextOf({ ...found, ca: this.current.ca }))
+      this.contexts.get(found) ?? createSecureContext(contextOf(found, this.current.ca))
     this.contexts.set(found, context)
     return context
   }
@@ -113,13 +134,14 @@ export class ServerTls {
   renew(nowMs: number): boolean {
     const next = load(this.files)
     if (isSame(next, this.current)) return false
-    if (next.expiresMs <= nowMs && this.current.expiresMs > nowMs) {
-      const date = new Date(next.expiresMs).toISOString()
+    const expiresMs = next.own?.expiresMs ?? Number.POSITIVE_INFINITY
+    if (expiresMs <= nowMs && (this.current.own?.expiresMs ?? 0) > nowMs) {
+      const date = new Date(expiresMs).toISOString()
       throw new TlsError('certificate', `cert ${this.files.cert} has expired on ${date}`)
     }
     this.current = next
     this.contexts = new WeakMap()
-    for (const server of this.servers) server.setSecureContext(contextOf(next))
+    for (const server of this.servers) server.setSecureContext(contextOf(next.own, next.ca))
     this.setTicketKeys()
     return true
   }
@@ -127,7 +149,8 @@ export class ServerTls {
   private setTicketKeys(): void {
     this.ticketPeriod = presentPeriod()
     if (this.tickets === undefined) return
-    const keys = ticketKeys(this.tickets, this.current, this.ticketPeriod)
+    const { own, ca } = this.current
+    const keys = ticketKeys(this.tickets, { key: own?.key ?? '', ca }, this.ticketPeriod)
     for (const server of this.servers) server.setTicketKeys(keys)
   }
 }
@@ -136,20 +159,25 @@ function presentPeriod(): number {
   return Math.floor(Date.now() / TICKET_PERIOD_MS)
 }
 
-interface Loaded extends LoadedCertificate {
+interface Loaded {
+  readonly own: LoadedCertificate | undefined
   readonly ca: Buffer | undefined
 }
 
 function load(files: ServerTlsFiles): Loaded {
   const { clientCas } = files
   const ca = clientCas === '' ? undefined : readAuthorities(clientCas, 'client cas')
-  return { ...(files.isNamed === true ? readNamedCertificate : readCertificate)(files), ca }
+  const read = files.isNamed === true ? readNamedCertificate : readCertificate
+  return { own: files.cert === '' ? undefined : read(files), ca }
 }
 
-function contextOf({ cert, key, ca }: Loaded): SecureContextOptions {
+function contextOf(
+  pair: CertificatePair | undefined,
+  ca: Buffer | undefined,
+): SecureContextOptions {
   return {
-    cert,
-    key,
+    cert: pair?.cert,
+    key: pair?.key,
     ca,
     minVersion: MIN_TLS_VERSION,
     ciphers: TLS_CIPHERS,
@@ -162,5 +190,6 @@ function contextOf({ cert, key, ca }: Loaded): SecureContextOptions {
 
 function isSame(left: Loaded, right: Loaded): boolean {
   const isSameCa = left.ca === undefined || right.ca === undefined || left.ca.equals(right.ca)
-  return isSameCa && left.cert.equals(right.cert) && left.key.equals(right.key)
+  if (left.own === undefined || right.own === undefined) return isSameCa
+  return isSameCa && left.own.cert.equals(right.own.cert) && left.own.key.equals(right.own.key)
 }

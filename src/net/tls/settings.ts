@@ -111,7 +111,7 @@ export function serverTlsSection(
     ],
     *check(tls) {
       yield* halfCertificate(tls)
-      if (tls.enabled && tls.cert === '' && !tls.acme) yield { at: 'enabled', text: 'missing cert' }
+      if (tls.enabled && !hasTls(tls)) yield { at: 'enabled', text: 'missing cert' }
       const twice = tls.certs.find(({ cert }, i) =>
         tls.certs.some((c, j) => j < i && c.cert === cert),
       )
@@ -123,6 +123,17 @@ export function serverTlsSection(
       }
     },
   })
+}
+
+/** Whether a port with these settings speaks TLS. */
+export function hasTls({
+  cert,
+  acme,
+}: {
+  readonly cert: string
+  readonly acme?: boolean
+}): boolean {
+  return cert !== '' || acme === true
 }
 
 /** The TLS of the proxy port, which can leave TLS to services. */

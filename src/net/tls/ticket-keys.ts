@@ -15,7 +15,8 @@ export interface TicketScope {
 
 /** The contents of the files of a port. */
 interface PortFiles {
-  readonly key: Buffer
+  /** '' for a port without a certificate file. */
+  readonly key: string | Buffer
   /** The authorities of client certificates. */
   readonly ca: Buffer | undefined
 }

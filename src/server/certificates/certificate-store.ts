@@ -1,5 +1,5 @@
 import type { LoadedCertificate } from '../../net/tls/pem-files.ts'
-import type { CertificateSource } from '../../net/tls/server-tls.ts'
+import type { CertificatePair, CertificateSource } from '../../net/tls/server-tls.ts'
 
 /** Finds the certificates of a port by host name: in its files first, then in those of features. */
 export class CertificateStore {
@@ -16,7 +16,7 @@ export class CertificateStore {
   readonly certificateFor: CertificateSource = async (name) => {
     const files = this.files()
     const wildcard = name.replace(/^[^.]+/, '*')
-    let found =
+    let found: CertificatePair | undefined =
       files.find(({ names }) => names.has(name)) ?? files.find(({ names }) => names.has(wildcard))
     for (const source of this.sources) found ??= await source(name)
     return found

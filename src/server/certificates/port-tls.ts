@@ -3,10 +3,12 @@ import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
+import type { AlpnChallenges } from '../../net/tls/alpn-challenges.ts'
 import type { CertificateFiles } from '../../net/tls/pem-files.ts'
 import { ServerTls, type ServerTlsFiles, type CertificateSource } from '../../net/tls/server-tls.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { ClientTlsFiles, type ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
+import { hasTls } from '../../net/tls/settings.ts'
 import { inPlace } from '../../net/tls/tls-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
@@ -29,6 +31,13 @@ interface PortCertificate {
 
 interface PortFiles extends ServerTlsFiles {
   readonly certs: readonly CertificateFiles[]
+  readonly acme: boolean
+}
+
+/** The challenges that an authority is about to check. */
+export interface Challenges extends AlpnChallenges {
+  /** The response to HTTP-01. */
+  keyAuthorizationOf(name: string, token: string): string | undefined
 }
 
 /** The settings of a node that name certificates. */
@@ -47,6 +56,8 @@ export interface PortTlsOptions {
 
 /** The TLS of a node's ports: read at the start, renewed together, and measured. */
 export class PortTls {
+  /** Set by a feature. Each port with TLS responds to them. */
+  challenges: Challenges | undefined
   private readonly ports = new Map<SecuredPort, ServerTls>()
   private certificates: PortCertificate[] = []
   private readonly sources: CertificateSource[] = []
@@ -77,7 +88,7 @@ export class PortTls {
     )
   }
 
-  /** Adds certificates for host names that the files of a port do not have. */
+  /** Adds certificates for host names that the files of a port with `tls.acme` do not have. */
   add(source: CertificateSource): void {
     this.sources.push(source)
   }
@@ -88,6 +99,10 @@ export class PortTls {
     if (tls === undefined) return undefined
     return {
       tls,
+      challenges: {
+        isPending: () => this.challenges?.isPending() === true,
+        certificateOf: (name) => this.challenges?.certificateOf(name),
+      },
       handshakeFailed: ({ clientIp, reason }) => {
         this.failures.with(port).inc()
         if (this.mayLog()) {
@@ -99,10 +114,9 @@ export class PortTls {
 
   /** When each certificate expires; `file` is the path of one of `certs`. */
   expiries(): { port: SecuredPort; file?: string; expiresMs: number }[] {
-    return this.certificates.map(({ tls, ...place }) => ({
-      ...place,
-      expiresMs: tls.certificate.expiresMs,
-    }))
+    return this.certificates.flatMap(({ tls: { certificate }, ...place }) =>
+      certificate === undefined ? [] : { ...place, expiresMs: certificate.expiresMs },
+    )
   }
 
   /** TLS towards the admin ports of other nodes, where they speak it. */
@@ -134,7 +148,7 @@ export class PortTls {
 
   /** Takes the certificates of all these ports, or of none. */
   private take(config: PortTlsSettings, ports: readonly SecuredPort[]): void {
-    const secured = ports.filter((port) => config[port].tls.cert !== '')
+    const secured = ports.filter((port) => hasTls(config[port].tls))
     const loaded = secured.flatMap((port) => this.load(port, config[port].tls))
     const kept = this.certificates.filter(({ port }) => !ports.includes(port))
     this.certificates = [...kept, ...loaded]
@@ -152,8 +166,9 @@ export class PortTls {
       ),
     }))
     const store = new CertificateStore(
-      () => [tls, ...further.map((other) => other.tls)].map(({ certificate }) => certificate),
-      this.sources,
+      () =>
+        [tls, ...further.map((other) => other.tls)].flatMap(({ certificate }) => certificate ?? []),
+      files.acme ? this.sources : [],
     )
     const tickets = { secret: this.ticketSecret, port }
     const tls: ServerTls = inPlace(
@@ -164,7 +179,8 @@ export class PortTls {
   }
 
   private warnOfExpiry(certificate: PortCertificate): void {
-    if (certificate.tls.certificate.expiresMs > Date.now()) return
+    const own = certificate.tls.certificate
+    if (own === undefined || own.expiresMs > Date.now()) return
     this.logger.warn('certificate has expired', aboutOf(certificate))
   }
 
@@ -174,5 +190,6 @@ export class PortTls {
 }
 
 function aboutOf({ tls, ...place }: PortCertificate): Record<string, string> {
-  return { ...place, expires: new Date(tls.certificate.expiresMs).toISOString() }
+  const own = tls.certificate
+  return { ...place, ...(own && { expires: new Date(own.expiresMs).toISOString() }) }
 }

@@ -9,7 +9,7 @@ import type { DescribedOperation, BoundOperation, Operation } from '../admin/api
 import type { ListenerNotices } from '../balancing/listener-notices.ts'
 import type { Caller, CallHandler } from '../calls/call.ts'
 import type { NodeOrder } from '../calls/node-order.ts'
-import type { PortTls } from '../certificates/port-tls.ts'
+import type { Challenges, PortTls } from '../certificates/port-tls.ts'
 import type { EventBus } from '../events/event-bus.ts'
 import type { NodeLimits } from '../limits/node-limits.ts'
 import type { AccessMethod, OwnHost } from '../policy/access-method.ts'
@@ -111,8 +111,10 @@ export interface FeatureParts {
   readonly adminLogin?: AdminLogin | undefined
   /** Hears of requests that are over. */
   readonly watcher?: RequestWatcher
-  /** Certificates of the ports, beside those of their files. */
+  /** Certificates of the ports with `tls.acme`, beside those of their files. */
   readonly certificateFor?: CertificateSource
+  /** The responses to an authority. One feature has them. */
+  readonly challenges?: Challenges
   /** A tunnel is connected. The returned call ends it. */
   tunnelOpened?(tenantId: string, endpointId: string): () => void
   /** Before any port opens; an error ends the start. Primary process only. */

@@ -55,7 +55,8 @@ export class NodeLimits {
   private readonly config: LimitSettings
   private readonly exceeded: ExceededLimits
   private readonly youngGc: YoungGenerationGc
-  private readonly guards = new Map<PortName, PortGuard>()
+  /** The redirect port has a second guard with the limits of the proxy port. */
+  private readonly guards: (readonly [PortName, PortGuard])[] = []
   private readonly processes: OtherProcesses
 
   constructor(config: LimitSettings, options: NodeLimitsOptions) {
@@ -72,7 +73,8 @@ export class NodeLimits {
     )
   }
 
-  forPort(port: PortName): PortBounds {
+  /** `isServedHere`: no other process takes its connections. */
+  forPort(port: PortName, isServedHere = false): PortBounds {
     const { exceeded, budget, youngGc } = this
     const { take, banned } = this.processes
     const guard = portGuard(port, {
@@ -80,11 +82,12 @@ export class NodeLimits {
       exceeded,
       youngGc,
       banned: banned && ((address) => banned(port, address)),
-      ...(port !== 'admin' && {
-        handOver: take && ((socket, ended) => take(port, socket, ended)),
-      }),
+      ...(port !== 'admin' &&
+        !isServedHere && {
+          handOver: take && ((socket, ended) => take(port, socket, ended)),
+        }),
     })
-    this.guards.set(port, guard)
+    this.guards.push([port, guard])
     return { guard, exceeded, budget }
   }
 
@@ -95,7 +98,7 @@ export class NodeLimits {
 
   /** When a client, an agent or a load balancer was connected to a port last. */
   get lastUsedMs(): number {
-    return Math.max(...Array.from(this.guards.values(), (guard) => guard.lastUsedMs))
+    return Math.max(...this.guards.map(([, guard]) => guard.lastUsedMs))
   }
 
   /** How often each limit was exceeded, without those that never were. */
@@ -105,19 +108,19 @@ export class NodeLimits {
 
   /** The addresses that are banned now, by port. */
   bans(): (BannedAddress & { readonly port: PortName })[] {
-    return Array.from(this.guards).flatMap(([port, guard]) =>
+    return this.guards.flatMap(([port, guard]) =>
       guard.bans().map(({ address, leftMs }) => ({ port, address, leftMs })),
     )
   }
 
   /** Another process of the node has banned the address. */
   ban(port: PortName, address: string): void {
-    this.guards.get(port)?.ban(address)
+    this.guards.find(([name]) => name === port)?.[1].ban(address)
   }
 
   /** Lifts the bans of an address on all ports; whether there was one. */
   unban(address: string): boolean {
-    return Array.from(this.guards.values(), (guard) => guard.unban(address)).includes(true)
+    return this.guards.map(([, guard]) => guard.unban(address)).includes(true)
   }
 
   forGossip(): GossipPortLimits {

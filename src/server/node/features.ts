@@ -100,6 +100,7 @@ export class Features {
       if (ownHost !== undefined) node.ownHosts.push(ownHost)
       if (watcher !== undefined) node.telemetry.watch(watcher)
       if (certificateFor !== undefined) node.tls.add(certificateFor)
+      node.tls.challenges ??= feature.challenges
     }
   }
 

@@ -53,9 +53,12 @@ export class Foundation {
     const { proxy, upstream, admin, cluster } = config
     const nodeId = cluster.nodeId || cluster.nodeIdPrefix + randomNodeId()
     const metrics = new Metrics().withProcessMetrics().withLog(logger)
+    // Without a private key in their keys, the cluster's secret alone would open and forge tickets.
+    const hasKeyFiles = [proxy, upstream, admin].every(({ tls }) => !tls.acme || tls.cert !== '')
+    const sharesTickets = cluster.secret.isSet && hasKeyFiles
     const ticketSecret =
       processes.ticketSecret ??
-      (cluster.secret.isSet ? cluster.secret.reveal() : randomBytes(32).toString('hex'))
+      (sharesTickets ? cluster.secret.reveal() : randomBytes(32).toString('hex'))
     this.config = config
     this.logger = logger
     this.processes = processes

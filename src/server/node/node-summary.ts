@@ -1,3 +1,4 @@
+import { hasTls } from '../../net/tls/settings.ts'
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
 import type { PortAccess } from '../features/feature.ts'
 import { bypassesKeys, isOpen, portKeys, type PortSettings } from './port-exposure.ts'
@@ -59,7 +60,7 @@ export function nodeSummary(
 
 function dashboardUrl({ host, port }: HostPort, { admin }: SummarySettings): string {
   const address = formatHostPort({ host: EVERY_ADDRESS.test(host) ? 'localhost' : host, port })
-  return `${admin.tls.cert === '' ? 'http' : 'https'}://${address}/ui/`
+  return `${hasTls(admin.tls) ? 'https' : 'http'}://${address}/ui/`
 }
 
 /** Who may use each port; `open` where that is anyone who reaches the machine. */

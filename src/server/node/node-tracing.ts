@@ -6,6 +6,7 @@ import { SpanExport } from '../../tracing/span-export.ts'
 import { warnOfUnsupportedVariables } from '../../tracing/unsupported-variables.ts'
 import { RelayTracer } from '../relay/relay-span.ts'
 import { RequestTracer } from '../routing/request-trace.ts'
+import { hasTls } from '../../net/tls/settings.ts'
 import type { ServerConfig } from '../settings.ts'
 
 /** The tracing of a node that has a collector. */
@@ -20,7 +21,7 @@ export class NodeTracing {
   private constructor(config: ServerConfig, nodeId: string, spans: SpanExport) {
     this.spans = spans
     this.sampler = new Sampler(samplerOptions(config))
-    const scheme = config.proxy.tls.cert !== '' ? 'https' : 'http'
+    const scheme = hasTls(config.proxy.tls) ? 'https' : 'http'
     this.requests = new RequestTracer({ nodeId, scheme, sampler: this.sampler, spans })
     this.relays = new RelayTracer(nodeId, spans)
   }

@@ -1,4 +1,5 @@
 import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
+import { hasTls } from '../../net/tls/settings.ts'
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
 import type { AccessRule } from '../policy/access-settings.ts'
 import { hasPath } from '../policy/rule-choice.ts'
@@ -11,7 +12,10 @@ export interface PortSettings {
     readonly insecure: boolean
     readonly gossip: { readonly bindAddr: HostPort }
   }
-  readonly proxy: PortKeys & { readonly access: readonly AccessRule[] }
+  readonly proxy: PortKeys & {
+    readonly access: readonly AccessRule[]
+    readonly redirectAddr?: HostPort | undefined
+  }
   readonly upstream: PortKeys & {
     readonly shareProxyPort?: boolean
     readonly tenants: readonly unknown[]
@@ -24,7 +28,7 @@ interface PortKeys {
   readonly bindAddr: HostPort
   readonly allowedOrigins?: readonly string[]
   readonly auth: AuthConfig
-  readonly tls: { readonly cert: string; readonly clientCas: string }
+  readonly tls: { readonly cert: string; readonly acme?: boolean; readonly clientCas: string }
 }
 
 const PORTS = ['proxy', 'upstream', 'admin'] as const
@@ -57,9 +61,11 @@ export function bypassesKeys(settings: PortSettings): boolean {
 export function* sharedPorts(
   settings: PortSettings,
 ): Generator<{ readonly at: string; readonly text: string }> {
+  const { redirectAddr } = settings.proxy
   const ports = [
     ...PORTS.map((name) => ({ name, ...settings[name].bindAddr })),
     { name: 'cluster.gossip', ...settings.cluster.gossip.bindAddr },
+    ...(redirectAddr === undefined ? [] : [{ name: 'proxy.redirect_addr', ...redirectAddr }]),
   ]
   for (const [index, { name, host, port }] of ports.entries()) {
     const other = ports.slice(0, index).find((one) => one.port === port && overlap(one.host, host))
@@ -136,7 +142,7 @@ export function plainTokenPorts(settings: PortSettings): string[] {
     const { bindAddr, tls } = settings[port]
     const isShared = port === 'proxy' && settings.upstream.shareProxyPort === true
     const takesTokens = isShared || portKeys(settings, port).length > 0
-    return !isLoopback(bindAddr.host) && tls.cert === '' && takesTokens
+    return !isLoopback(bindAddr.host) && !hasTls(tls) && takesTokens
   })
 }
 

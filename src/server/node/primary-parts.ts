@@ -2,6 +2,7 @@ import { builtPages } from '../../built-pages.ts'
 import type { ValueSources } from '../../config/schema/settled-values.ts'
 import type { Logger } from '../../log/logger.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
+import type { LocalServer } from '../../net/edge/local-server.ts'
 import { StaticPages } from '../../net/http/static-pages.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { READ_MS } from '../../workers/worker-channel.ts'
@@ -23,6 +24,7 @@ import { nodeReport, endpointCounts, upstreamDetails } from './node-status.ts'
 import { type Traffic, NodeTraffic } from './node-traffic.ts'
 import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
 import { ProcessParts } from './process-parts.ts'
+import { redirectPort } from './redirect-port.ts'
 import { portAccess } from './node-summary.ts'
 
 /**
@@ -39,6 +41,8 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly rebalancer: Rebalancer
   readonly features: Features
   readonly admin: AdminServer
+  /** Undefined without `proxy.redirect_addr`. Its responses cost too little for workers. */
+  readonly redirect: LocalServer | undefined
   readonly isDeaf = (): boolean => this.membership.isDeaf
 
   constructor(
@@ -93,6 +97,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     })
     this.features = new Features(this, this)
     this.admin = this.buildAdminPort()
+    this.redirect = config.proxy.redirectAddr && this.buildRedirectPort()
   }
 
   portAccess(): readonly PortAccess[] {
@@ -114,6 +119,15 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
 
   protected override coordinator(): string {
     return this.order.firstWith('takes-records')
+  }
+
+  private buildRedirectPort(): LocalServer {
+    return redirectPort({
+      ...this.limits.forPort('proxy', true),
+      proxy: () => this.configuration.inForce.proxy,
+      proxyPort: () => this.proxy.port,
+      keyAuthorizationOf: (name, token) => this.tls.challenges?.keyAuthorizationOf(name, token),
+    })
   }
 
   private buildAdminPort(): AdminServer {

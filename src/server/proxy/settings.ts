@@ -23,6 +23,11 @@ export const proxySection = section(
     advertiseAddr: address({
       help: 'Address of the port in the status of the cluster. Inferred when empty.',
     }),
+    redirectAddr: address({
+      help:
+        'Address of a port for plain HTTP, such as :80. It responds to the challenges of acme ' +
+        '(HTTP-01), and redirects all other requests to https and the port of public_url.',
+    }),
     publicUrl: url({
       reload: 'workers',
       help:

@@ -3,7 +3,8 @@ import { timeText } from '../../admin/api/schema.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import { CERTIFICATE_STATES, certificateList } from './certificate-documents.ts'
-import { CERTIFICATE, CHALLENGE } from './records.ts'
+import { CERTIFICATE } from './records.ts'
+import { serving } from './serving/serving.ts'
 import { usesAcme } from './settings.ts'
 
 const listCertificates = operation({
@@ -41,10 +42,12 @@ export const acme = defineFeature({
         }),
       )
     }
+    const { parts, challengeHandler } = serving(records)
     return {
+      ...parts,
       records,
       config,
-      recordHandlers: [recordHandler(CERTIFICATE, () => {}), recordHandler(CHALLENGE, () => {})],
+      recordHandlers: [recordHandler(CERTIFICATE, () => {}), challengeHandler],
     }
   },
 })

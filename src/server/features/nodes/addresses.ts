@@ -1,3 +1,4 @@
+import { hasTls } from '../../../net/tls/settings.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { flag, integer, object, optional, text, type ValueOf } from '../../admin/api/schema.ts'
 import { definePrimaryFeature } from '../feature.ts'
@@ -46,7 +47,7 @@ export const addresses = definePrimaryFeature({
       return {
         ...(publicUrl !== '' && { url: publicUrl }),
         port: node[dialled].port,
-        tls: tls.cert !== '',
+        tls: hasTls(tls),
         needs_token: !node.authentication[name].isOpen,
       }
     },
