@@ -21,6 +21,8 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'endpoint.online': { tone: 'good', text: 'is online' },
   'endpoint.offline': { tone: 'bad', text: 'has no agent' },
   'certificate.expiring': { tone: 'warning', text: 'port: its certificate expires soon' },
+  'certificate.issued': { tone: 'good', text: 'got a certificate' },
+  'certificate.failed': { tone: 'bad', text: 'got no certificate' },
   'config.reloaded': { tone: 'idle', text: 'took over a changed configuration' },
   'config.rejected': { tone: 'bad', text: 'refused a changed configuration' },
   'limit.exceeded': { tone: 'warning', text: 'was exceeded' },

@@ -220,6 +220,11 @@ export class ClusterTable {
     return this.hosts.find(name, (id) => this.nodesById.get(id)?.status === 'reachable')
   }
 
+  /** The hosts that listeners claim: names and wildcards. */
+  claimedHosts(): Iterable<string> {
+    return this.hosts.hosts()
+  }
+
   /** Other served ids that differ from this one by case only; `prefix` as above. */
   caseVariants(prefix: string, label: string): string[] {
     const key = asRouteKey(prefix + label)

@@ -21,6 +21,10 @@ export class HostClaims {
     if (claims?.delete(nodeId) === true && claims.size === 0) this.byHost.delete(host)
   }
 
+  hosts(): Iterable<string> {
+    return this.byHost.keys()
+  }
+
   /** Forgets the claims of a node that is gone. */
   clear(nodeId: string): void {
     for (const host of this.byHost.keys()) this.delete(nodeId, host)

@@ -7,6 +7,7 @@ import type {
   ExportedDocument,
   ImportedDocument,
 } from '../../server/features/backup/backup-operations.ts'
+import { newSealKey, openRecords } from '../../server/records/sealed-records.ts'
 import { describeError, errorCode } from '../../std/errors.ts'
 import { openBackup, sealBackup } from '../backup/sealed-backup.ts'
 import { type Command, type CommandContext, defineCommand } from '../command.ts'
@@ -96,11 +97,18 @@ function readPassphrase(file: string, { env }: CommandContext): string {
 async function exportRecords(config: ApiConfig): Promise<object[]> {
   const call = { what: 'export the records', method: 'POST', path: 'records/export' } as const
   const pages: ExportedDocument[] = []
+  const read = async (body: Record<string, unknown>) =>
+    (await callApi(config, { ...call, body })) as ExportedDocument
+  const key = newSealKey()
   do {
-    const body = { cursor: pages.at(-1)?.next }
-    pages.push((await callApi(config, { ...call, body })) as ExportedDocument)
+    const cursor = pages.at(-1)?.next
+    const page = await read({ cursor })
+    // Only a node that asks for the key gets it: older ones refuse the member.
+    pages.push(page.withheld === undefined ? page : await read({ cursor, seal_key: key }))
   } while (pages.at(-1)?.next !== undefined)
-  return pages.flatMap(({ records }) => records)
+  return pages.flatMap<object>(({ records, sealed }) =>
+    sealed === undefined ? records : openRecords(sealed, key).concat(records),
+  )
 }
 
 /** Leaves no part of a file that could be taken for a backup. */

@@ -83,6 +83,8 @@ export interface PikoEvent {
     | 'tunnel.connected'
     | 'tunnel.disconnected'
     | 'certificate.expiring'
+    | 'certificate.issued'
+    | 'certificate.failed'
     | 'config.reloaded'
     | 'config.rejected'
     | 'limit.exceeded'

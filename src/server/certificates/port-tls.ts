@@ -119,6 +119,12 @@ export class PortTls {
     )
   }
 
+  /** The host names and wildcards in the certificate files of a port. */
+  namesInFiles(port: SecuredPort): ReadonlySet<string> {
+    const ofPort = this.certificates.filter((certificate) => certificate.port === port)
+    return new Set(ofPort.flatMap(({ tls }) => Array.from(tls.certificate?.names ?? [])))
+  }
+
   /** TLS towards the admin ports of other nodes, where they speak it. */
   get forward(): ClientTls {
     return this.client.current

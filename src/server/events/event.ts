@@ -16,6 +16,8 @@ export const EVENT_TYPES = {
   'tunnel.connected': 'An agent or SDK program opened a tunnel to a node.',
   'tunnel.disconnected': 'An agent or SDK program lost or closed its tunnel to a node.',
   'certificate.expiring': 'The certificate of a port expires within 14 days, 7 days or a day.',
+  'certificate.issued': 'A host name got an automatic certificate: its first one, or a renewal.',
+  'certificate.failed': 'An order of an automatic certificate failed, and will be repeated.',
   'config.reloaded': 'A node took over a changed configuration.',
   'config.rejected': 'A node keeps its configuration, because the changed one has mistakes.',
   'limit.exceeded': 'A node refused or ended something because of a limit.',
@@ -35,8 +37,8 @@ export interface PikoEvent {
   /** When it happened, in milliseconds since 1970. */
   readonly timeMs: number
   /**
-   * The thing that changed: the id of a node or an endpoint (also of tunnels), a port, a limit or a
-   * token. Events of one subject are delivered in order.
+   * The thing that changed: the id of a node or an endpoint (also of tunnels), a port, a host name,
+   * a limit or a token. Events of one subject are delivered in order.
    */
   readonly subject: string
   /** '' outside of tenants. */

@@ -44,6 +44,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   /** Undefined without `proxy.redirect_addr`. Its responses cost too little for workers. */
   readonly redirect: LocalServer | undefined
   readonly isDeaf = (): boolean => this.membership.isDeaf
+  readonly isUninformed = (): boolean => this.membership.isUninformed
 
   constructor(
     config: ServerConfig,

@@ -6,6 +6,8 @@ export interface RecordKind<Value extends object> {
   readonly parse: (value: unknown) => Value | undefined
   /** How many records of the kind a cluster may have. */
   readonly budget: number
+  /** Such records leave a node only for another node, or sealed for a backup. */
+  readonly hasPrivateKeys?: boolean
 }
 
 export function defineRecordKind<Value extends object>(kind: RecordKind<Value>): RecordKind<Value> {

@@ -115,6 +115,10 @@ export class RecordStore {
     return [...this.set.all()]
   }
 
+  hasPrivateKeys({ kind }: SharedRecord): boolean {
+    return this.kinds.get(kind)?.kind.hasPrivateKeys === true
+  }
+
   /** Calls `follower` with each new version of a record, deletions included. */
   follow(follower: (records: readonly SharedRecord[]) => void): void {
     this.followers.push(follower)

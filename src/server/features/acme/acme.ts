@@ -1,11 +1,16 @@
 import { operation } from '../../admin/api/operation.ts'
-import { timeText } from '../../admin/api/schema.ts'
+import { handler } from '../../calls/call.ts'
 import { recordHandler } from '../../records/record-kind.ts'
-import { defineFeature, type NodeServices } from '../feature.ts'
-import { CERTIFICATE_STATES, certificateList } from './certificate-documents.ts'
-import { CERTIFICATE } from './records.ts'
+import { defineFeature } from '../feature.ts'
+import { DIRECTORY, HAS_CHALLENGE } from './calls.ts'
+import { type CertificatesDocument, certificateList } from './certificate-documents.ts'
+import { ManagerSwitch } from './manager-switch.ts'
+import { ACCOUNT, CERTIFICATE, CHALLENGE, PROGRESS } from './records.ts'
 import { serving } from './serving/serving.ts'
-import { usesAcme } from './settings.ts'
+
+interface Source {
+  list(): CertificatesDocument
+}
 
 const listCertificates = operation({
   id: 'listCertificates',
@@ -14,40 +19,35 @@ const listCertificates = operation({
   scope: 'read',
   summary: 'The automatic certificates, and the state of their orders.',
   response: certificateList,
-  respond: ({ records, config }: Pick<NodeServices, 'records' | 'config'>) => ({
-    directory: usesAcme(config) ? config.acme.directory : undefined,
-    certificates: records.list(CERTIFICATE).map(({ key, value }) => ({
-      name: key,
-      state: 'valid' as const,
-      source: 'settings' as const,
-      issued: timeText(value.notBeforeMs),
-      expires: timeText(value.notAfterMs),
-      failures: 0,
-    })),
-  }),
+  respond: (source: Source) => source.list(),
 })
 
 /** Automatic certificates (RFC 8555): one node orders them, and every process serves them. */
 export const acme = defineFeature({
   operations: [listCertificates],
   build: (node, primary) => {
-    const { records, config, metrics } = node
-    if (primary !== undefined && usesAcme(config)) {
-      metrics.gauge('piko_acme_certificates', 'Names with automatic certificates, by state.', () =>
-        CERTIFICATE_STATES.map((state) => {
-          return {
-            labels: { state },
-            value: state === 'valid' ? records.list(CERTIFICATE).length : 0,
-          }
-        }),
-      )
-    }
+    const { records } = node
+    const manager = primary && new ManagerSwitch(node, primary)
     const { parts, challengeHandler } = serving(records)
     return {
       ...parts,
-      records,
-      config,
-      recordHandlers: [recordHandler(CERTIFICATE, () => {}), challengeHandler],
+      list: () => manager?.list() ?? { certificates: [] },
+      handlers: [
+        handler(DIRECTORY, () => manager?.directory ?? ''),
+        handler(HAS_CHALLENGE, ({ key, keyAuthorization }) => {
+          return records.get(CHALLENGE, key)?.value.keyAuthorization === keyAuthorization
+        }),
+      ],
+      recordHandlers: [
+        recordHandler(CERTIFICATE, () => {}),
+        challengeHandler,
+        recordHandler(ACCOUNT, () => {}),
+        recordHandler(PROGRESS, () => {}),
+      ],
+      load: async () => manager?.load(),
+      start: async () => manager?.start(),
+      leave: () => manager?.stop(),
+      flush: async () => manager?.stopped,
     }
   },
 })

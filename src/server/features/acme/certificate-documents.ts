@@ -16,8 +16,8 @@ export type CertificateState = (typeof CERTIFICATE_STATES)[number]
 const certificate = object('Certificate', 'A host name that gets an automatic certificate.', {
   name: text('The host name, or a wildcard such as `*.piko.example.com`.'),
   state: word(
-    '`valid`: it has a certificate. `pending`: the first one is being ordered. `deferred`: the ' +
-      'weekly budget is used up. `failing`: the last order failed; with `expires`, the ' +
+    '`valid`: it has a certificate. `pending`: the first one is being ordered. `deferred`: it ' +
+      'waits for the weekly budget. `failing`: the last order failed; with `expires`, the ' +
       'certificate before still serves.',
     CERTIFICATE_STATES,
   ),

@@ -100,8 +100,8 @@ export const acmeSection = section(
       min: 0,
       max: 100_000,
       help:
-        'How many new names of endpoints below one domain get a certificate within 7 days. ' +
-        "Let's Encrypt allows 50. Renewals do not count.",
+        'How many new names below one domain get a certificate within 7 days; further names of ' +
+        "endpoints wait. Let's Encrypt allows 50. Renewals do not count.",
     }),
   },
   {
@@ -133,6 +133,8 @@ export function hasDns({ hook, rfc2136 }: AcmeDnsConfig): boolean {
 }
 
 interface NodeSettings {
+  readonly acme: Pick<AcmeConfig, 'challenges'>
+  readonly proxy: { readonly redirectAddr: object | undefined }
   readonly stateDir: string
   readonly stateUrl: { readonly isSet: boolean }
   readonly cluster: {
@@ -148,6 +150,9 @@ export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnosti
   if (stateDir === '' && !stateUrl.isSet) {
     const reason = 'each start would order all certificates again'
     yield { at: 'acme', text: `tls.acme needs state_dir or state_url: ${reason}` }
+  }
+  if (config.acme.challenges.includes('http-01') && config.proxy.redirectAddr === undefined) {
+    yield { at: 'acme', text: 'acme.challenges: http-01 needs proxy.redirect_addr' }
   }
   if (cluster.join.length > 0 && !cluster.secret.isSet) {
     const reason = 'nodes share certificates and challenges only with it'

@@ -15,6 +15,13 @@ const record = table('A record with its version. Pass it on unchanged.', { json:
 
 const exported = object('ExportedRecords', 'A page of the shared records.', {
   records: list('About 1 MiB of them.', record),
+  withheld: optional(integer('How many records with private keys were left out: no `seal_key`.')),
+  sealed: optional(
+    text(
+      'The records with private keys: base64 of a nonce (12 bytes), their JSON list under ' +
+        'AES-256-GCM with `seal_key`, and the tag (16 bytes).',
+    ),
+  ),
   next: optional(text('The `cursor` of the next page; missing on the last one.')),
 })
 
@@ -32,7 +39,7 @@ export type ExportedDocument = ValueOf<typeof exported>
 export type ImportedDocument = ValueOf<typeof imported>
 
 interface Source {
-  exportPage(after?: string): ExportedDocument | ApiError
+  exportPage(after?: string, sealKey?: string): ExportedDocument | ApiError
   importBatch(sent: readonly unknown[], overwrites: boolean): Promise<ImportedDocument | ApiError>
 }
 
@@ -47,10 +54,15 @@ const exportRecords = operation({
     'with a passphrase.',
   body: object('ExportRequest', 'Where the page begins.', {
     cursor: optional(text('`next` of the previous response.', { maxLength: 1_024 })),
+    seal_key: optional(
+      text('32 random bytes in hexadecimal, which seal the private keys of certificates.', {
+        pattern: '^[0-9a-f]{64}$',
+      }),
+    ),
   }),
   auditFields: ({ cursor }) => ({ page: cursor === undefined ? 'first' : 'further' }),
   response: exported,
-  respond: (source: Source, { body }) => source.exportPage(body.cursor),
+  respond: (source: Source, { body }) => source.exportPage(body.cursor, body.seal_key),
 })
 
 const importRecords = operation({

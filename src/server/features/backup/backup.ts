@@ -1,6 +1,7 @@
 import { ApiError } from '../../admin/api/operation.ts'
 import { RECORD_BYTES_MAX } from '../../records/record-set.ts'
 import { idOf, type SharedRecord } from '../../records/record.ts'
+import { sealRecords } from '../../records/sealed-records.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import {
   BACKUP_OPERATIONS,
@@ -26,7 +27,7 @@ class Backup {
   }
 
   /** In the order of their ids, so that writes between two pages make no other record slip. */
-  exportPage(after = ''): ExportedDocument | ApiError {
+  exportPage(after = '', sealKey?: string): ExportedDocument | ApiError {
     if (!this.hasJoined) return new ApiError(503, STARTING)
     const nowMs = Date.now()
     const rest = this.node.records
@@ -35,14 +36,14 @@ class Backup {
       .map((record) => ({ id: idOf(record), record }))
       .filter(({ id }) => id > after)
       .sort((a, b) => (a.id < b.id ? -1 : 1))
-    const records: ExportedDocument['records'][number][] = []
+    const records: SharedRecord[] = []
     let byteLength = 0
     for (const { id, record } of rest) {
-      records.push({ ...record })
+      records.push(record)
       byteLength += Buffer.byteLength(JSON.stringify(record))
-      if (byteLength >= PAGE_BYTES) return { records, next: id }
+      if (byteLength >= PAGE_BYTES) return { ...this.pageOf(records, sealKey), next: id }
     }
-    return { records }
+    return this.pageOf(records, sealKey)
   }
 
   async importBatch(
@@ -65,6 +66,18 @@ class Backup {
       unknown_kinds: [...new Set(records.map(({ kind }) => kind))].filter((one) => !known.has(one)),
       ...written,
     }
+  }
+
+  private pageOf(all: readonly SharedRecord[], sealKey: string | undefined): ExportedDocument {
+    const { records: store } = this.node
+    const hidden = all.filter((one) => store.hasPrivateKeys(one))
+    const records = Array.from(
+      all.filter((one) => !store.hasPrivateKeys(one)),
+      (one) => ({ ...one }),
+    )
+    if (hidden.length === 0) return { records }
+    if (sealKey === undefined) return { records, withheld: hidden.length }
+    return { records, sealed: sealRecords(hidden, sealKey) }
   }
 
   private read(sent: readonly unknown[], counterMax: number): SharedRecord[] | ApiError {

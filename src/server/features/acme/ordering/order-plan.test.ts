@@ -1,0 +1,176 @@
+import { expect, test } from 'vitest'
+import { settingsFile } from '../../../../../test/support/piko.ts'
+import { ClusterTable } from '../../../../cluster/cluster-table.ts'
+import { endpointKey, hostKey, tlsKey } from '../../../../cluster/node.ts'
+import { loadConfig } from '../../../../config/read/load-config.ts'
+import { serverConfig } from '../../../settings.ts'
+import { routeKeyOf } from '../../../tenants/route-key.ts'
+import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
+import { CERTIFICATE, PROGRESS } from '../records.ts'
+import { OrderPlan } from './order-plan.ts'
+import { dueMs, pauseMs, standingOf, WEEK_MS } from './schedule.ts'
+import { FAILING_NAMES_MAX, registeredDomain } from './weekly-budget.ts'
+
+const directory = 'https://localhost/dir'
+const DAY_MS = 86_400_000
+const NOW_MS = 1_000 * DAY_MS
+const FLAGS = [
+  `--acme.directory=${directory}`,
+  '--proxy.tls.acme',
+  '--state-dir=state',
+  '--proxy.public-url=https://*.piko.test',
+]
+
+function load(argv, yaml = '') {
+  return loadConfig(serverConfig, { argv, file: settingsFile(yaml) })
+}
+
+const keyOf = (name) => (name.includes('/') ? routeKeyOf(...name.split('/')) : name)
+const progress = (facts = {}) => ({
+  directory,
+  replacesMs: 0,
+  admittedMs: NOW_MS - 1,
+  tenantId: '',
+  failures: 0,
+  ...facts,
+})
+const lasting = (days) => ({ directory, notBeforeMs: NOW_MS, notAfterMs: NOW_MS + days * DAY_MS })
+
+/** The state of each name. */
+function plan({ flags = [], yaml, online = [], keys = {}, tenants = [], files = [], ...more }) {
+  const { certificates = {}, progresses = {}, allowsWildcards = false } = more
+  const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  for (const name of online) table.upserted('n1', endpointKey(keyOf(name)), '1', 0)
+  for (const [key, value] of Object.entries(keys)) table.upserted('n1', key, value, 0)
+  const held = new Map([
+    [CERTIFICATE, certificates],
+    [PROGRESS, progresses],
+  ])
+  const records = {
+    get: (kind, key) => held.get(kind)[key] && { key, value: held.get(kind)[key] },
+    list: (kind) => Object.entries(held.get(kind)).map(([key, value]) => ({ key, value })),
+  }
+  const config = load([...FLAGS, ...flags], yaml)
+  const sources = { config, table, records, allowsWildcards, namesInFiles: () => new Set(files) }
+  const made = new OrderPlan({ ...sources, tenants: new TenantDirectory(tenants) }, NOW_MS)
+  return Object.fromEntries(made.documents().map(({ name, state }) => [name, state]))
+}
+
+const names = (scene) => Object.keys(plan(scene))
+
+const SCENE = {
+  flags: ['--upstream.tls.acme', '--upstream.public-url=https://agents.test:8001'],
+  yaml: `proxy:
+  hosts:
+    - {host: app.shop.test, endpoint: shop}
+    - {host: '*.preview.test', endpoint: 'pr-{1}'}
+    - {host: own.shop.test, endpoint: own-tls}
+    - {host: 10.0.0.1, endpoint: shop}
+    - {host: app.localhost, endpoint: shop}`,
+  online: ['shop', 'pr-7', 'a_b', 'a.b', '-a', 'own-tls', 'acme/wiki'],
+  keys: { [hostKey('www.customer.test')]: 'shop', [tlsKey('own-tls')]: '' },
+  tenants: [{ id: 'acme', domains: ['acme.test'] }],
+}
+
+test('OrderPlan: settings, claims and endpoints give the names that can be ordered', () => {
+  expect(names(SCENE)).toEqual([
+    '7.preview.test',
+    'agents.test',
+    'app.shop.test',
+    'pr-7.piko.test',
+    'shop.piko.test',
+    'wiki.acme.test',
+    'www.customer.test',
+  ])
+})
+
+test('OrderPlan: wildcards stand for endpoints, and files go first', () => {
+  expect(names({ ...SCENE, allowsWildcards: true, files: ['*.shop.test', 'agents.test'] })).toEqual(
+    ['*.acme.test', '*.piko.test', '*.preview.test', 'www.customer.test'],
+  )
+})
+
+test('OrderPlan: the host of logins is wanted without an endpoint', () => {
+  const login = ['--proxy.login.issuer=https://localhost', '--proxy.login.client-id=piko']
+  const flags = [...login, `--cluster.secret=${'s'.repeat(32)}`]
+  expect(names({ flags })).toEqual(['piko-login.piko.test'])
+  expect(names({ flags, allowsWildcards: true })).toEqual(['*.piko.test'])
+})
+
+test('OrderPlan: settings go first in the budget, and neither they nor renewals wait', () => {
+  const scene = {
+    yaml: 'proxy: {hosts: [{host: www.piko.test, endpoint: a}]}',
+    online: ['a', 'b', 'old'],
+    certificates: { 'old.piko.test': lasting(1) },
+    progresses: {
+      'gone.piko.test': progress(),
+      'earlier.piko.test': progress({ admittedMs: NOW_MS - WEEK_MS }),
+      'staged.piko.test': progress({ directory: 'https://localhost/staging' }),
+    },
+  }
+  const sure = { 'old.piko.test': 'valid', 'www.piko.test': 'pending', 'b.piko.test': 'deferred' }
+  const within = (budget) => plan({ ...scene, flags: [`--acme.weekly-budget=${budget}`] })
+  expect(within(3)).toEqual({ ...sure, 'a.piko.test': 'pending' })
+  expect(within(0)).toEqual({ ...sure, 'a.piko.test': 'deferred' })
+})
+
+test('OrderPlan: a tenant gets half of a domain that it shares', () => {
+  const tenants = ['x', 'y'].map((id) => ({ id, domains: [`${id}.piko.test`] }))
+  const online = ['x/a', 'x/b', 'x/c', 'y/a']
+  expect(plan({ flags: ['--acme.weekly-budget=4'], tenants, online })).toMatchObject({
+    'b.x.piko.test': 'pending',
+    'c.x.piko.test': 'deferred',
+    'a.y.piko.test': 'pending',
+  })
+})
+
+test.each([
+  [FAILING_NAMES_MAX - 1, 'pending'],
+  [FAILING_NAMES_MAX, 'deferred'],
+])('OrderPlan: behind %i failing claims the next of that tenant is %s', (count, state) => {
+  const failing = Array.from({ length: count }, (_, i) => `made-up-${i}.test`)
+  const claims = [...failing, 'next.test'].map((host) => [hostKey(host), keyOf('x/a')])
+  const keys = { ...Object.fromEntries(claims), [hostKey('other.test')]: keyOf('y/a') }
+  const progresses = Object.fromEntries(failing.map((name) => [name, progress({ failures: 1 })]))
+  expect(plan({ keys, progresses })).toMatchObject({ 'next.test': state, 'other.test': 'pending' })
+})
+
+test('registeredDomain: knows the usual suffixes of two labels', () => {
+  const found = ['a.b.example.com', '*.piko.example.co.uk', 'a.co.com'].map(registeredDomain)
+  expect(found).toEqual(['example.com', 'example.co.uk', 'co.com'])
+})
+
+test.each([
+  ['in the last third without advice', {}, 60],
+  ['as advised', { renewMs: NOW_MS + 10 * DAY_MS }, 10],
+  ['not at once, whatever the advice', { renewMs: 0 }, 0.25],
+  ['before its end, whatever the advice', { renewMs: NOW_MS + 100 * DAY_MS }, 75],
+  ['behind the pause of a failure', { retryMs: NOW_MS + 70 * DAY_MS }, 70],
+  ['without the order that brought it', { replacesMs: 0, orderUrl: 'https://localhost/1' }, 60],
+])('dueMs: a certificate is renewed %s', (_, facts, days) => {
+  const certificate = lasting(90)
+  const saved = progress({ replacesMs: certificate.notAfterMs, ...facts })
+  expect(dueMs(standingOf(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
+})
+
+test('pauseMs: a name that always fails has 30 attempts on its first day', () => {
+  let failures = 0
+  for (let atMs = 0; atMs < DAY_MS; failures++) {
+    atMs += pauseMs(standingOf(directory, undefined, progress({ failures })))
+  }
+  expect(failures).toBe(30)
+  const short = lasting(1 / 1_440)
+  const saved = progress({ failures: 9, replacesMs: short.notAfterMs })
+  expect(pauseMs(standingOf(directory, short, saved))).toBe(3_000)
+})
+
+test.each([
+  [['--proxy.tls.acme'], 'needs state_dir or state_url'],
+  [[...FLAGS, '--cluster.join=127.0.0.1:1'], 'needs cluster.secret'],
+  [[...FLAGS, '--acme.challenges=dns-01'], 'dns-01 needs dns.hook'],
+  [[...FLAGS, '--acme.challenges=http-01'], 'http-01 needs proxy.redirect_addr'],
+  [[...FLAGS, '--acme.external-account.key-id=a'], 'missing hmac key'],
+  [[...FLAGS, '--acme.email=a@b.test,c@d.test'], 'not one mail address'],
+])('acme: the settings %j are refused', (argv, text) => {
+  expect(() => load(argv)).toThrow(text)
+})

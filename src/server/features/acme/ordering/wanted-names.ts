@@ -1,0 +1,162 @@
+import { domainsOf } from '../../../../auth/settings.ts'
+import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
+import type { RouteKey } from '../../../../cluster/route-key.ts'
+import { hostNameOf } from '../../../../std/host-name.ts'
+import { LABEL, type HostRule } from '../../../policy/host-settings.ts'
+import { callbackOrigin, hasLogin } from '../../../policy/login-settings.ts'
+import type { ServerConfig } from '../../../settings.ts'
+import { splitRouteKey } from '../../../tenants/route-key.ts'
+import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
+
+/** Letters, digits and inner hyphens (RFC 1123 §2.1): authorities refuse `_`. */
+const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i
+const NAME_CHARACTERS_MAX = 253
+
+type Port = 'proxy' | 'upstream' | 'admin'
+
+/** A host name or wildcard that needs a certificate. */
+export interface WantedName {
+  readonly name: string
+  readonly source: 'settings' | 'endpoint'
+  /** The tenant of the endpoint; '' outside of tenants. */
+  readonly tenantId: string
+}
+
+export interface NameSources {
+  readonly config: ServerConfig
+  readonly table: Pick<ClusterTable, 'nodes' | 'claimedHosts' | 'claimantOf' | 'tlsEndpoints'>
+  readonly tenants: Pick<TenantDirectory, 'all' | 'routeKeyOf' | 'get'>
+  /** The names in the certificate files of a port. */
+  readonly namesInFiles: (port: Port) => ReadonlySet<string>
+  /** Whether dns-01 can be used. */
+  readonly allowsWildcards: boolean
+}
+
+/**
+ * The names that need a certificate now, those of the settings first. They follow from the settings
+ * and from the listeners that nodes have admitted, and never from what a client sends.
+ */
+export class WantedNames {
+  readonly names = new Map<string, WantedName>()
+  /** Wildcards whose names nobody can list, so that they have no certificate without dns-01. */
+  readonly unserved = new Set<string>()
+  private readonly sources: NameSources
+  private readonly inFiles: Readonly<Record<Port, ReadonlySet<string>>>
+
+  constructor(sources: NameSources) {
+    const { config, namesInFiles } = sources
+    this.sources = sources
+    const [proxy, upstream, admin] = [
+      namesInFiles('proxy'),
+      namesInFiles('upstream'),
+      namesInFiles('admin'),
+    ]
+    this.inFiles = { proxy, upstream, admin }
+    const named = namesOfSettings(sources).filter(({ port }) => config[port].tls.acme)
+    // Wildcards first: the names that they cover need no certificate of their own.
+    for (const { port, name } of named) if (isWildcard(name)) this.add(port, name)
+    for (const { port, name } of named) this.add(port, name)
+    if (!config.proxy.tls.acme) return
+    for (const { host, endpoint } of config.proxy.hosts) {
+      if (!endpoint.includes(LABEL)) this.noteUnserved(host)
+    }
+    this.addClaims()
+    this.addEndpoints()
+  }
+
+  private addClaims(): void {
+    const { table } = this.sources
+    for (const host of table.claimedHosts()) {
+      const routeKey = table.claimantOf(host)
+      if (routeKey === undefined || table.tlsEndpoints.has(routeKey)) continue
+      this.add('proxy', host, routeKey)
+      this.noteUnserved(host)
+    }
+  }
+
+  private addEndpoints(): void {
+    const { config, table, tenants, allowsWildcards } = this.sources
+    if (allowsWildcards) return
+    const publicHost = hostOf(config.proxy.publicUrl)
+    const rules = config.proxy.hosts.filter(({ endpoint }) => endpoint.includes(LABEL))
+    const domains = new Map(tenants.all().map((tenant) => [tenant.id, domainsOf(tenant)]))
+    const online = [...table.nodes()].filter(({ status }) => status === 'reachable')
+    for (const routeKey of new Set(
+      online.flatMap(({ endpoints }) => Array.from(endpoints.keys())),
+    )) {
+      if (table.tlsEndpoints.has(routeKey)) continue
+      const { tenantId, endpointId } = splitRouteKey(routeKey)
+      const addBelow = (domain: string, label: string) => {
+        if (DNS_LABEL.test(label)) this.add('proxy', `${label.toLowerCase()}.${domain}`, routeKey)
+      }
+      const own = domains.get(tenantId) ?? []
+      for (const domain of own) addBelow(domain, endpointId)
+      if (own.length === 0 && isWildcard(publicHost)) addBelow(publicHost.slice(2), endpointId)
+      for (const rule of rules) {
+        if (tenants.routeKeyOf(rule.tenant, endpointId) !== routeKey) continue
+        addBelow(rule.host.slice(2), labelOf(rule, endpointId))
+      }
+    }
+  }
+
+  private add(port: Port, name: string, routeKey?: RouteKey): void {
+    if (isWildcard(name) && !this.sources.allowsWildcards) return
+    if (this.isCovered(port, name) || !isOrderable(name)) return
+    const source = routeKey === undefined ? 'settings' : 'endpoint'
+    const tenantId = routeKey === undefined ? '' : splitRouteKey(routeKey).tenantId
+    this.names.set(name, { name, source, tenantId })
+  }
+
+  private noteUnserved(host: string): void {
+    if (isWildcard(host) && !this.isCovered('proxy', host)) this.unserved.add(host)
+  }
+
+  /** A wildcard that a listener claims covers no other name: its order may never succeed. */
+  private isCovered(port: Port, name: string): boolean {
+    const [files, wildcard] = [this.inFiles[port], name.replace(/^[^.]+/, '*')]
+    if (files.has(name) || files.has(wildcard) || this.names.has(name)) return true
+    return this.names.get(wildcard)?.source === 'settings'
+  }
+}
+
+function namesOfSettings({ config, table, tenants }: NameSources): { port: Port; name: string }[] {
+  const { proxy, upstream, admin } = config
+  const passesThrough = ({ tenant, endpoint }: HostRule) =>
+    table.tlsEndpoints.has(tenants.routeKeyOf(tenant, endpoint))
+  const of = (port: Port, names: readonly string[]) => names.map((name) => ({ port, name }))
+  return [
+    ...of(upstream.shareProxyPort ? 'proxy' : 'upstream', [hostOf(upstream.publicUrl)]),
+    ...of('proxy', [
+      hostOf(proxy.publicUrl),
+      hostOf((hasLogin(proxy.login) && callbackOrigin(proxy)) || ''),
+      ...proxy.hosts.filter((rule) => !passesThrough(rule)).map(({ host }) => host),
+      ...tenants.all().flatMap((tenant) => domainsOf(tenant).map((domain) => `*.${domain}`)),
+    ]),
+    ...of('upstream', [hostOf(upstream.publicUrl)]),
+    ...of('admin', [hostOf(admin.login.url), ...admin.hosts.map(hostNameOf)]),
+  ]
+}
+
+/** The label that leads to the endpoint by a rule with `{1}`; '' if none does. */
+function labelOf({ endpoint }: HostRule, endpointId: string): string {
+  const parts = endpoint.split(LABEL)
+  const length = (endpointId.length - parts.join('').length) / (parts.length - 1)
+  const start = endpoint.indexOf(LABEL)
+  const label = endpointId.slice(start, start + length)
+  return parts.join(label) === endpointId ? label : ''
+}
+
+function hostOf(url: string): string {
+  return url === '' ? '' : hostNameOf(new URL(url).hostname)
+}
+
+export function isWildcard(name: string): boolean {
+  return name.startsWith('*.')
+}
+
+/** Neither an IP address, nor a name of one label or of this machine (RFC 6761 §6.3). */
+function isOrderable(name: string): boolean {
+  const labels = name.replace(/^\*\./, '').split('.')
+  if (name.length > NAME_CHARACTERS_MAX || labels.length < 2) return false
+  return labels.every((label) => DNS_LABEL.test(label)) && !/\.(\d+|localhost)$/.test(name)
+}

@@ -1,0 +1,27 @@
+import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto'
+
+const NONCE_BYTES = 12
+const TAG_BYTES = 16
+
+/** A key for one export, in hexadecimal. */
+export function newSealKey(): string {
+  return randomBytes(32).toString('hex')
+}
+
+/** Records with private keys, as they leave a node: base64 of nonce, AES-256-GCM and tag. */
+export function sealRecords(records: readonly object[], key: string): string {
+  const nonce = randomBytes(NONCE_BYTES)
+  const cipher = createCipheriv('aes-256-gcm', Buffer.from(key, 'hex'), nonce)
+  const parts = [nonce, cipher.update(JSON.stringify(records)), cipher.final(), cipher.getAuthTag()]
+  return Buffer.concat(parts).toString('base64')
+}
+
+/** Throws unless `sealed` was made with this key. */
+export function openRecords(sealed: string, key: string): object[] {
+  const bytes = Buffer.from(sealed, 'base64')
+  const nonce = bytes.subarray(0, NONCE_BYTES)
+  const cipher = createDecipheriv('aes-256-gcm', Buffer.from(key, 'hex'), nonce)
+  cipher.setAuthTag(bytes.subarray(-TAG_BYTES))
+  const parts = [cipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]
+  return JSON.parse(Buffer.concat(parts).toString()) as object[]
+}
