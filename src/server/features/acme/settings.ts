@@ -39,7 +39,7 @@ const dnsSection = section(
     hook: path({ help: 'Program that creates and removes the TXT record of a challenge.' }),
     rfc2136: rfc2136Section,
     delayMs: duration({
-      default: '10s',
+      default: '30s',
       max: '10m',
       help: 'How long a new record takes to reach all name servers of its zone.',
     }),
