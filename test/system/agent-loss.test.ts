@@ -72,7 +72,7 @@ test('what a killed agent has not answered its replica answers, where that is sa
     if (held.push(method) === 4) holdsAll()
   })
   const url = `http://127.0.0.1:${n1.addresses.upstream.port}`
-  const listener = ['http', ENDPOINT, String(silent.port)]
+  const listener = ['http', ENDPOINT, String(silent.port), '--connect.tunnels=1']
   const agent = new RunningProgram([BUNDLE, 'agent', ...listener, '--connect.url', url])
   await Promise.all([n2, n3].map(async (node) => knowsEndpoint(node, 'n1')))
   const waiting = [n1, n3].flatMap(({ addresses: { proxy } }) => [

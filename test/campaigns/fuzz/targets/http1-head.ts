@@ -71,7 +71,10 @@ function read(bytes: Uint8Array, sizes: readonly number[]): Reading {
     if (progress.kind === 'violation') return 'refused'
     if (progress.kind === 'head') {
       const head = parseRequestHead(progress.text)
-      return head instanceof HttpViolation ? 'refused' : head
+      if (head instanceof HttpViolation) return 'refused'
+      const { lines: _, ...parsed } = head
+      strictEqual(formatRequestHead(head), formatRequestHead(parsed))
+      return parsed
     }
   }
   return 'unfinished'
