@@ -1,4 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact'
+import type { CertificatesDocument } from '../../src/server/features/acme/certificate-documents.ts'
 import type { BlocksDocument } from '../../src/server/features/blocks/blocks.ts'
 import type {
   LimitsDocument,
@@ -11,6 +12,7 @@ import { countOf, countText } from '../parts/quantities.ts'
 import { Failure, MissingNodes, State } from '../parts/state.tsx'
 import { Age, Until } from '../parts/time.tsx'
 import { hrefOf } from '../router.ts'
+import { AutomaticCertificates } from './automatic-certificates.tsx'
 import { EXPIRES_SOON_MS } from './health.ts'
 import {
   bansOf,
@@ -25,6 +27,8 @@ import {
 /** What the cluster refuses, and what operators refused. */
 export function SecurityPage(): JSX.Element {
   const { value: limits, failure, refresh } = useDocument<LimitsDocument>('/limits', 3_000)
+  const { value: automatic } = useDocument<CertificatesDocument>('/certificates', 10_000)
+  const hasAutomatic = automatic?.directory !== undefined
   return (
     <>
       <h1>Security</h1>
@@ -34,7 +38,9 @@ export function SecurityPage(): JSX.Element {
           <MissingNodes nodes={limits.missing_nodes} />
           <div class="columns">
             <Ports limits={limits} />
-            <Certificates limits={limits} />
+            {(!hasAutomatic || certificatesOf(limits).length > 0) && (
+              <Certificates limits={limits} />
+            )}
             <KeySets limits={limits} />
             <Bans limits={limits} changed={refresh} />
             <Blocks />
@@ -42,6 +48,7 @@ export function SecurityPage(): JSX.Element {
             <Totals title="Refused without permission" totals={refusalsOf(limits)} />
             <Totals title="Limits exceeded" totals={exceededLimitsOf(limits)} />
           </div>
+          {hasAutomatic && <AutomaticCertificates of={automatic} />}
         </>
       )}
     </>

@@ -208,6 +208,15 @@ spec:
             description: '{{ $labels.instance }} would have read a new one by itself. Its renewal has failed.'
             runbook_url: docs/manage/runbooks/certificate-expiring.md
   
+        - alert: PikoCertificateNotIssued
+          expr: max by (job, state) (piko_acme_certificates{state=~"failing|deferred"}) > 0
+          for: 1h
+          labels: { severity: warning }
+          annotations:
+            summary: 'Automatic certificates are {{ $labels.state }}'
+            description: '{{ $labels.job }} does not get the certificates of {{ $value }} names.'
+            runbook_url: docs/manage/runbooks/certificate-not-issued.md
+  
         - alert: PikoAgentsRefused
           expr: sum by (job, reason) (rate(piko_auth_refusals_total{port="upstream"}[5m])) > 0.05
           for: 15m

@@ -1,3 +1,4 @@
+import { shellWord } from '../std/shell-word.ts'
 import type { ListenerConfig } from './settings.ts'
 
 /** A listener in the summary. */
@@ -64,7 +65,7 @@ export function accessOf(
   connectUrl: string,
 ): string {
   const { endpointId, protocol, hosts } = config
-  if (protocol === 'tcp') return `piko forward tcp <port> ${quoted(endpointId)}`
+  if (protocol === 'tcp') return `piko forward tcp <port> ${shellWord(endpointId)}`
   if (protocol === 'tls') {
     const host = hosts[0] ?? `${endpointId.toLowerCase()}.<domain of the nodes>`
     return `TLS connections to the proxy port for ${host}`
@@ -74,14 +75,9 @@ export function accessOf(
     if (label === endpointId.toLowerCase()) return publicUrl
   }
   const url = publicUrl ?? proxyUrlOf(new URL(connectUrl))
-  return `curl ${url} -H ${quoted(`x-piko-endpoint: ${endpointId}`)}`
+  return `curl ${url} -H ${shellWord(`x-piko-endpoint: ${endpointId}`)}`
 }
 
 function proxyUrlOf({ protocol: scheme, hostname, port }: URL): string {
   return `${scheme}//${hostname}:${port === UPSTREAM_PORT ? PROXY_PORT : '<proxy port>'}`
-}
-
-/** A word as a shell reads it. */
-function quoted(text: string): string {
-  return /^[\w.:/-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`
 }

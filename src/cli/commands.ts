@@ -14,6 +14,7 @@ import type { Command } from './command.ts'
 import { doctorCommand, serverDoctorCommand } from './commands/doctor-commands.ts'
 import { eventsCommand } from './commands/events-command.ts'
 import { forwardStartCommand, forwardTcpCommand } from './commands/forward-commands.ts'
+import { initCommand } from './commands/init-command.ts'
 import { KEY_COMMANDS } from './commands/key-commands.ts'
 import { LIST_COMMANDS } from './commands/list-commands.ts'
 import { healthCommand } from './commands/health-command.ts'
@@ -25,6 +26,7 @@ import { versionCommand } from './commands/version-command.ts'
 
 /** Every command, in the order in which help shows them. */
 export const COMMANDS: readonly Command[] = [
+  initCommand,
   serverCommand,
   agentHttpCommand,
   agentTcpCommand,

@@ -71,7 +71,7 @@ function temporaryFile(name: string, content: string): string {
   return file
 }
 
-/** Three nodes that report events to `webhook`; the last has a certificate and a database. */
+/** Three nodes that report events to `webhook`; the last has certificates and a database. */
 async function startNodes(webhook: string): Promise<[NodeProcess, NodeProcess, NodeProcess]> {
   const tenant = {
     id: TENANT,
@@ -79,13 +79,16 @@ async function startNodes(webhook: string): Promise<[NodeProcess, NodeProcess, N
     limits: { requests_in_flight: 100, endpoints: 10, connections: 10 },
   }
   const secret = `whsec_${Buffer.alloc(24).toString('base64')}`
-  const config = { upstream: { tenants: [tenant] }, webhooks: [{ url: webhook, secret }] }
+  const webhooks = [{ url: webhook, secret }]
+  const config = { cluster: { secret }, upstream: { tenants: [tenant] }, webhooks }
   const file = temporaryFile('server.yaml', JSON.stringify(config))
   const flags = [`--config.path=${file}`, '--proxy.access-log.disable']
   const first = await startNodeProcess('n1', flags)
   const join1 = `--cluster.join=${formatHostPort(first.gossip)}`
   const { cert, key: certKey } = new TestAuthority().issue()
   const secured = [`--upstream.tls.cert=${cert}`, `--upstream.tls.key=${certKey}`]
+  // It wants no name, so nothing asks this authority.
+  secured.push('--upstream.tls.acme', '--acme.directory=https://127.0.0.1:1/')
   const { url } = await startPostgres()
   const others = await Promise.all([
     startNodeProcess('n2', [...flags, join1]),

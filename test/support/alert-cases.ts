@@ -174,6 +174,15 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     labels: { ...NODE, port: 'proxy' },
     value: '1d 0h 0m 0s',
   },
+  PikoCertificateNotIssued: {
+    fires: { [`piko_acme_certificates{${OF_NODE}, state="failing"}`]: constant(2) },
+    silent: {
+      [`piko_acme_certificates{${OF_NODE}, state="failing"}`]: constant(0),
+      [`piko_acme_certificates{${OF_NODE}, state="valid"}`]: constant(2),
+    },
+    labels: { job: 'piko', state: 'failing' },
+    value: '2',
+  },
   PikoWebhookFailing: {
     fires: { [`piko_webhooks_failed_total{${OF_NODE}, webhook="ops.example.com"}`]: growing(1) },
     silent: {

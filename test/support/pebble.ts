@@ -16,6 +16,8 @@ import { eventually } from './eventually.ts'
 const FOLDERS = [...process.env['PATH']!.split(delimiter), join(homedir(), 'go/bin')]
 const FOLDER = FOLDERS.find((folder) => existsSync(join(folder, 'pebble-challtestsrv')))
 
+export { FOLDER as PEBBLE_FOLDER }
+
 /** For `skipTestsIf`. */
 export const PEBBLE_OBSTACLE =
   FOLDER === undefined

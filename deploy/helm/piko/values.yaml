@@ -28,6 +28,8 @@ server:
   adminPort: 8002
   # -- Port for the other nodes.
   gossipPort: 8003
+  # -- Port for `proxy.redirect_addr`, which the Service for clients offers as port 80; none with 0.
+  redirectPort: 0
 
 clusterSecret:
   # -- Encrypt everything between the nodes.
@@ -138,7 +140,9 @@ service:
   proxy:
     # -- Type of the Service for clients.
     type: ClusterIP
-    # -- The protocol that gateways speak to it: `kubernetes.io/h2c` for gRPC. When empty `http`, or `https` with `tls.proxySecret`.
+    # -- Its port, such as 443; `server.proxyPort` with 0.
+    port: 0
+    # -- The protocol that gateways speak to it: `kubernetes.io/h2c` for gRPC. When empty `http`, or `https` if the port has TLS.
     appProtocol: ''
     # -- Its annotations.
     annotations: {}

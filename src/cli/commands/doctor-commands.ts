@@ -8,6 +8,7 @@ import { defineCommand, type CommandContext } from '../command.ts'
 import { checkJson, checkReport, CheckList, hasErrors, type Check } from '../doctor/check.ts'
 import { askCluster } from '../doctor/cluster-answers.ts'
 import { clusterChecks } from '../doctor/cluster-checks.ts'
+import { nameChecks } from '../doctor/name-checks.ts'
 import { checkPiko, connectTo } from '../doctor/piko-checks.ts'
 import { ExitCode } from '../exit-code.ts'
 import { statusConfig } from '../status/settings.ts'
@@ -81,8 +82,9 @@ export const serverDoctorCommand = defineCommand({
   description:
     'Asks a node, and through it every other node: whether all see each other, their versions, ' +
     'clocks, cluster secret, ports without keys, tokens without TLS, short HMAC keys, expiring ' +
-    'certificates and lasting storage. Each finding says what to do. The exit code is 1 when ' +
-    'there is an error, and 0 with warnings.',
+    'certificates, lasting storage, the DNS records of the public URLs and automatic ' +
+    'certificates. Each finding says what to do. The exit code is 1 when there is an error, ' +
+    'and 0 with warnings.',
   examples: [
     'piko server doctor',
     'piko server doctor --server.url http://10.0.0.1:8002 --output json',
@@ -90,7 +92,8 @@ export const serverDoctorCommand = defineCommand({
   root: serverDoctorConfig,
   async run({ config, context }) {
     const { checks, answers } = await askCluster(config)
-    return report([...checks, ...clusterChecks(answers)], config.output, context)
+    const ofNames = answers.length === 0 ? [] : await nameChecks(config)
+    return report([...checks, ...clusterChecks(answers), ...ofNames], config.output, context)
   },
 })
 

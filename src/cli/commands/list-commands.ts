@@ -1,5 +1,6 @@
 import { choice, text } from '../../config/schema/text-fields.ts'
 import { section, type Section } from '../../config/schema/section.ts'
+import type { CertificateDocument } from '../../server/features/acme/certificate-documents.ts'
 import type { BlockDocument } from '../../server/features/blocks/blocks.ts'
 import type {
   CaptureDocument,
@@ -223,6 +224,22 @@ const revocations = listCommand({
   row: ({ id, since, expires_at: expiresAt }: RevocationDocument) => [id, since, expiresAt ?? ''],
 })
 
+const certificates = listCommand({
+  word: 'certificates',
+  summary: 'Show the automatic certificates, and why an order fails',
+  description: "Shows each name with its state, its next order, and the authority's last error.",
+  examples: ['piko status certificates --output table'],
+  own: section({}),
+  headings: ['NAME', 'STATE', 'EXPIRES', 'NEXT ATTEMPT', 'LAST ERROR'],
+  row: ({ name, state, expires, next_attempt: next, last_error: error }: CertificateDocument) => [
+    name,
+    state,
+    expires ?? '',
+    next ?? '',
+    error ?? '',
+  ],
+})
+
 export const LIST_COMMANDS: readonly Command[] = [
   endpoints,
   tunnels,
@@ -230,4 +247,5 @@ export const LIST_COMMANDS: readonly Command[] = [
   captures,
   capture,
   revocations,
+  certificates,
 ]

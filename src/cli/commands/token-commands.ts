@@ -58,11 +58,8 @@ const tokenCreate = definePlainCommand({
     if (!own.key.isSet) {
       throw new UsageError('a key is missing: give --key-file; "piko key generate" creates one')
     }
-    const { readSigningKey } = await import('../tokens/signing-key.ts')
-    const { SignJWT } = await import('jose')
-    const { key, algorithm, id } = await readSigningKey(own.key.reveal())
-    const header = { alg: algorithm, ...(id !== undefined && { kid: id }) }
-    const token = await new SignJWT(claimsOf(own, Date.now())).setProtectedHeader(header).sign(key)
+    const { readSigningKey, signToken } = await import('../tokens/signing-key.ts')
+    const token = await signToken(claimsOf(own, Date.now()), await readSigningKey(own.key.reveal()))
     context.print(`${token}\n`)
     return ExitCode.ok
   },

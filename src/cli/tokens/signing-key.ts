@@ -7,7 +7,7 @@ import {
   type KeyObject,
   randomBytes,
 } from 'node:crypto'
-import { calculateJwkThumbprint } from 'jose'
+import { calculateJwkThumbprint, SignJWT } from 'jose'
 import { algorithmsOf, isPublicKey } from '../../auth/verification-key.ts'
 import { pemBlocks, type PemBlock } from '../../std/key-text.ts'
 
@@ -59,6 +59,14 @@ export async function readSigningKey(text: string): Promise<SigningKey> {
   if (algorithm === undefined) throw new Error('no algorithm for tokens is known for this key')
   const id = key.type === 'secret' ? undefined : await keyId(createPublicKey(key))
   return { key, algorithm, id }
+}
+
+export async function signToken(
+  claims: Readonly<Record<string, unknown>>,
+  { key, algorithm, id }: SigningKey,
+): Promise<string> {
+  const header = { alg: algorithm, ...(id !== undefined && { kid: id }) }
+  return new SignJWT(claims).setProtectedHeader(header).sign(key)
 }
 
 /** The public half of a signing key as a key set (RFC 7517), with its thumbprint as `kid`. */

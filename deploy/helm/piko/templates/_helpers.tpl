@@ -84,6 +84,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if .Values.clusterSecret.enabled -}}
 {{- $_ := set $own.cluster "secret_file" "/etc/piko/cluster/cluster-secret" -}}
 {{- end -}}
+{{- with .Values.server.redirectPort -}}
+{{- $_ := set $own.proxy "redirect_addr" (printf ":%d" (int .)) -}}
+{{- end -}}
 {{- if .Values.state.urlSecret -}}
 {{- $_ := set $own "state_url_file" "/etc/piko/database/url" -}}
 {{- end -}}
@@ -100,6 +103,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $given := deepCopy (.Values.config | default dict) -}}
 {{- include "piko.dropNulls" $given -}}
 {{- toYaml (mergeOverwrite $own $given) -}}
+{{- end -}}
+
+{{/* The port of the Service for clients. */}}
+{{- define "piko.proxyServicePort" -}}
+{{- int (.Values.service.proxy.port | default .Values.server.proxyPort) -}}
+{{- end -}}
+
+{{/* Not empty if the proxy port has automatic certificates. */}}
+{{- define "piko.proxyAcme" -}}
+{{- if dig "proxy" "tls" "acme" false (fromYaml (include "piko.config" .)) }}true{{ end -}}
 {{- end -}}
 
 {{/* Seconds until a pod is killed; misuse does not render. */}}

@@ -67,6 +67,6 @@ spec:
         request: 0s
       backendRefs:
         - name: {{ include "piko.fullname" $ }}-{{ $port }}
-          port: {{ index $.Values.server (printf "%sPort" $port) }}
+          port: {{ ternary (include "piko.proxyServicePort" $) $.Values.server.upstreamPort $isProxy }}
 {{- end }}
 {{- end }}

@@ -43,6 +43,10 @@ spec:
     - ports:
         - port: proxy
           protocol: TCP
+        {{- if .Values.server.redirectPort }}
+        - port: redirect
+          protocol: TCP
+        {{- end }}
       {{- with .Values.networkPolicy.proxyFrom }}
       from:
         {{- toYaml . | nindent 8 }}

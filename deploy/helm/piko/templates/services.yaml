@@ -40,10 +40,17 @@ spec:
     {{- include "piko.selector" . | nindent 4 }}
   ports:
     - name: proxy
-      port: {{ .Values.server.proxyPort }}
+      port: {{ include "piko.proxyServicePort" . }}
       targetPort: proxy
       protocol: TCP
-      appProtocol: {{ .Values.service.proxy.appProtocol | default (ternary "https" "http" (ne .Values.tls.proxySecret "")) }}
+      appProtocol: {{ .Values.service.proxy.appProtocol | default (ternary "http" "https" (empty (or .Values.tls.proxySecret (include "piko.proxyAcme" .)))) }}
+    {{- if .Values.server.redirectPort }}
+    - name: redirect
+      port: 80
+      targetPort: redirect
+      protocol: TCP
+      appProtocol: http
+    {{- end }}
 ---
 # For agents: WebSockets that stay open.
 apiVersion: v1

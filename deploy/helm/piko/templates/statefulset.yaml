@@ -115,6 +115,11 @@ spec:
             - name: proxy
               containerPort: {{ .Values.server.proxyPort }}
               protocol: TCP
+            {{- with .Values.server.redirectPort }}
+            - name: redirect
+              containerPort: {{ . }}
+              protocol: TCP
+            {{- end }}
             - name: upstream
               containerPort: {{ .Values.server.upstreamPort }}
               protocol: TCP

@@ -34,8 +34,13 @@ spec:
           })
       env:
         - name: PROXY_URL
-          value: "{{ ternary "https" "http" (ne .Values.tls.proxySecret "") }}://{{ include "piko.fullname" . }}-proxy:{{ .Values.server.proxyPort }}/"
-        {{- if .Values.tls.proxySecret }}
+          {{- if include "piko.proxyAcme" . }}
+          # The proxy port has certificates for public names only, and may have none yet.
+          value: "{{ ternary "https" "http" (ne .Values.tls.adminSecret "") }}://{{ include "piko.fullname" . }}-admin:{{ .Values.server.adminPort }}/ready"
+          {{- else }}
+          value: "{{ ternary "https" "http" (ne .Values.tls.proxySecret "") }}://{{ include "piko.fullname" . }}-proxy:{{ include "piko.proxyServicePort" . }}/"
+          {{- end }}
+        {{- if or .Values.tls.proxySecret (and .Values.tls.adminSecret (include "piko.proxyAcme" .)) }}
         # The certificate names the public host, not the Service.
         - name: NODE_TLS_REJECT_UNAUTHORIZED
           value: "0"

@@ -1,0 +1,44 @@
+import type { JSX } from 'preact'
+import type {
+  CertificateDocument,
+  CertificatesDocument,
+} from '../../src/server/features/acme/certificate-documents.ts'
+import { type Column, DataTable } from '../parts/data-table.tsx'
+import { countText } from '../parts/quantities.ts'
+import { State } from '../parts/state.tsx'
+import { Until } from '../parts/time.tsx'
+
+const SHOWN_MAX = 20
+
+/** In the order of the list: what needs an operator comes first. */
+const TONES = { failing: 'bad', deferred: 'warning', pending: 'warning', valid: 'good' } as const
+const ORDER: readonly string[] = Object.keys(TONES)
+
+const COLUMNS: readonly Column<CertificateDocument>[] = [
+  { title: 'Name', cell: ({ name }) => name },
+  { title: 'State', cell: ({ state }) => <State tone={TONES[state]}>{state}</State> },
+  { title: 'Expires', cell: ({ expires }) => expires && new Date(expires).toLocaleString() },
+  { title: 'Next attempt', cell: ({ next_attempt: next }) => next && <Until time={next} /> },
+  { title: 'Last error', cell: ({ last_error: error }) => error },
+]
+
+/** The certificates that the cluster orders itself, and why an order fails. */
+export function AutomaticCertificates({ of }: { readonly of: CertificatesDocument }): JSX.Element {
+  const { directory, certificates } = of
+  const sorted = certificates.toSorted((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state))
+  const more = sorted.length - SHOWN_MAX
+  return (
+    <section>
+      <h2>Automatic certificates</h2>
+      <DataTable
+        caption="Automatic certificates"
+        columns={COLUMNS}
+        rows={sorted.slice(0, SHOWN_MAX)}
+        keyOf={({ name }) => name}
+      />
+      <p class="label">
+        From {directory}.{more > 0 && ` piko status certificates shows ${countText(more)} more.`}
+      </p>
+    </section>
+  )
+}

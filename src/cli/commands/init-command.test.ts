@@ -1,0 +1,57 @@
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { loadConfig } from '../../config/read/load-config.ts'
+import { exposureWarnings, plainTokenPorts } from '../../server/node/port-exposure.ts'
+import { serverConfig } from '../../server/settings.ts'
+import { initCommand } from './init-command.ts'
+
+const newDir = (name = 'piko') => join(mkdtempSync(join(tmpdir(), 'piko-init-')), name)
+
+async function init(dir: string, flags: Record<string, string> = {}): Promise<string> {
+  const all = { domain: 'Piko.example.com', email: 'ops@example.com', dir, ...flags }
+  const argv = Object.entries(all).map(([name, value]) => `--${name}=${value}`)
+  let printed = ''
+  await initCommand.execute(argv, { env: {}, print: (text) => (printed += text), warn: () => {} })
+  return printed
+}
+
+test.each(['piko', `it's: #a "$name"`])('a node in %s is valid, and closed', async (name) => {
+  const dir = newDir(name)
+  await init(dir)
+  const onWarning = () => expect.fail('a warning')
+  const file = join(dir, 'server.yaml')
+  const config = loadConfig(serverConfig, { file, files: 'check', onWarning })
+  expect(config.stateDir).toBe(join(dir, 'state'))
+  expect(config.proxy.publicUrl).toBe('https://*.piko.example.com')
+  expect([...exposureWarnings(config), ...plainTokenPorts(config)]).toEqual([])
+  for (const each of ['.', ...readdirSync(dir)]) {
+    expect(statSync(join(dir, each)).mode & 0o077).toBe(0)
+  }
+})
+
+test('another port is in the URLs, and no secret is printed', async () => {
+  const dir = newDir()
+  const printed = await init(dir, { 'proxy.bind-addr': ':8443' })
+  expect(printed).toContain('--connect.url https://piko.example.com:8443 ')
+  expect(printed).toContain('https://my-app.piko.example.com:8443\n')
+  for (const name of ['admin.token', 'cluster.secret']) {
+    expect(printed).not.toContain(readFileSync(join(dir, name), 'utf8').trim())
+  }
+})
+
+test('nothing is written beside a file of the same name, be it a link to nothing', async () => {
+  const dir = newDir()
+  mkdirSync(dir)
+  symlinkSync('elsewhere', join(dir, 'cluster.secret'))
+  await expect(init(dir)).rejects.toThrow('cluster.secret exists, so nothing was written')
+  expect(readdirSync(dir)).toEqual(['cluster.secret'])
+})
+
+test.each(['https://piko.example.com', '*.example.com', 'a.example:443', '10.0.0.1', 'piko'])(
+  '%s is no domain',
+  async (domain) => {
+    await expect(init(newDir(), { domain })).rejects.toThrow('domain must be a DNS name')
+  },
+)

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest'
+import { acmeChecks, dnsChecks } from './name-checks.ts'
+
+test('a wildcard needs a record of its own, and addresses need none', async () => {
+  const urls = ['https://piko.example.com', 'https://*.piko.example.com:8443']
+  const others = ['http://10.0.0.1', 'http://[::1]:8000', 'http://*.localhost:8000']
+  const checks = await dnsChecks([...urls, ...others], async (name) => {
+    if (name === 'piko.example.com') return ['192.168.1.5']
+    throw Object.assign(new Error('no such name'), { code: 'ENOTFOUND' })
+  })
+  expect(checks).toMatchObject([
+    { status: 'ok', detail: expect.stringContaining('192.168.1.5, which the Internet does not') },
+    { status: 'error', detail: '*.piko.example.com does not resolve here: ENOTFOUND' },
+  ])
+})
+
+test('a failed order is an error only while its name has no valid certificate', () => {
+  const failing = { state: 'failing', source: 'endpoint', failures: 1, last_error: 'refused' }
+  const certificates = [
+    { ...failing, name: 'renewed', expires: '2999-01-01T00:00:00Z' },
+    { ...failing, name: 'expired', expires: '2001-01-01T00:00:00Z' },
+    { ...failing, name: 'new' },
+    { name: 'good', state: 'valid' },
+  ]
+  const checks = acmeChecks({ directory: 'https://ca.example', certificates } as never)
+  expect(checks.map(({ status, detail }) => `${status} ${detail}`)).toEqual([
+    'error expired: refused',
+    'error new: refused',
+    'warning renewed: refused',
+  ])
+  expect(acmeChecks({ certificates: [] })).toEqual([])
+})

@@ -1,0 +1,92 @@
+import { lookup } from 'node:dns/promises'
+import { NetworkSet } from '../../net/limits/network-set.ts'
+import type { CertificatesDocument } from '../../server/features/acme/certificate-documents.ts'
+import type { AddressesDocument } from '../../server/features/nodes/addresses.ts'
+import { describeError, errorCode } from '../../std/errors.ts'
+import { ipBytes } from '../../std/ip-address.ts'
+import { callApi } from '../status/admin-client.ts'
+import type { AdminConfig } from '../status/settings.ts'
+import type { Check } from './check.ts'
+
+/** The addresses of a host name. Rejects without any. */
+export type Resolve = (name: string) => Promise<readonly string[]>
+
+/** Stands for the endpoints of a wildcard. */
+const ANY_LABEL = 'piko-doctor'
+const SHOWN_MAX = 5
+
+/** RFC 6890: not reachable from the Internet. */
+const PRIVATE = new NetworkSet([
+  '10.0.0.0/8',
+  '100.64.0.0/10',
+  '127.0.0.0/8',
+  '169.254.0.0/16',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '::1',
+  'fc00::/7',
+  'fe80::/10',
+])
+
+/** Checks the public names of a cluster: their DNS records and automatic certificates. */
+export async function nameChecks(config: AdminConfig): Promise<Check[]> {
+  // An older node has neither; the other checks say why a node does not respond.
+  const get = async (path: string): Promise<unknown> =>
+    callApi(config, { what: `get ${path}`, method: 'GET', path }).catch(() => undefined)
+  const addresses = (await get('addresses')) as AddressesDocument | undefined
+  const certificates = (await get('certificates')) as CertificatesDocument | undefined
+  const urls = [addresses?.upstream.url, addresses?.proxy.url].filter((url) => url !== undefined)
+  const resolve: Resolve = async (name) =>
+    (await lookup(name, { all: true })).map(({ address }) => address)
+  return [...(await dnsChecks(urls, resolve)), ...(certificates ? acmeChecks(certificates) : [])]
+}
+
+/** As this machine resolves the hosts of the public URLs. */
+export async function dnsChecks(urls: readonly string[], resolve: Resolve): Promise<Check[]> {
+  const hosts = [...new Set(urls.map((url) => new URL(url).hostname))].filter(
+    (host) => !/(^|\.)localhost$|^\[/.test(host) && ipBytes(host) === undefined,
+  )
+  const checkOf = async (host: string): Promise<Check> => {
+    try {
+      const found = await resolve(host.replace('*', ANY_LABEL))
+      const isPrivate = found.every((address) => PRIVATE.includes(address))
+      const reach = isPrivate ? ', which the Internet does not reach' : ''
+      return { check: 'dns', status: 'ok', detail: `${host} leads to ${found.join(', ')}${reach}` }
+    } catch (error) {
+      return {
+        check: 'dns',
+        status: 'error',
+        detail: `${host} does not resolve here: ${errorCode(error) ?? describeError(error)}`,
+        advice: `create the record ${host} for the address of the node or its load balancer`,
+      }
+    }
+  }
+  return Promise.all(hosts.map(checkOf))
+}
+
+/** None without automatic certificates. A name without a valid certificate is an error. */
+export function acmeChecks({ directory, certificates }: CertificatesDocument): Check[] {
+  if (directory === undefined) return []
+  const findings = certificates.flatMap((certificate): Check[] => {
+    const { name, state, expires = '', last_error: error, next_attempt: next } = certificate
+    if (state === 'valid') return []
+    if (state === 'pending') {
+      return [{ check: 'acme', status: 'warning', detail: `${name} waits for its certificate` }]
+    }
+    const status = Date.parse(expires) > Date.now() ? 'warning' : 'error'
+    const remedy =
+      state === 'deferred'
+        ? 'set acme.dns, so that one wildcard serves all endpoints'
+        : 'check that the name leads to the nodes, and that the Internet reaches port 443'
+    const advice = next === undefined ? remedy : `${remedy}; the next attempt is at ${next}`
+    return [{ check: 'acme', status, detail: `${name}: ${error ?? state}`, advice }]
+  })
+  if (findings.length === 0) {
+    return [{ check: 'acme', status: 'ok', detail: `valid certificates: ${certificates.length}` }]
+  }
+  const sorted = findings.toSorted((a, b) => a.status.localeCompare(b.status))
+  const detail = `${findings.length - SHOWN_MAX} more; see piko status certificates`
+  const rest: Check[] =
+    sorted.length > SHOWN_MAX ? [{ check: 'acme', status: 'warning', detail }] : []
+  return [...sorted.slice(0, SHOWN_MAX), ...rest]
+}
