@@ -64,7 +64,7 @@ function Ports({ limits }: LimitsProps): JSX.Element {
   return (
     <section>
       <h2>Who may use the ports</h2>
-      <ul class="rows">
+      <ul class="rows ports">
         {portsOf(limits).map(({ port, access, open, nodes }) => (
           <li key={`${port} ${access}`}>
             <span>

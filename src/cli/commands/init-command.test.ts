@@ -49,6 +49,10 @@ test('nothing is written beside a file of the same name, be it a link to nothing
   expect(readdirSync(dir)).toEqual(['cluster.secret'])
 })
 
+test('a domain that can get no certificate is refused', async () => {
+  await expect(init(newDir(), { domain: 'piko.localhost' })).rejects.toThrow('no authority')
+})
+
 test.each(['https://piko.example.com', '*.example.com', 'a.example:443', '10.0.0.1', 'piko'])(
   '%s is no domain',
   async (domain) => {

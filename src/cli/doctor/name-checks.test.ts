@@ -29,4 +29,6 @@ test('a failed order is an error only while its name has no valid certificate', 
     'warning renewed: refused',
   ])
   expect(acmeChecks({ certificates: [] })).toEqual([])
+  const unused = acmeChecks({ directory: 'https://ca.example', certificates: [] })
+  expect(unused).toMatchObject([{ status: 'warning' }])
 })

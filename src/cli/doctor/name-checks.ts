@@ -67,6 +67,10 @@ export async function dnsChecks(urls: readonly string[], resolve: Resolve): Prom
 /** None without automatic certificates. A name without a valid certificate is an error. */
 export function acmeChecks({ directory, certificates }: CertificatesDocument): Check[] {
   if (directory === undefined) return []
+  if (certificates.length === 0) {
+    const advice = 'name public hosts in proxy.public_url or proxy.hosts, and connect an agent'
+    return [{ check: 'acme', status: 'warning', detail: 'no name gets a certificate', advice }]
+  }
   const findings = certificates.flatMap((certificate): Check[] => {
     const { name, state, expires = '', last_error: error, next_attempt: next } = certificate
     if (state === 'valid') return []

@@ -37,6 +37,9 @@ export const initFlags = section({
 export type InitConfig = ConfigOf<typeof initFlags>
 
 function domainMistake(domain: string): string | undefined {
+  if (/(^|\.)localhost$/i.test(domain)) {
+    return 'no authority certifies localhost; on your own machine, piko server needs no settings'
+  }
   const isName =
     /^[a-z0-9-]+(\.[a-z0-9-]+)+$/i.test(domain) && isHostOrWildcard(domain.toLowerCase())
   if (isName && ipBytes(domain) === undefined) return undefined
