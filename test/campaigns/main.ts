@@ -1,4 +1,5 @@
 import { ATTACK } from './attack/command.ts'
+import { CERTIFICATES } from './certificates/command.ts'
 import { CHAOS } from './chaos/command.ts'
 import { UsageError, Flags, type CampaignCommand } from './command.ts'
 import { FUZZ } from './fuzz/command.ts'
@@ -12,6 +13,7 @@ import { STORM } from './storm/command.ts'
 
 const CAMPAIGNS = [
   ATTACK,
+  CERTIFICATES,
   CHAOS,
   FUZZ,
   PRESENCE,

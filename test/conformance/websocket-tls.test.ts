@@ -82,7 +82,8 @@ const CASES: readonly (readonly [string, ServerOptions, ClientTlsOptions, string
     'a server with TLS 1.2 that requires a client certificate',
     { ...local, ...mutual, maxVersion: 'TLSv1.2' },
     trusted,
-    'wss://localhost: it refused the handshake; it may ask for a client certificate',
+    'wss://localhost: it refused the handshake; it may have no certificate for this name yet, ' +
+      'or ask for a client certificate',
   ],
   ['a client certificate', { ...local, ...mutual }, { ...trusted, ...local }, 'open'],
   [

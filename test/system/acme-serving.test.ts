@@ -9,8 +9,10 @@ import { serverConfig } from '../../src/server/settings.ts'
 import { readCertificate, TestAuthority } from '../support/certificates.ts'
 import { eventually } from '../support/eventually.ts'
 import { send } from '../support/http-client.ts'
-import { dialPort, startServer } from '../support/piko.ts'
+import { HttpService } from '../support/http-service.ts'
+import { dialPort, startAgent, startServer } from '../support/piko.ts'
 import { stateFolder } from '../support/state-folder.ts'
+import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
 /** What the ports make of the records of certificates and challenges, whoever wrote them. */
 
@@ -76,6 +78,39 @@ test('a name goes before the wildcard until it expires, and a renewal serves at 
   expect(await serialAt(proxy, NAME)).toBe(wildcard)
   await expect(serialAt(proxy, `a.${NAME}`)).rejects.toThrow('alert handshake failure')
   expect((await send(proxy, { tls: { ca: authority.pem, servername: NAME } })).status).toBe(502)
+})
+
+test('an agent at the shared port says what it waits for, and then connects', async () => {
+  const key = makeSigningKey('HS256')
+  const { addresses, log, store } = await startNode([
+    '--upstream.share-proxy-port',
+    '--upstream.public-url=https://127.0.0.1',
+    `--upstream.auth.hmac-secret-key=${key.verifier}`,
+  ])
+  const flags = [
+    ['--connect.url', `https://127.0.0.1:${addresses.proxy.port}`],
+    ['--connect.token', await signToken(key)],
+    ['--connect.tls.root-cas', authority.cert],
+    ['--connect.tls.server-name', NAME],
+  ].flat()
+  const service = await HttpService.start((_request, response) => void response.end())
+  const agent = await startAgent(addresses.proxy, service, { flags })
+  await eventually(() =>
+    expect(JSON.stringify(agent.log.everything())).toContain('no certificate for this name yet'),
+  )
+  await store(NAME)
+  await log.logged('upstream connected')
+})
+
+test("without a key file, the cluster's secret alone opens no session", async () => {
+  const secret = `--cluster.secret=${'s'.repeat(32)}`
+  const [one, other] = [await startNode([secret]), await startNode([secret])]
+  await Promise.all([one.store(NAME), other.store(NAME)])
+  const options = { servername: NAME, maxVersion: 'TLSv1.2' }
+  const session = (await shake(one.addresses.proxy, options)).getSession()
+  const resumes = async ({ addresses }) =>
+    (await shake(addresses.proxy, { ...options, session })).isSessionReused()
+  expect([await resumes(one), await resumes(other)]).toEqual([true, false])
 })
 
 test('files go first, and a port without tls.acme has only them', async () => {

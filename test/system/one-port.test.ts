@@ -128,6 +128,30 @@ test('tunnels count against the limits of the upstream port, not the proxy port'
   })
 })
 
+test('a ban of the upstream port holds for listeners, and not for clients', async ({ skip }) => {
+  skip(WORKERS > 1, 'the test bans in the primary process')
+  const node = await startServer([
+    ...shared(HOST),
+    '--upstream.limits.flood-ban=1h',
+    '--proxy.proxy-protocol',
+    '--proxy.trusted-proxies=127.0.0.1',
+  ])
+  const request = async (path, fields) => {
+    const wire = await dialPort(node.addresses.proxy)
+    wire.send('PROXY TCP4 192.0.2.1 192.0.2.2 1000 443\r\n')
+    wire.send(`GET ${path} HTTP/1.1\r\nHost: ${HOST}\r\n${fields}\r\n`)
+    return wire
+  }
+  node.server.parts.limits.ban('upstream', '192.0.2.1')
+  await request('/piko/v1/upstream/a', WITH_TOKEN)
+  await eventually(async () => {
+    const metrics = await send(node.addresses.admin, { path: '/metrics' })
+    expect(String(metrics.body)).toMatch(/limit="upstream.limits.flood_ban"[^}]*} [1-9]/)
+  })
+  const client = await request('/', 'x-piko-endpoint: a\r\n')
+  expect((await client.message()).status).toBe(502)
+})
+
 test('it is off by default', async () => {
   const node = await startServer(shared(HOST).slice(1))
   expect(await statusOfDial(node)).toBe(502)

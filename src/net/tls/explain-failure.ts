@@ -4,6 +4,9 @@ import { errorCode } from '../../std/errors.ts'
 const UNKNOWN_AUTHORITY =
   'its certificate is signed by an authority that is not trusted here; name that as root CA'
 const CLIENT_CERTIFICATE_REFUSED = 'it does not accept the client certificate'
+const HANDSHAKE_REFUSED =
+  'it refused the handshake; it may have no certificate for this name yet, or ask for a client ' +
+  'certificate'
 const NO_TLS = 'it does not speak TLS; a URL that begins with http:// reaches it'
 
 /** Results of Node's check of the server's certificate, by error code. */
@@ -23,7 +26,7 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
   [/wrong version number|packet length too long|http request/, NO_TLS],
   [/alert certificate required/, 'it asks for a client certificate'],
   // TLS 1.2 has no alert of its own for a missing certificate.
-  [/alert handshake failure/, 'it refused the handshake; it may ask for a client certificate'],
+  [/alert handshake failure/, HANDSHAKE_REFUSED],
   [/alert (bad|unsupported) certificate|alert unknown ca/, CLIENT_CERTIFICATE_REFUSED],
   [/alert certificate (expired|revoked|unknown)/, CLIENT_CERTIFICATE_REFUSED],
   [/alert protocol version|unsupported protocol/, 'it and this program share no TLS version'],

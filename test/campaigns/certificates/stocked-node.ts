@@ -1,0 +1,106 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { connect, createSecureContext, type SecureContext } from 'node:tls'
+import { CERTIFICATE } from '../../../src/server/features/acme/records.ts'
+import { readCertificate, type TestAuthority } from '../../support/certificates.ts'
+import { PIKO } from '../soak/fleet.ts'
+
+const CLIENTS = 4
+const LIFETIME_MS = 2 * 86_400_000
+
+const nameOf = (index: number): string => `e${index}.example.com`
+
+/** A node whose `state_dir` has automatic certificates, and whose authority hangs up. */
+export class StockedNode {
+  private readonly folder: string
+  private readonly authority: TestAuthority
+  private readonly count: number
+  private readonly trust: SecureContext
+  private readonly silent = createServer((socket) => socket.destroy())
+  private child: ChildProcess | undefined
+  private ports: Record<string, number> = {}
+  private handshakes = 0
+
+  constructor(folder: string, authority: TestAuthority, count: number) {
+    this.folder = folder
+    this.authority = authority
+    this.count = count
+    this.trust = createSecureContext({ ca: authority.pem })
+  }
+
+  async start(): Promise<void> {
+    await once(this.silent.listen(0, '127.0.0.1'), 'listening')
+    const directory = `https://127.0.0.1:${(this.silent.address() as AddressInfo).port}/dir`
+    this.stock(directory)
+    const flags = [
+      ...['proxy', 'upstream', 'admin', 'cluster.gossip'].map((p) => `${p}.bind-addr=127.0.0.1:0`),
+      'proxy.tls.acme',
+      `acme.directory=${directory}`,
+      `state-dir=${this.folder}`,
+      'log.format=json',
+    ].map((flag) => `--${flag}`)
+    const child = spawn(process.execPath, [PIKO, 'server', ...flags], {
+      stdio: ['ignore', 'ignore', 'pipe'],
+    })
+    this.child = child
+    this.ports = await new Promise((resolve, reject) => {
+      let last = ''
+      createInterface({ input: child.stderr })
+        .on('line', (line) => {
+          last = line
+          if (line.includes('"node started"')) resolve(JSON.parse(line) as Record<string, number>)
+        })
+        .on('close', () => reject(new Error(`the node has ended: ${last}`)))
+    })
+  }
+
+  async stop(): Promise<void> {
+    this.silent.close()
+    if (this.child?.kill('SIGKILL') === true) await once(this.child, 'close')
+  }
+
+  /** The node's CPU time for each of so many full handshakes, which take the names in turn. */
+  async costUs(count: number): Promise<number> {
+    const before = await this.metric('process_cpu_seconds_total')
+    const end = this.handshakes + count
+    const client = async (): Promise<void> => {
+      while (this.handshakes < end) await this.shake(nameOf(this.handshakes++ % this.count))
+    }
+    await Promise.all(Array.from({ length: CLIENTS }, client))
+    return (((await this.metric('process_cpu_seconds_total')) - before) * 1e6) / count
+  }
+
+  async memoryMiB(): Promise<number> {
+    return Math.round((await this.metric('process_resident_memory_bytes')) / 2 ** 20)
+  }
+
+  private async shake(servername: string): Promise<void> {
+    const port = this.ports['proxy-port'] as number
+    const socket = connect({ host: '127.0.0.1', port, servername, secureContext: this.trust })
+    await once(socket, 'secureConnect')
+    await once(socket.end().resume(), 'close')
+  }
+
+  private async metric(name: string): Promise<number> {
+    const response = await fetch(`http://127.0.0.1:${this.ports['admin-port']}/metrics`)
+    return Number(new RegExp(`^${name} (.+)$`, 'm').exec(await response.text())?.[1])
+  }
+
+  private stock(directory: string): void {
+    const nowMs = Date.now()
+    const times = { notBeforeMs: nowMs, notAfterMs: nowMs + LIFETIME_MS }
+    const records = Array.from({ length: this.count }, (_, index) => {
+      const name = nameOf(index)
+      const { cert, key } = readCertificate(this.authority.issue({ names: [`DNS:${name}`] }))
+      const value = { chain: cert + this.authority.pem, key, directory, ...times }
+      return { kind: CERTIFICATE.name, key: name, counter: nowMs, nodeId: 'n1', value }
+    })
+    mkdirSync(this.folder, { mode: 0o700 })
+    const content = JSON.stringify({ format: 1, savedAtMs: nowMs, records })
+    writeFileSync(join(this.folder, 'records.json'), content, { mode: 0o600 })
+  }
+}
