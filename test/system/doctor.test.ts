@@ -140,6 +140,15 @@ test('piko doctor finds an expired certificate', async () => {
   )
 })
 
+test('piko doctor accepts a fresh certificate that lasts two days', async () => {
+  const authority = new TestAuthority()
+  const { cert, key } = authority.issue()
+  const { node } = await nodeWith(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
+  const url = urlOf(node.addresses.upstream.port, 'https')
+  const flags = ['--connect.url', url, '--connect.tls.root-cas', authority.cert]
+  expect(await failureOf(flags)).toEqual([0])
+})
+
 test('piko doctor finds a clock that is wrong', async () => {
   const late: RequestListener = (_request, response) => {
     response.writeHead(426, { date: new Date(Date.now() - 600_000).toUTCString() }).end()

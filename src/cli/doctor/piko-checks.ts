@@ -123,10 +123,12 @@ async function ask(target: PikoTarget): Promise<IncomingMessage> {
 
 function describeConnection({ socket }: IncomingMessage): string {
   if (!(socket instanceof TLSSocket)) return 'the port speaks HTTP; the connection is not encrypted'
-  const { valid_to: validTo } = socket.getPeerCertificate()
+  const { valid_from: validFrom, valid_to: validTo } = socket.getPeerCertificate()
   const leftMs = Date.parse(validTo) - Date.now()
   const text = `${socket.getProtocol()}, certificate valid until ${validTo}`
-  if (leftMs > EXPIRES_SOON_MS) return text
+  // One that lasts six days is renewed with two days left.
+  const lifetimeMs = Date.parse(validTo) - Date.parse(validFrom)
+  if (leftMs > Math.min(EXPIRES_SOON_MS, lifetimeMs / 6)) return text
   throw new CheckError(`${text}, which is soon`, 'renew the certificate of the port')
 }
 
