@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest'
 import { ApiClient } from '../support/api-client.ts'
 import { type ClusterMember, startCluster } from '../support/cluster.ts'
+import { send } from '../support/http-client.ts'
 import { ENDPOINT, startServer } from '../support/piko.ts'
 import { ask, startServing } from '../support/sdk.ts'
+import { stateFolder } from '../support/state-folder.ts'
 
 const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
 
@@ -77,4 +79,14 @@ test('a URL is explained by the rules that a request for it has to meet', async 
   for (const url of ['grafana', 'http://localhost:8000/']) {
     expect(await api.call('explainAccess', { query: { url } })).toMatchObject({ status: 400 })
   }
+})
+
+test('a node that restarts applies its saved rules from the first request', async () => {
+  const flags = ['--state-dir', stateFolder()]
+  const before = await startServer(flags)
+  const rule = { params: { name: 'a' }, body: { endpoint: ENDPOINT, allow: [] } }
+  expect(await new ApiClient(before).get('putAccessRule', rule)).toMatchObject({ durable: true })
+  await before.stop()
+  const { addresses } = await startServer(flags)
+  expect((await send(addresses.proxy)).status).toBe(403)
 })
