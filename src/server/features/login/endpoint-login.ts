@@ -1,5 +1,6 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { isField } from '../../../http/fields.ts'
+import { withoutQuery } from '../../../log/field-selection.ts'
 import { browserPage, isPageNavigation } from '../../../net/http/browser-page.ts'
 import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
 import { hostNameOf } from '../../../std/host-name.ts'
@@ -61,7 +62,7 @@ export class EndpointLogin implements AccessMethod {
     const { callbackHost } = this
     if (!isField(host.slice(0, callbackHost.length), callbackHost)) return undefined
     if (hostNameOf(host) !== callbackHost) return undefined
-    const isCallback = method === 'GET' && pathOf(target) === CALLBACK_PATH
+    const isCallback = method === 'GET' && withoutQuery(target) === CALLBACK_PATH
     return isCallback ? this.flow.callback(queryOf(target)) : ONLY_LOGINS
   }
 
@@ -92,7 +93,7 @@ export class EndpointLogin implements AccessMethod {
   ownPath(asked: FilteredRequest): Verdict {
     const { target, fields } = asked.request
     if (!target.startsWith('/_piko/')) return undefined
-    const path = pathOf(target)
+    const path = withoutQuery(target)
     if (path !== HAND_OFF_PATH && path !== LOGOUT_PATH) return undefined
     const site = this.siteOf(asked)
     if (site === undefined) return UNKNOWN_HOST
@@ -127,10 +128,6 @@ export class EndpointLogin implements AccessMethod {
   }
 }
 
-function pathOf(target: string): string {
-  return target.split('?', 1)[0] as string
-}
-
 function queryOf(target: string): URLSearchParams {
-  return new URLSearchParams(target.slice(pathOf(target).length))
+  return new URLSearchParams(target.slice(withoutQuery(target).length))
 }

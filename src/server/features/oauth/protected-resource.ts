@@ -1,3 +1,4 @@
+import { withoutQuery } from '../../../log/field-selection.ts'
 import { type ErrorResponse, localReply } from '../../../net/http/error-response.ts'
 import type { AccessRule } from '../../policy/access-settings.ts'
 
@@ -24,7 +25,7 @@ export class ProtectedResource {
   private readonly rule: AccessRule
 
   constructor(origin: string | undefined, target: string, rule: AccessRule) {
-    const path = pathOf(target)
+    const path = withoutQuery(target)
     this.origin = origin
     this.path = path === '/' || path === '*' ? '' : path.replaceAll(/[^!#-[\]-~]/g, escaped)
     this.rule = rule
@@ -82,7 +83,7 @@ export function forAnyOrigin(reply: ErrorResponse): ErrorResponse {
 /** The path of the resource whose metadata a target names; undefined for other targets. */
 export function describedPath(target: string): string | undefined {
   if (!target.startsWith(WELL_KNOWN)) return undefined
-  const path = pathOf(target).slice(WELL_KNOWN.length) || '/'
+  const path = withoutQuery(target).slice(WELL_KNOWN.length) || '/'
   return path.startsWith('/') ? path : undefined
 }
 
@@ -92,10 +93,6 @@ export function comparable(audience: string): string {
   if (origin === undefined) return audience
   const plain = origin.toLowerCase().replace(/^(https:.*):443$|^(http:.*):80$/, '$1$2')
   return plain + path.replace(/\/$/, '')
-}
-
-function pathOf(target: string): string {
-  return target.split('?', 1)[0] ?? ''
 }
 
 /** Targets arrive as latin1, so a character is a byte. */

@@ -23,9 +23,6 @@ const OID = {
 const CRITICAL = der(TAG.boolean, Buffer.of(0xff))
 const DAY_MS = 86_400_000
 
-/** The protocol in the ClientHello of a TLS-ALPN-01 validation (RFC 8737 §6.2). */
-export const ACME_TLS_PROTOCOL = 'acme-tls/1'
-
 /** A new private key of the curve P-256 as PEM, for an account or a certificate. */
 export function newPrivateKey(): string {
   return generateKeyPairSync('ec', {
