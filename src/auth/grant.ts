@@ -21,6 +21,8 @@ export interface Grant {
   readonly admin: AdminScope | undefined
   /** The permissions are those of a mapping of `auth.issuers`, and nothing is implied. */
   readonly isMapped?: true
+  /** Set in the tokens that nodes give to an enrolled agent, whose name is `subject`. */
+  readonly agentPublicKey?: string
   /** The claims `sub` and `jti`, by which logs name the caller. */
   readonly subject?: string | undefined
   readonly tokenId?: string | undefined

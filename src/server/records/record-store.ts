@@ -94,11 +94,17 @@ export class RecordStore {
     return this.options.isShared && this.database?.isFilled !== true
   }
 
-  /** Makes kinds known, before `load`. */
+  /** Makes kinds known, before `load`. A kind may have several handlers. */
   handle(...handlers: readonly RecordHandler[]): void {
     for (const added of handlers) {
-      assert(!this.kinds.has(added.kind.name), `one handler for ${added.kind.name}`)
-      this.kinds.set(added.kind.name, added)
+      const { kind } = added
+      const earlier = this.kinds.get(kind.name)
+      assert(earlier === undefined || earlier.kind === kind, `one kind named ${kind.name}`)
+      const both = recordHandler(kind, (key, record) => {
+        earlier?.changed(key, record)
+        added.changed(key, record)
+      })
+      this.kinds.set(kind.name, both)
     }
   }
 

@@ -1,0 +1,22 @@
+import { expect, test } from 'vitest'
+import { AGENT, agentKey, splitAgentKey } from './agent-record.ts'
+
+test.each(['', 'acme'])('agentKey: names an agent of the tenant "%s"', (tenantId) => {
+  const agent = { tenantId, name: 'pump-17' }
+  expect(splitAgentKey(agentKey(agent))).toEqual(agent)
+})
+
+test('AGENT: refuses an unknown state, and patterns or labels that are not text', () => {
+  const agent = {
+    publicKey: 'key',
+    state: 'pending',
+    labels: { fleet: 'pumps' },
+    listen: ['pump-17'],
+    joinKeyId: 'id',
+    enrolledAtMs: 1,
+  }
+  expect(AGENT.parse(agent)).toBe(agent)
+  for (const wrong of [{ state: 'paused' }, { listen: [1] }, { labels: { fleet: null } }]) {
+    expect(AGENT.parse({ ...agent, ...wrong })).toBeUndefined()
+  }
+})
