@@ -43,6 +43,10 @@ export const AGENT_FEATURES = {
     'Reads and removes the options `x-piko-trailers` and `x-piko-takes-trailers` of Connection ' +
     'in the head of a request, and a trailer section behind a body with a Content-Length.',
   notices: 'Reads `x-piko-notice` in the response to a handshake and logs it as a warning.',
+  'dials-targets':
+    'Serves a network: every stream begins with the header of target-header.ts, and is a TCP ' +
+    'connection to that target. It declines a target that is down, which says nothing about the ' +
+    'others, and resets one that it does not allow with the reason 3 (forbidden).',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */

@@ -16,6 +16,8 @@ export const YAMUX_ERRORS = {
   refused: { ends: 'stream', text: 'the peer did not accept the stream' },
   /** The peer accepted the stream and processed nothing of it: it cannot reach its service. */
   declined: { ends: 'stream', text: 'the peer could not connect to its service' },
+  /** The peer processed nothing of the stream, and would not at another time or upstream. */
+  forbidden: { ends: 'stream', text: 'the peer does not allow the stream' },
   reset: { ends: 'stream', text: 'the peer reset the stream' },
   /**
    * Both directions ended in order. All bytes before the end have arrived, and no more are

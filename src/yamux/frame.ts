@@ -32,7 +32,7 @@ export const TypeAndFlags = {
  * The reason of a reset, in the length field of a frame with RST, which has no meaning in the
  * specification. Other implementations add it to a window that is no longer used.
  */
-export const ResetReason = { none: 0, declined: 1, ended: 2 } as const
+export const ResetReason = { none: 0, declined: 1, ended: 2, forbidden: 3 } as const
 
 /** The reasons from here to 255 are this number plus the code of an HTTP/2 reset. */
 export const RESET_CODE_BASE = 128

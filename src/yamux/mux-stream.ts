@@ -148,9 +148,9 @@ export class MuxStream implements Stream, Opener, SenderStream {
     this.leave('aborted')
   }
 
-  decline(text?: string): void {
+  decline(text?: string, kind: 'declined' | 'forbidden' = 'declined'): void {
     if (this.isClosed) return
-    this.sendRst(ResetReason.declined, text)
+    this.sendRst(ResetReason[kind], text)
     this.leave('aborted')
   }
 
@@ -341,8 +341,9 @@ export class MuxStream implements Stream, Opener, SenderStream {
     else writer.data(Flag.rst, this.id, encodeReset(reason, text))
   }
 
-  private meaningOf(reason: number): 'declined' | 'ended' | 'reset' {
+  private meaningOf(reason: number): 'declined' | 'forbidden' | 'ended' | 'reset' {
     if (reason === ResetReason.declined && this.received === 0) return 'declined'
+    if (reason === ResetReason.forbidden && this.received === 0) return 'forbidden'
     return reason === ResetReason.ended && this.peerEnded ? 'ended' : 'reset'
   }
 

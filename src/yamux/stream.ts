@@ -49,8 +49,9 @@ export interface Stream {
   /**
    * Like `reset`, and informs the peer that no service processed the stream, so that it may try
    * another upstream. Only peers of this project understand that; others see a reset.
+   * `forbidden`: nothing has failed, and no other upstream is to be tried.
    */
-  decline(reason?: string): void
+  decline(reason?: string, kind?: 'declined' | 'forbidden'): void
 
   /**
    * Informs the opener that the service of the stream was reached. This is a window update without

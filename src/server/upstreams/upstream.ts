@@ -19,6 +19,8 @@ export interface Upstream {
   readonly readsLateTrailers?: boolean | undefined
   /** Whether each of its streams has to begin with a PROXY header. */
   readonly readsProxyHeader?: boolean | undefined
+  /** Whether it takes connections with a target, and nothing else (announcement/target.ts). */
+  readonly dialsTargets?: boolean | undefined
   /** The node that requests are relayed to; undefined for a tunnel of this node. */
   readonly nodeId?: string | undefined
   /** Where the tunnel comes from: an address and a port. */

@@ -1,0 +1,43 @@
+import { formatHostPort, type HostPort } from '../std/host-port.ts'
+import { parseNotice, serializeNotice } from './node-notice.ts'
+import { parseTarget } from './target.ts'
+
+/** The beginning of each stream to a listener with `dials-targets`. */
+export interface TargetHeader {
+  /** As `parseTarget` returns it. */
+  readonly target: HostPort
+  /** Who asks, for the agent's log. A long text is cut off. */
+  readonly caller: string
+}
+
+/** The longest target has 259 bytes, the longest caller 1024. */
+export const TARGET_HEADER_BYTES_MAX = 1_300
+
+const LINE_FEED = 10
+
+/**
+ * One line of ASCII, with the caller percent-encoded. The bytes of the connection follow it.
+ *
+ *     10.0.0.7:5432 203.0.113.9 as alice\n
+ */
+export function encodeTargetHeader({ target, caller }: TargetHeader): Uint8Array {
+  const line = `${formatHostPort(target)} ${serializeNotice(caller)}\n`
+  return Uint8Array.from(line, (character) => character.charCodeAt(0))
+}
+
+export type TargetHeaderProgress =
+  | { readonly kind: 'more' }
+  | { readonly kind: 'header'; readonly header: TargetHeader; readonly byteLength: number }
+  | { readonly kind: 'violation' }
+
+/** Reads the header at the start of `bytes`. */
+export function decodeTargetHeader(bytes: Uint8Array): TargetHeaderProgress {
+  const end = bytes.subarray(0, TARGET_HEADER_BYTES_MAX).indexOf(LINE_FEED)
+  if (end < 0) return { kind: bytes.length < TARGET_HEADER_BYTES_MAX ? 'more' : 'violation' }
+  const line = String.fromCharCode(...bytes.subarray(0, end))
+  const [, written = '', caller] = /^([!-~]+) ([ -~]*)$/.exec(line) ?? []
+  const target = parseTarget(written)
+  if (target === undefined) return { kind: 'violation' }
+  const header = { target, caller: parseNotice(caller) ?? '' }
+  return { kind: 'header', header, byteLength: end + 1 }
+}
