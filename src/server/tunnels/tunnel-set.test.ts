@@ -247,6 +247,16 @@ test('TunnelSet: when a node joins, listeners with a sole tunnel dial again, onc
   expect(sole.notices.length).toBe(1)
 })
 
+test('TunnelSet: two nodes that join at once leave no sole tunnel unasked', () => {
+  const world = new World()
+  const soles = [world.add({}, true), world.add({}, true), world.add({}, true)]
+  world.set.redial({ reason: 'peer-joined' })
+  vi.advanceTimersByTime(5)
+  world.set.redial({ reason: 'peer-joined' })
+  vi.advanceTimersByTime(100)
+  expect(soles.map(({ notices }) => notices.length)).toEqual([1, 1, 1])
+})
+
 test('TunnelSet: a listener that opened a tunnel less than 2 s ago is known', () => {
   const world = new World()
   const { set } = world

@@ -138,9 +138,10 @@ export class TunnelSet {
         this.stopVacating = this.shedOneByOne(this.staying)
         return
       case 'peer-joined':
+        // The set keeps each tunnel until it ends: the next node may join before all were asked.
         this.stopRedials()
         this.stopRedials = this.shedOneByOne([...this.soleTunnels])
-        return this.soleTunnels.clear()
+        return
       case 'token-expires':
         this.renewing.add(why.tunnel)
         this.asked([nameOf(why.tunnel)])
