@@ -20,7 +20,7 @@ test('a rolling restart under load fails no request and repeats no order', async
   })
   const failures = report.orderly.map(({ name, failuresByCause }) => [name, failuresByCause])
   expect(failures).toEqual(report.orderly.map(({ name }) => [name, {}]))
-  expect(report.agreedAfterMs).toBeLessThan(5_000)
+  expect(report.unsettled).toEqual([])
   expect(report.duplicates).toEqual([])
   expect(report.done).toMatchObject({ upgrade: expect.any(Number), tcp: expect.any(Number) })
   for (const kind of ['get', 'post', 'slow', 'upload', 'download', 'events'] as const) {

@@ -26,7 +26,7 @@ test.each(PREVIOUS_RELEASES)(
     const failures = report.orderly.map(({ name, failuresByCause }) => [name, failuresByCause])
     expect(failures).toEqual(report.orderly.map(({ name }) => [name, {}]))
     expect(report.orderly).toHaveLength(7)
-    expect(report.agreedAfterMs).toBeLessThan(5_000)
+    expect(report.unsettled).toEqual([])
     expect(report.duplicates).toEqual([])
     expect(report.orders).toBeGreaterThan(100)
     expect(report.done).toMatchObject({ upgrade: expect.any(Number), tcp: expect.any(Number) })

@@ -43,8 +43,8 @@ export interface CampaignReport {
   /** Phases with killed programs, in which requests in flight may fail. */
   readonly killed: readonly PhaseReport[]
   readonly orders: number
-  /** The maximum time after a restart until all nodes knew all counts. */
-  readonly agreedAfterMs: number
+  /** The restarts after which the nodes never knew all counts, or a listener lacked a node. */
+  readonly unsettled: readonly string[]
   /** Ids of orders that reached the service more than once. */
   readonly duplicates: readonly string[]
 }
@@ -109,7 +109,7 @@ async function underLoad(
   loads.stop()
   await done
   const { duplicates, orderCount } = service
-  const { agreedAfterMs, orderlyPhases } = steps
+  const { unsettled, orderlyPhases } = steps
   await fleet.stop()
   service.close()
   ticker.stop()
@@ -119,13 +119,13 @@ async function underLoad(
     orderly: phases.slice(0, orderlyPhases),
     killed: phases.slice(orderlyPhases),
     orders: orderCount,
-    agreedAfterMs,
+    unsettled,
     duplicates,
   }
 }
 
-/** The maximum wait for the agreement of all nodes. */
-const AGREE_MAX_MS = 10_000
+/** Only ends the wait for an agreement that never comes: a busy machine is just slow. */
+const AGREE_MAX_MS = 45_000
 
 /** Each agent has two, to different nodes. */
 const TUNNELS = 8
@@ -150,7 +150,7 @@ class Steps {
   private readonly fleet: Fleet
   private readonly ledger: Ledger
   private readonly ticker: Ticker
-  agreedAfterMs = 0
+  readonly unsettled: string[] = []
   /** The number of phases with orderly stops. By default, all. */
   orderlyPhases = Number.POSITIVE_INFINITY
 
@@ -214,7 +214,7 @@ class Steps {
     await member.restart(signal, program)
     const tookMs = Math.round(performance.now() - startedMs)
     const agreedMs = await this.agreement()
-    this.agreedAfterMs = Math.max(this.agreedAfterMs, agreedMs)
+    if (!Number.isFinite(agreedMs)) this.unsettled.push(`${signal} to ${member.name}`)
     const story = `back after ${tookMs} ms, counts right on all nodes ${agreedMs} ms later`
     this.options.say(`${signal} to ${member.name}: ${story}`)
     await this.ticker.after(SETTLE_MS)

@@ -5,8 +5,10 @@ import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../../lab/free-ports.ts'
 import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { formatDuration } from '../../../src/std/duration.ts'
+import { countsAgree } from './agreement.ts'
 import { Balancer } from './balancer.ts'
 import type { Balance } from './balancer.ts'
+import { Ticker } from './ticker.ts'
 
 /** The program of this build. */
 export const PIKO = fileURLToPath(new URL('../../../build/piko.cjs', import.meta.url))
@@ -130,7 +132,7 @@ export class Member {
  */
 export class Fleet {
   readonly nodes: readonly Member[]
-  readonly agents: readonly Member[]
+  readonly agents: Member[] = []
   readonly balancers: Balancers
   readonly admins: readonly number[]
   readonly agentMetrics: readonly number[]
@@ -150,12 +152,6 @@ export class Fleet {
     this.nodes = nodePorts.map((ports, i) => {
       const args = nodeArgs(`n${i + 1}`, ports, join, options)
       return new Member(`n${i + 1}`, { program: options.program, args, started: 'node started' })
-    })
-    this.agents = options.agents.map((agent, i) => {
-      const name = `agent-${i + 1}`
-      const { program } = agent
-      const args = this.agentArgs(name, agent, agentMetrics[i] as number)
-      return new Member(name, { program, args, started: 'connected' })
     })
   }
 
@@ -182,8 +178,7 @@ export class Fleet {
     const balancers = { clients: balancerOf('proxy'), listeners: balancerOf('upstream') }
     const fleet = new Fleet(options, { nodePorts, agentMetrics }, balancers)
     const { clients, listeners } = balancers
-    const ready = [...fleet.nodes, ...fleet.agents].map(async (member) => member.ready())
-    await Promise.race([Promise.all(ready), clients.failed, listeners.failed])
+    await Promise.race([fleet.connect(options.agents), clients.failed, listeners.failed])
     return fleet
   }
 
@@ -200,6 +195,23 @@ export class Fleet {
     await Promise.all(members.map(async (member) => member.stop('SIGKILL')))
     await Promise.all(Object.values(this.balancers).map(async (one: Balancer) => one.stop()))
     rmSync(this.folder, { recursive: true })
+  }
+
+  /**
+   * The agents start when the nodes have met. A node of 0.2.0 that began alone may leave listeners
+   * with one tunnel for good.
+   */
+  private async connect(agents: readonly AgentOfFleet[]): Promise<void> {
+    await Promise.all(this.nodes.map(async (node) => node.ready()))
+    const ticker = new Ticker()
+    while (!(await countsAgree(this.admins, 0))) await ticker.after(20)
+    ticker.stop()
+    for (const [i, agent] of agents.entries()) {
+      const name = `agent-${i + 1}`
+      const args = this.agentArgs(name, agent, this.agentMetrics[i] as number)
+      this.agents.push(new Member(name, { program: agent.program, args, started: 'connected' }))
+    }
+    await Promise.all(this.agents.map(async (agent) => agent.ready()))
   }
 
   private agentArgs(
