@@ -14,7 +14,12 @@ export async function startNode(flags: readonly string[] = [], yaml = '') {
 
 /** Starts a listener. Closed after the test. */
 export async function startListener(url: string, options: ListenOptions = {}): Promise<Listener> {
-  return kept(await listen(ENDPOINT, { url, ...options }))
+  return listenOn(ENDPOINT, { url, ...options })
+}
+
+/** Starts a listener for any endpoint. Closed after the test. */
+export async function listenOn(endpointId: string, options: ListenOptions): Promise<Listener> {
+  return kept(await listen(endpointId, options))
 }
 
 /** Serves the endpoint with a fetch handler. Closed after the test. */

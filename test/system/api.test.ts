@@ -62,6 +62,9 @@ test('every operation responds as the document says, from any node', async () =>
     tunnels: [tunnel],
     total: 1,
   })
+  const listed = { ...agent, state: 'online', endpoints: [ENDPOINT], nodes: ['n2'] }
+  expect(await api.get('listAgents')).toMatchObject({ agents: [listed], total: 1 })
+  expect(await api.get('getAgent', { params: { name: 'vm1' } })).toMatchObject(listed)
   const params = { id: detail.connected[0]?.id ?? '' }
   expect(await api.get('getTunnel', { params })).toMatchObject(tunnel)
   expect(await api.get('disconnectTunnel', { params })).toMatchObject({ in_flight: 0 })
@@ -90,6 +93,7 @@ test('every operation responds as the document says, from any node', async () =>
 
   const { points } = await api.get<{ points: object[] }>('getTraffic')
   expect(points).toHaveLength(90)
+  expect(await api.get('getEndpointTraffic')).toMatchObject({ missing_nodes: [] })
   expect(await api.get('getUsage', { query: { from: '2026-01-01T00:00:00Z' } })).toMatchObject({
     from: '2026-01-01T00:00:00.000Z',
     tenants: [{ tenant_id: '' }],

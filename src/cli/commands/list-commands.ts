@@ -1,6 +1,7 @@
 import { choice, text } from '../../config/schema/text-fields.ts'
 import { section, type Section } from '../../config/schema/section.ts'
 import type { CertificateDocument } from '../../server/features/acme/certificate-documents.ts'
+import type { ListedAgentDocument } from '../../server/features/agents/directory/agent-operations.ts'
 import type { BlockDocument } from '../../server/features/blocks/blocks.ts'
 import type {
   CaptureDocument,
@@ -154,6 +155,50 @@ const tunnels = listCommand({
   ],
 })
 
+const agents = listCommand({
+  word: 'agents',
+  summary: 'Show the agents of the cluster, also those that are gone',
+  description:
+    'Shows enrolled agents, and agents with ordinary tokens by the name that they announce. ' +
+    '--search finds names, versions, platforms, addresses, labels (region=eu) and endpoints.',
+  examples: [
+    'piko status agents --output table',
+    'piko status agents --state gone --search fleet=pumps',
+  ],
+  own: section({
+    search: search.search,
+    tenant: search.tenant,
+    state: choice(['all', 'online', 'gone', 'pending', 'removed'], {
+      help: 'Show only agents in this state.',
+    }),
+  }),
+  query: ({ search: q, tenant, state }) => ({ ...PAGE, q, tenant, state }),
+  headings: [
+    'NAME',
+    'TENANT',
+    'STATE',
+    'ENROLLED',
+    'LAST SEEN',
+    'VERSION',
+    'ADDRESS',
+    'LABELS',
+    'ENDPOINTS',
+  ],
+  row: (agent: ListedAgentDocument) => [
+    agent.name,
+    agent.tenant_id,
+    agent.state,
+    agent.enrollment === undefined ? 'no' : 'yes',
+    agent.last_seen ?? '',
+    agent.version,
+    agent.address,
+    Object.entries(agent.labels)
+      .map((label) => label.join('='))
+      .join(' '),
+    agent.endpoints.join(' '),
+  ],
+})
+
 const blocks = listCommand({
   word: 'blocks',
   summary: 'Show the blocked endpoints',
@@ -243,6 +288,7 @@ const certificates = listCommand({
 export const LIST_COMMANDS: readonly Command[] = [
   endpoints,
   tunnels,
+  agents,
   blocks,
   captures,
   capture,

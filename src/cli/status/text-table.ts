@@ -15,7 +15,7 @@ const GAP = '   '
 export function textTable(headings: readonly string[], rows: readonly TableRow[]): string {
   const cells = rows.map((row) => row.map(printable))
   const widths = headings.map((heading, column) =>
-    Math.max(width(heading), ...cells.map((row) => width(row[column] ?? ''))),
+    cells.reduce((widest, row) => Math.max(widest, width(row[column] ?? '')), width(heading)),
   )
   const isNumber = headings.map((_heading, column) =>
     rows.some((row) => typeof row[column] === 'number'),

@@ -26,6 +26,8 @@ export interface Endpoint {
   readonly tunnels: number
   /** The active nodes that they lead to. */
   readonly nodes: readonly string[]
+  /** The labels of its agents, as `region=eu`; at most 32. Missing in 0.2.0. */
+  readonly labels?: readonly string[]
   /** When the cluster first had a tunnel for it, as far as it remembers. */
   readonly first_seen: string
   /** Since when it has tunnels, or had them last. Gaps of less than 10 s do not count. */
@@ -46,6 +48,8 @@ export interface EndpointDetail {
   readonly tunnels: number
   /** The active nodes that they lead to. */
   readonly nodes: readonly string[]
+  /** The labels of its agents, as `region=eu`; at most 32. Missing in 0.2.0. */
+  readonly labels?: readonly string[]
   /** When the cluster first had a tunnel for it, as far as it remembers. */
   readonly first_seen: string
   /** Since when it has tunnels, or had them last. Gaps of less than 10 s do not count. */

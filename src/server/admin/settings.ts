@@ -32,8 +32,8 @@ export const adminSection = section(
     rememberGoneMs: duration({
       default: '24h',
       help:
-        'How long the API shows endpoints that have no tunnel any more, and since when. At ' +
-        'most 20000 of them.',
+        'How long the API shows endpoints that have no tunnel any more, and such agents unless ' +
+        'they are enrolled. At most 20000 of each.',
     }),
     inspector: section(
       {

@@ -1,5 +1,6 @@
 import type { Authentication } from '../../auth/authentication.ts'
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
 import type { SettingRow } from '../../config/describe/setting-rows.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -28,6 +29,7 @@ import type { ServerConfig } from '../settings.ts'
 import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { NodeTunnels } from '../tunnels/rebalancer.ts'
+import type { Tunnel } from '../tunnels/tunnel.ts'
 import type { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { Database } from '../database/database.ts'
 
@@ -73,6 +75,13 @@ export interface PortAccess {
   readonly open: boolean
 }
 
+/** The labels of endpoints, as `region=eu`. */
+export interface EndpointLabels {
+  /** The endpoints with a label that contains `part`, which is in small letters. */
+  withLabel(part: string): Promise<ReadonlySet<RouteKey>>
+  of(routeKeys: readonly RouteKey[]): Promise<ReadonlyMap<RouteKey, ReadonlySet<string>>>
+}
+
 /** The parts that a node has once, in its primary process. */
 export interface PrimaryServices {
   readonly order: NodeOrder
@@ -90,6 +99,8 @@ export interface PrimaryServices {
     readonly loadedAtMs: number
     rows(): Iterable<SettingRow>
   }
+  /** What one feature offers the others. It is there once all are built. */
+  readonly features: Pick<FeatureParts, 'endpointLabels'>
   portAccess(): readonly PortAccess[]
   /** Takes the node out of traffic while it runs. The returned call takes it back. */
   drain(): () => void
@@ -117,8 +128,10 @@ export interface FeatureParts {
   readonly certificateFor?: CertificateSource
   /** The responses to an authority. One feature has them. */
   readonly challenges?: Challenges
+  /** One feature has them. Primary process only. */
+  readonly endpointLabels?: EndpointLabels | undefined
   /** A tunnel is connected. The returned call ends it. */
-  tunnelOpened?(tenantId: string, endpointId: string): () => void
+  tunnelOpened?(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
   /** Before any port opens; an error ends the start. Primary process only. */
   load?(): Promise<void>
   /**

@@ -4,10 +4,17 @@ import { operation, type DescribedOperation, type BoundOperation } from '../admi
 import { table } from '../admin/api/schema.ts'
 import { access } from '../features/access/access.ts'
 import { acme } from '../features/acme/acme.ts'
+import { agentDirectory } from '../features/agents/directory/agent-directory.ts'
 import { backup } from '../features/backup/backup.ts'
 import { blocks } from '../features/blocks/blocks.ts'
 import { eventFeed } from '../features/event-feed/event-feed.ts'
-import type { Feature, FeatureParts, NodeServices, PrimaryServices } from '../features/feature.ts'
+import type {
+  EndpointLabels,
+  Feature,
+  FeatureParts,
+  NodeServices,
+  PrimaryServices,
+} from '../features/feature.ts'
 import { captures } from '../features/inspector/endpoint-captures.ts'
 import { requestFeed } from '../features/inspector/request-feed.ts'
 import { limits } from '../features/limits/limits.ts'
@@ -28,6 +35,7 @@ import { traffic } from '../features/traffic/traffic-view.ts'
 import { usage } from '../features/usage/usage.ts'
 import { webhooks } from '../features/webhooks/webhooks.ts'
 import type { ServerConfig } from '../settings.ts'
+import type { Tunnel } from '../tunnels/tunnel.ts'
 
 /** The features of a node, in the order in which they start and in which the API lists them. */
 const FEATURES: readonly Feature[] = [
@@ -38,6 +46,7 @@ const FEATURES: readonly Feature[] = [
   nodeActions,
   endpointList,
   tunnelList,
+  agentDirectory,
   traffic,
   usage,
   eventFeed,
@@ -108,8 +117,14 @@ export class Features {
     return this.all.find(({ adminLogin }) => adminLogin !== undefined)?.adminLogin
   }
 
-  tunnelOpened(tenantId: string, endpointId: string): () => void {
-    const ends = this.all.flatMap((feature) => feature.tunnelOpened?.(tenantId, endpointId) ?? [])
+  get endpointLabels(): EndpointLabels | undefined {
+    return this.all.find(({ endpointLabels }) => endpointLabels !== undefined)?.endpointLabels
+  }
+
+  tunnelOpened(tenantId: string, endpointId: string, tunnel: Tunnel): () => void {
+    const ends = this.all.flatMap(
+      (feature) => feature.tunnelOpened?.(tenantId, endpointId, tunnel) ?? [],
+    )
     return () => ends.forEach((end) => end())
   }
 

@@ -137,7 +137,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       tenantHosts: { get: (id) => tenants.get(id)?.hosts },
       emit: (event) => this.events.emit(event),
       usage: {
-        tunnelOpened: (tenantId, endpointId) => this.features.tunnelOpened(tenantId, endpointId),
+        tunnelOpened: (...opened) => this.features.tunnelOpened(...opened),
       },
       logger: this.logger.child('upstream'),
       metrics: this.metrics,

@@ -146,11 +146,23 @@ export class RecordStore {
     value: Value,
     expiresAtMs?: number,
   ): Promise<Written> {
-    return this.write(kind, key, { value, expiresAtMs })
+    return this.putAll(kind, [[key, { value, expiresAtMs }]])
+  }
+
+  /** Writes or deletes several records of a kind in one step. Resolves and rejects like `put`. */
+  async putAll<Value extends object>(
+    kind: RecordKind<Value>,
+    changes: readonly (readonly [key: string, Replacement<Value>])[],
+  ): Promise<Written> {
+    this.checkSharing()
+    const { records: _, ...written } = await this.keeper.write(() =>
+      changes.map(([key, change]) => this.draft(kind, key, change)),
+    )
+    return written
   }
 
   async delete(kind: RecordKind<object>, key: string): Promise<Written> {
-    return this.write(kind, key, {})
+    return this.putAll(kind, [[key, {}]])
   }
 
   /**
@@ -306,18 +318,6 @@ export class RecordStore {
       if (proxyAddress !== '' && (await sharing.pull(id).catch(() => false))) return true
     }
     return false
-  }
-
-  private async write(
-    kind: RecordKind<object>,
-    key: string,
-    change: Replacement<object>,
-  ): Promise<Written> {
-    this.checkSharing()
-    const { records: _, ...written } = await this.keeper.write(() => [
-      this.draft(kind, key, change),
-    ])
-    return written
   }
 
   private draft(

@@ -21,10 +21,10 @@ import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelToken, type AdmittedToken, type TunnelTokenHandler } from './tunnel-token.ts'
 import { Tunnel, type TunnelHandler } from './tunnel.ts'
 
-/** Counts how long tunnels are connected. */
+/** Hears when tunnels begin and end. */
 export interface TunnelUsage {
   /** The returned call ends the time of a tunnel. */
-  tunnelOpened(tenantId: string, endpointId: string): () => void
+  tunnelOpened(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
 }
 
 export interface TunnelHostOptions {
@@ -132,7 +132,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     logger.info('upstream connected', { ...this.about, ...shownAgent(agent) })
     nameAdvice.registered(routeKey, endpointId, this.about)
     this.endSharing = endpointMachines.opened(routeKey, agent, this.about)
-    this.endUse = usage.tunnelOpened(tenantId, endpointId)
+    this.endUse = usage.tunnelOpened(tenantId, endpointId, this.tunnel)
     this.reportEnd = events.opened(registration)
   }
 

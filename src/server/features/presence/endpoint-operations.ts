@@ -19,6 +19,9 @@ const summary = {
   state: word('`online` with a tunnel to an active node.', ['online', 'gone']),
   tunnels: integer('Its tunnels on all active nodes.'),
   nodes: list('The active nodes that they lead to.', text('')),
+  labels: optional(
+    list('The labels of its agents, as `region=eu`; at most 32. Missing in 0.2.0.', text('')),
+  ),
   first_seen: time('When the cluster first had a tunnel for it, as far as it remembers.'),
   online_since: time(
     'Since when it has tunnels, or had them last. Gaps of less than 10 s do not count.',
@@ -59,7 +62,7 @@ export interface EndpointSearch {
 }
 
 export interface EndpointSource {
-  search(search: EndpointSearch): EndpointsDocument
+  search(search: EndpointSearch): Promise<EndpointsDocument>
   /** Undefined for an endpoint that has no tunnel and had none lately. */
   get(name: EndpointName): Promise<EndpointDetailDocument | undefined>
   /** Resolves with true when the endpoint is online, with false when `signal` ends before. */
@@ -73,7 +76,7 @@ const listEndpoints = operation({
   scope: 'read',
   summary: 'The endpoints of the cluster: those that are online, and those that went.',
   query: {
-    q: optional(text('Part of the name, in any case.')),
+    q: optional(text('Part of the name or of a label (`region=eu`), in any case.')),
     tenant: optional(text('Only endpoints of this tenant.')),
     node: optional(text('Only endpoints with a tunnel to this node.')),
     state: word('Only endpoints in this state.', STATES, 'online'),
@@ -82,7 +85,7 @@ const listEndpoints = operation({
     cursor: pageCursor,
   },
   response: endpoints,
-  respond: (source: EndpointSource, { query }) => source.search(query),
+  respond: async (source: EndpointSource, { query }) => source.search(query),
 })
 
 const WAIT_MAX_MS = 600_000

@@ -4,7 +4,7 @@ import type { EndpointName } from '../../admin/api/members.ts'
 import { timeText } from '../../admin/api/schema.ts'
 import type { CallHandler } from '../../calls/call.ts'
 import { gather } from '../../calls/gather.ts'
-import { type NodeServices, definePrimaryFeature } from '../feature.ts'
+import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import {
   type EndpointDetailDocument,
   type EndpointDocument,
@@ -29,16 +29,17 @@ interface Presence {
 }
 
 /**
- * The endpoints of the cluster. Searches read this node's own tables, so that they cost no other
- * node anything; only the tunnels of a single endpoint are asked for.
+ * The endpoints of the cluster. Searches read this node's own tables, so that they cost other
+ * nodes little; only the tunnels of a single endpoint are asked for.
  */
 class EndpointView implements EndpointSource {
   readonly handlers: readonly CallHandler[]
   private readonly node: NodeServices
+  private readonly primary: PrimaryServices
   private readonly history: EndpointHistory
   private readonly waiting = new Map<RouteKey, Set<() => void>>()
 
-  constructor(node: NodeServices) {
+  constructor(node: NodeServices, primary: PrimaryServices) {
     const { config, table, calls, logger } = node
     const history = new EndpointHistory({
       rememberMs: config.admin.rememberGoneMs,
@@ -46,6 +47,7 @@ class EndpointView implements EndpointSource {
     })
     const sync = new HistorySync({ table, calls, history, logger: logger.child('admin') })
     this.node = node
+    this.primary = primary
     this.history = history
     this.handlers = [sync.handler]
     table.watch({
@@ -57,13 +59,24 @@ class EndpointView implements EndpointSource {
     })
   }
 
-  search({ q, tenant, node, state, sort, ...page }: EndpointSearch): EndpointsDocument {
-    const part = q?.toLowerCase()
+  async search({
+    q,
+    tenant,
+    node,
+    state,
+    sort,
+    ...page
+  }: EndpointSearch): Promise<EndpointsDocument> {
+    const part = q === '' ? undefined : q?.toLowerCase()
+    const labelled =
+      part === undefined ? undefined : await this.primary.features.endpointLabels?.withLabel(part)
     const matching = Array.from(this.history.records(state, Date.now())).filter(({ routeKey }) => {
       if (part === undefined && tenant === undefined && node === undefined) return true
       const { endpointId, tenantId } = splitRouteKey(routeKey)
       return (
-        (part === undefined || endpointId.toLowerCase().includes(part)) &&
+        (part === undefined ||
+          endpointId.toLowerCase().includes(part) ||
+          labelled?.has(routeKey) === true) &&
         (tenant === undefined || tenantId === tenant) &&
         (node === undefined || this.isOn(node, routeKey))
       )
@@ -71,7 +84,7 @@ class EndpointView implements EndpointSource {
     const keyOf = (record: EndpointRecord): SortKey => this.sortKey(record, sort)
     const { items, next } = pageOf(matching, { ...page, keyOf })
     return {
-      endpoints: items.map((record) => this.documentOf(record)),
+      endpoints: await this.documentsOf(items),
       total: matching.length,
       next,
     }
@@ -82,8 +95,11 @@ class EndpointView implements EndpointSource {
     const record = this.history.get(routeKey, Date.now())
     if (record === undefined) return undefined
     const nodeIds = this.presenceOf(routeKey).nodes.map((node) => node.id)
-    const { results, missing } = await gather(this.node.calls, nodeIds, ENDPOINT_CALL, routeKey)
-    return { ...this.documentOf(record), connected: results.flat(), missing_nodes: missing }
+    const [[summary], { results, missing }] = await Promise.all([
+      this.documentsOf([record]),
+      gather(this.node.calls, nodeIds, ENDPOINT_CALL, routeKey),
+    ])
+    return summary && { ...summary, connected: results.flat(), missing_nodes: missing }
   }
 
   async online({ id, tenant }: EndpointName, signal: AbortSignal): Promise<boolean> {
@@ -122,7 +138,16 @@ class EndpointView implements EndpointSource {
     return { nodes, tunnels }
   }
 
-  private documentOf({ routeKey, ...times }: EndpointRecord): EndpointDocument {
+  /** The labels are added last, so that all other facts are of one moment. */
+  private async documentsOf(records: readonly EndpointRecord[]): Promise<EndpointDocument[]> {
+    const facts = records.map((record) => [record.routeKey, this.factsOf(record)] as const)
+    const labels = await this.primary.features.endpointLabels?.of(facts.map(([key]) => key))
+    return facts.map(([key, own]) =>
+      Object.assign(own, { labels: [...(labels?.get(key) ?? [])].sort() }),
+    )
+  }
+
+  private factsOf({ routeKey, ...times }: EndpointRecord): Omit<EndpointDocument, 'labels'> {
     const { nodes, tunnels } = this.presenceOf(routeKey)
     const { endpointId, tenantId } = splitRouteKey(routeKey)
     const { firstSeenMs, onlineSinceMs, goneSinceMs } = times
@@ -141,5 +166,5 @@ class EndpointView implements EndpointSource {
 
 export const endpointList = definePrimaryFeature({
   operations: ENDPOINT_OPERATIONS,
-  build: (node) => new EndpointView(node),
+  build: (node, primary) => new EndpointView(node, primary),
 })

@@ -47,6 +47,21 @@ const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all no
   missing_nodes: list('Nodes that did not respond: their traffic is missing.', missingNode),
 })
 
+const endpointTraffic = object('EndpointTraffic', 'The last minute of each endpoint.', {
+  endpoints: list(
+    'Endpoints with metrics of their own (`proxy.endpoint_metrics`): the 1,000 with most requests.',
+    object('EndpointMinute', 'The requests of an endpoint in the last minute.', {
+      endpoint_id: text('The endpoint.'),
+      tenant_id: text('Its tenant; empty outside of tenants.'),
+      requests: integer('Requests that ended.'),
+      errors: table('Errors among them by reason.', integer('')),
+      statuses,
+    }),
+  ),
+  missing_nodes: list('Nodes that did not respond: their traffic is missing.', missingNode),
+})
+
+export type EndpointTrafficDocument = ValueOf<typeof endpointTraffic>
 export type TrafficPointDocument = ValueOf<typeof point>
 export type TrafficDocument = ValueOf<typeof traffic>
 
@@ -58,6 +73,7 @@ export interface TrafficSearch {
 
 export interface TrafficSource {
   read(search: TrafficSearch): Promise<TrafficDocument>
+  byEndpoint(): Promise<EndpointTrafficDocument>
 }
 
 const getTraffic = operation({
@@ -79,4 +95,14 @@ const getTraffic = operation({
   respond: async (source: TrafficSource, { query }) => source.read(query),
 })
 
-export const TRAFFIC_OPERATIONS = [getTraffic] as const
+const getEndpointTraffic = operation({
+  id: 'getEndpointTraffic',
+  method: 'GET',
+  path: '/traffic/endpoints',
+  scope: 'read',
+  summary: 'Requests and errors of the last minute, for each endpoint.',
+  response: endpointTraffic,
+  respond: async (source: TrafficSource) => source.byEndpoint(),
+})
+
+export const TRAFFIC_OPERATIONS = [getTraffic, getEndpointTraffic] as const

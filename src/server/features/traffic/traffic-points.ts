@@ -90,8 +90,8 @@ function sumByName(tables: readonly Readonly<Record<string, number>>[]): Record<
   return totals
 }
 
-/** The endpoints with most errors and 5xx, each once. */
-export function mostErrors(reports: readonly EndpointErrors[], max: number): EndpointErrors[] {
+/** One report for each endpoint, from those of several processes. */
+export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointErrors[] {
   const byEndpoint = new Map<RouteKey, EndpointErrors>()
   for (const report of reports) {
     const { routeKey } = report
@@ -105,9 +105,14 @@ export function mostErrors(reports: readonly EndpointErrors[], max: number): End
       statuses: statusesOf(both),
     })
   }
+  return [...byEndpoint.values()]
+}
+
+/** The endpoints with most errors and 5xx, each once. */
+export function mostErrors(reports: readonly EndpointErrors[], max: number): EndpointErrors[] {
   const countOf = ({ errors, statuses }: EndpointErrors): number =>
     sum(Object.values(errors)) + (statuses?.['5xx'] ?? 0)
-  return [...byEndpoint.values()]
+  return sumByEndpoint(reports)
     .filter((endpoint) => countOf(endpoint) > 0)
     .toSorted((a, b) => countOf(b) - countOf(a))
     .slice(0, max)

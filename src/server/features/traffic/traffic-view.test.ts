@@ -137,6 +137,19 @@ test("TrafficView: a service's own statuses stand beside Piko's failures", async
   })
 })
 
+test('TrafficView: each endpoint has its last minute, the busiest first', async () => {
+  const { view, telemetry } = startNode()
+  request(telemetry, 'wiki')
+  for (const end of [200, 503, 'timeout'] as const) request(telemetry, 'shop', end)
+  vi.advanceTimersByTime(STEP_MS + 1_000)
+  expect((await view.byEndpoint()).endpoints).toMatchObject([
+    { endpoint_id: 'shop', requests: 3, errors: { timeout: 1 }, statuses: { '2xx': 1, '5xx': 1 } },
+    { endpoint_id: 'wiki', requests: 1 },
+  ])
+  vi.advanceTimersByTime(60_000)
+  expect((await view.byEndpoint()).endpoints).toMatchObject([{ requests: 0 }, { requests: 0 }])
+})
+
 test('TrafficView: a node that gives no response is named', async () => {
   const { view } = startNode()
   const missing = [{ id: 'n2', error: 'no response' }]

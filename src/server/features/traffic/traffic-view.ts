@@ -2,6 +2,7 @@ import { type RouteKey, asRouteKey } from '../../../cluster/route-key.ts'
 import { defineCall, textBody, noBody, handler } from '../../calls/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
+  type EndpointTrafficDocument,
   type TrafficDocument,
   type TrafficSearch,
   type TrafficSource,
@@ -18,6 +19,7 @@ import {
   pointsOf,
   reportOf,
   statusesOf,
+  sumByEndpoint,
   type EndpointErrors,
   type StepReport,
 } from './traffic-points.ts'
@@ -33,6 +35,12 @@ const FAILING_CALL = defineCall<null, readonly EndpointErrors[]>({
   name: 'failing-endpoints',
   parse: noBody,
   merge: (results) => results.flat(),
+})
+
+const MINUTES_CALL = defineCall<null, readonly EndpointErrors[]>({
+  name: 'endpoint-minutes',
+  parse: noBody,
+  merge: (results) => sumByEndpoint(results.flat()),
 })
 
 /** Endpoints whose requests failed within the last minute, and how many of them are named. */
@@ -56,7 +64,8 @@ type TrafficViewOptions = Pick<
 export class TrafficView implements TrafficSource {
   readonly handlers = [
     handler(TRAFFIC_CALL, (routeKey) => this.reportsHere(routeKey)),
-    handler(FAILING_CALL, () => this.failingHere()),
+    handler(FAILING_CALL, () => mostErrors(this.minutesHere(), FAILING_MAX)),
+    handler(MINUTES_CALL, () => this.minutesHere()),
   ]
   private readonly options: TrafficViewOptions
   private readonly node: TrafficHistory
@@ -87,23 +96,24 @@ export class TrafficView implements TrafficSource {
     }
   }
 
+  async byEndpoint(): Promise<EndpointTrafficDocument> {
+    const { table, calls } = this.options
+    const { results, missing } = await gather(calls, reachableIds(table), MINUTES_CALL, null)
+    const busiest = sumByEndpoint(results.flat()).sort((a, b) => b.requests - a.requests)
+    return { endpoints: busiest.slice(0, ENDPOINTS_MAX).map(minuteOf), missing_nodes: missing }
+  }
+
   /** Nodes of earlier versions do not name theirs. */
   private async failingAt(nodeIds: readonly string[]): Promise<TrafficDocument['failing']> {
     const { results } = await gather(this.options.calls, nodeIds, FAILING_CALL, null)
-    return mostErrors(results.flat(), FAILING_MAX).map(
-      ({ routeKey, requests, errors, statuses = {} }) => {
-        const { tenantId, endpointId } = splitRouteKey(routeKey)
-        return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors, statuses }
-      },
-    )
+    return mostErrors(results.flat(), FAILING_MAX).map(minuteOf)
   }
 
-  private failingHere(): readonly EndpointErrors[] {
+  private minutesHere(): readonly EndpointErrors[] {
     const first = lastStep(0) - FAILING_STEPS + 1
-    const reports = Array.from(this.endpoints, ([routeKey, history]) => {
+    return Array.from(this.endpoints, ([routeKey, history]) => {
       return endpointErrorsOf(routeKey, history.totalSince(first))
     })
-    return mostErrors(reports, FAILING_MAX)
   }
 
   private reportsHere(routeKey: string | null): readonly StepReport[] {
@@ -147,6 +157,11 @@ export const traffic = defineFeature({
   operations: TRAFFIC_OPERATIONS,
   build: (node) => new TrafficView(node),
 })
+
+function minuteOf({ routeKey, requests, errors, statuses = {} }: EndpointErrors) {
+  const { tenantId, endpointId } = splitRouteKey(routeKey)
+  return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors, statuses }
+}
 
 /** The last step that ended at least this long ago. */
 function lastStep(agoMs: number): number {

@@ -1,0 +1,210 @@
+import { beforeEach, expect, test, vi } from 'vitest'
+import { FakeCalls } from '../../../../../test/support/fake-calls.ts'
+import { UNANNOUNCED } from '../../../../announcement/agent-announcement.ts'
+import { ClusterTable } from '../../../../cluster/cluster-table.ts'
+import { handler } from '../../../calls/call.ts'
+import { splitAgentKey } from '../agent-record.ts'
+import { AgentTable } from './agent-table.ts'
+import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
+import { findAgents } from './find-agents.ts'
+import { OwnAgents } from './own-agents.ts'
+import { SightingSaver } from './sighting-saver.ts'
+import { endpointOf, splitListedId } from './sighting.ts'
+
+const MINUTE_MS = 60_000
+const HOUR_MS = 60 * MINUTE_MS
+const START_MS = 1_000 * HOUR_MS
+
+beforeEach(() => {
+  vi.useFakeTimers({ now: START_MS, toFake: ['Date'] })
+  return () => vi.useRealTimers()
+})
+
+const pass = (ms: number) => vi.setSystemTime(Date.now() + ms)
+
+/** A node with two workers, and the records of enrolled agents. */
+function startNode(pageBytes = 100_000) {
+  const workers = [new OwnAgents(), new OwnAgents()]
+  const agents = new AgentTable(HOUR_MS)
+  const calls = new FakeCalls()
+  const read = (places) => workers.map((own) => own.read(places, pageBytes))
+  calls.handle('n1', handler(CHANGES_CALL, read))
+  const cluster = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  const feeds = new FeedReader(cluster, calls.from('n1'), agents)
+  const records = new Map()
+  const saved = new Map()
+  const writes = []
+  const tell = (key) => agents.recorded(splitAgentKey(key), records.get(key), saved.get(key))
+  const saver = new SightingSaver(agents, {
+    putAll: async (_kind, changes) => {
+      writes.push(changes.map(([key]) => key))
+      for (const [key, { value }] of changes) saved.set(key, value)
+      for (const [key] of changes) tell(key)
+    },
+  })
+  return {
+    workers,
+    saved,
+    writes,
+    enroll: (key: string, record = {}) => {
+      records.set(key, { state: 'approved', labels: {}, enrolledAtMs: Date.now(), ...record })
+      tell(key)
+    },
+    save: async () => {
+      await feeds.read()
+      return saver.save(Date.now())
+    },
+    find: async (search = {}) => {
+      await feeds.read()
+      agents.forget(Date.now())
+      const found = await findAgents(agents, { state: 'all', sort: 'name', limit: 100, ...search })
+      return { ...found, names: found.items.map(({ id }) => splitListedId(id).name) }
+    },
+  }
+}
+
+function tunnel(name: string, { endpoint = name, labels = {}, isEnrolled = false } = {}) {
+  const connectedAtMs = Date.now()
+  return {
+    routeKey: endpoint,
+    tenantId: '',
+    remoteAddress: '[2001:db8::7]:4000',
+    agent: { ...UNANNOUNCED, name, version: '0.3.0', labels: new Map(Object.entries(labels)) },
+    grant: isEnrolled ? { agentPublicKey: 'key', subject: name } : undefined,
+    record: () => ({ connectedAtMs }),
+  }
+}
+
+test('AgentTable: an agent that went keeps all its last endpoints, for a while', async () => {
+  const { workers, find } = startNode()
+  workers[0].opened(tunnel('vm', { endpoint: 'long-ago' }))()
+  const ends = ['a', 'b', 'c'].map((endpoint, i) =>
+    workers[i % 2].opened(tunnel('vm', { endpoint })),
+  )
+  pass(10 * MINUTE_MS)
+  const shown = async () =>
+    (await find()).items.map(({ state, sighting }) => [state, sighting.listeners.map(endpointOf)])
+  expect(await shown()).toEqual([['online', ['a', 'b', 'c']]])
+  for (const end of ends) end()
+  pass(HOUR_MS)
+  expect(await shown()).toEqual([['gone', ['a', 'b', 'c']]])
+  pass(1)
+  expect(await shown()).toEqual([])
+})
+
+test('AgentTable: the agents of a worker that died were seen until its last response', async () => {
+  const { workers, find } = startNode()
+  workers[1].opened(tunnel('vm'))
+  pass(MINUTE_MS)
+  await find()
+  workers.pop()
+  pass(MINUTE_MS)
+  const [row] = (await find()).items
+  expect([row.state, row.last.atMs]).toEqual(['gone', START_MS + MINUTE_MS])
+})
+
+test('AgentTable: no agent can claim the name or the labels of an enrolled one', async () => {
+  const { workers, enroll, find } = startNode()
+  enroll('pump', { labels: { site: 'a' } })
+  workers[0].opened(tunnel('pump', { labels: { site: 'x' } }))
+  expect((await find()).items.map(({ state }) => state)).toEqual(['gone', 'online'])
+  workers[0].opened(tunnel('pump', { labels: { site: 'b', os: 'a=b' }, isEnrolled: true }))
+  expect((await find({ q: 'site=a' })).items[0].labels).toEqual({ site: 'a', os: 'a=b' })
+  expect(await find({ q: 'site=b' })).toMatchObject({ total: 0 })
+})
+
+test('findAgents: each word is part of some fact, and states are counted apart', async () => {
+  const { workers, enroll, find } = startNode()
+  enroll('acme/new', { state: 'pending', labels: { region: 'EU' } })
+  workers[0].opened(tunnel('Vm', { endpoint: 'shop', labels: { region: 'eu' } }))
+  workers[0].opened(tunnel('', { endpoint: 'wiki' }))()
+  const names = async (q: string) => (await find({ q })).names
+  expect(await names(' ')).toEqual(['2001:db8::7', 'Vm', 'new'])
+  expect(await names('region=eu')).toEqual(['Vm', 'new'])
+  expect(await names('vM db8::7 0.3 sho online')).toEqual(['Vm'])
+  expect(await names('acme pending')).toEqual(['new'])
+  expect(await find({ tenant: 'acme' })).toMatchObject({ names: ['new'] })
+  expect(await find({ sort: 'recent' })).toMatchObject({ names: ['Vm', '2001:db8::7', 'new'] })
+  expect(await find({ sort: 'silent' })).toMatchObject({ names: ['new', '2001:db8::7', 'Vm'] })
+  expect(await find({ q: 'eu', state: 'pending' })).toMatchObject({
+    total: 1,
+    counts: { online: 1, gone: 0, pending: 1, removed: 0 },
+  })
+})
+
+test('findAgents: pages hold each agent once, in order, across slices and feed pages', async () => {
+  const { workers, find } = startNode()
+  const names = Array.from({ length: 6_000 }, (_, i) => `vm-${(i * 7_919) % 6_000}`)
+  for (const [i, name] of names.entries()) workers[i % 2].opened(tunnel(name))
+  const read = []
+  let cursor
+  do {
+    const page = await find({ limit: 1_000, cursor })
+    read.push(...page.names)
+    cursor = page.next
+  } while (cursor !== undefined)
+  expect(read).toEqual(names.toSorted())
+})
+
+test('OwnAgents: a reader loses no agent when a feed drops those that left', async () => {
+  const { workers, find } = startNode()
+  workers[0].opened(tunnel('stays'))
+  const leave = workers[0].opened(tunnel('leaves'))
+  await find()
+  leave()
+  for (let i = 0; i < 20_000; i++) workers[0].opened(tunnel(`pod-${i}`))()
+  const { items, names } = await find()
+  expect([names, items.map(({ state }) => state)]).toEqual([
+    ['leaves', 'stays'],
+    ['gone', 'online'],
+  ])
+})
+
+test('SightingSaver: reconnects cost no write; a stay and a departure cost one each', async () => {
+  const { workers, enroll, save, saved, writes } = startNode()
+  enroll('pump')
+  enroll('never-seen')
+  workers[0].opened(tunnel('ordinary'))
+  let end = workers[0].opened(tunnel('pump', { isEnrolled: true }))
+  await save()
+  for (let i = 0; i < 10; i++) {
+    end()
+    pass(MINUTE_MS - 1)
+    await save()
+    end = workers[i % 2].opened(tunnel('pump', { isEnrolled: true }))
+    await save()
+  }
+  expect(writes).toEqual([['pump']])
+  pass(MINUTE_MS)
+  await save()
+  expect(saved.get('pump').atMs).toBe(Date.now())
+  pass(MINUTE_MS)
+  end()
+  const goneAtMs = Date.now()
+  for (let i = 0; i < 3; i++) {
+    pass(HOUR_MS)
+    await save()
+  }
+  expect(writes).toHaveLength(3)
+  expect(saved.get('pump')).toMatchObject({ atMs: goneAtMs, address: '2001:db8::7' })
+})
+
+test('SightingSaver: a fleet is written 500 at a time', async () => {
+  const { workers, enroll, save, writes } = startNode()
+  for (let i = 0; i < 501; i++) {
+    enroll(`pump-${i}`)
+    workers[0].opened(tunnel(`pump-${i}`, { isEnrolled: true }))
+  }
+  expect([await save(), await save(), await save()]).toEqual([true, false, false])
+  expect(writes.map(({ length }) => length)).toEqual([500, 1])
+})
+
+test('AgentTable: a name that is enrolled anew has no sighting of the earlier agent', async () => {
+  const { workers, enroll, find, save } = startNode()
+  enroll('pump')
+  workers[0].opened(tunnel('pump', { isEnrolled: true }))()
+  pass(HOUR_MS)
+  await save()
+  enroll('pump')
+  expect((await find()).items[0].sighting).toBeUndefined()
+})

@@ -1,0 +1,61 @@
+import { expect, test } from 'vitest'
+import { ApiClient } from '../support/api-client.ts'
+import { startCluster, startNodeProcess } from '../support/cluster.ts'
+import { eventually } from '../support/eventually.ts'
+import { startServer } from '../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { listenOn } from '../support/sdk.ts'
+
+/** The list of agents, and the labels of endpoints, on real nodes. */
+
+const urlOf = ({ port }: { readonly port: number }) => `http://127.0.0.1:${port}`
+
+test('Each node lists the agents of all, with their round trip, also after they went', async () => {
+  const [first, second] = await startCluster(2)
+  const api = new ApiClient(first)
+  const vm = { name: 'vm1', tunnels: 1 }
+  const listeners = [
+    await listenOn('shop', { ...vm, url: urlOf(first.addresses.upstream), labels: { a: 'X' } }),
+    await listenOn('wiki', { ...vm, url: urlOf(second.addresses.upstream), labels: { b: 'y' } }),
+  ]
+  const facts = {
+    name: 'vm1',
+    address: '127.0.0.1',
+    platform: `${process.platform}-${process.arch}`,
+    labels: { a: 'X', b: 'y' },
+    endpoints: ['shop', 'wiki'],
+  }
+  const online = { state: 'online', tunnels: 2, nodes: ['n1', 'n2'], rtt_ms: expect.any(Number) }
+  await eventually(async () => {
+    expect(await api.get('listAgents')).toMatchObject({ agents: [{ ...facts, ...online }] })
+    // An endpoint has the labels of its own listener.
+    expect(await api.get('listEndpoints', { query: { q: 'a=x' } })).toMatchObject({
+      endpoints: [{ id: 'shop', labels: ['a=X'] }],
+    })
+  })
+  const enrolled = { params: { name: 'vm1' }, query: { enrolled: 'true' } }
+  expect(await api.call('getAgent', enrolled)).toMatchObject({ status: 404 })
+
+  await Promise.all(listeners.map(async (listener) => listener.shutdown()))
+  await eventually(async () => {
+    const gone = { ...facts, state: 'gone', tunnels: 0, last_seen: expect.any(String) }
+    expect(await api.get('getAgent', { params: { name: 'vm1' } })).toMatchObject(gone)
+    expect(await api.get('listEndpoints', { query: { q: 'b=y', state: 'gone' } })).toMatchObject({
+      endpoints: [{ id: 'wiki', labels: ['b=y'] }],
+    })
+  })
+  const url = `--server.url=${urlOf(second.addresses.admin)}`
+  const status = new RunningProgram([BUNDLE, 'status', 'agents', url, '--output=table'])
+  expect((await status.ended).stdout).toMatch(/^vm1 +- +gone +no .* a=X b=y +shop wiki$/m)
+})
+
+test('The agents of workers are listed, and are gone when their node is killed', async () => {
+  const node = await startServer()
+  const join = `--cluster.join=127.0.0.1:${node.addresses.gossip.port}`
+  const other = await startNodeProcess('other', [join, '--workers=2'])
+  for (const name of ['a', 'b', 'c']) await listenOn(name, { url: urlOf(other.upstream), name })
+  const counts = async () => (await new ApiClient(node).get('listAgents')).counts
+  await eventually(async () => expect(await counts()).toMatchObject({ online: 3, gone: 0 }))
+  await other.program.stop('SIGKILL')
+  await eventually(async () => expect(await counts()).toMatchObject({ online: 0, gone: 3 }))
+})
