@@ -20,6 +20,8 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'node.left': { tone: 'idle', text: 'was stopped' },
   'endpoint.online': { tone: 'good', text: 'is online' },
   'endpoint.offline': { tone: 'bad', text: 'has no agent' },
+  'agent.enrolled': { tone: 'good', text: 'enrolled' },
+  'agent.duplicated': { tone: 'warning', text: 'runs on several machines' },
   'certificate.expiring': { tone: 'warning', text: 'port: its certificate expires soon' },
   'certificate.issued': { tone: 'good', text: 'got a certificate' },
   'certificate.failed': { tone: 'bad', text: 'got no certificate' },

@@ -12,6 +12,7 @@ import { metricsServer } from '../metrics/metrics-server.ts'
 import { RequestMetrics } from '../metrics/request-metrics.ts'
 import type { LocalServer } from '../net/edge/local-server.ts'
 import { adviceField } from '../client/connect/connect-advice.ts'
+import type { EnrolledAgent } from '../client/enrollment/enrolled-agent.ts'
 import { DialQueue } from '../client/tunnels/dial-queue.ts'
 import { listenerAnnouncement } from '../client/tunnels/listener-announcement.ts'
 import { NodeWait } from '../client/tunnels/node-wait.ts'
@@ -33,6 +34,7 @@ import type { OtherAgents } from './agent-document.ts'
 import { AgentPage } from './agent-page.ts'
 import { agentSummary } from './agent-summary.ts'
 import { AgentTracing } from './agent-tracing.ts'
+import { enrolledAgentOf } from './enrollment-settings.ts'
 import { HttpListener } from './http-listener.ts'
 import { ListenerSet } from './listener-set.ts'
 import type { AgentListener, AgentListenerHandler } from './listener-set.ts'
@@ -83,6 +85,9 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly metricsServer: LocalServer
   /** TLS of the connection to Piko. */
   private readonly tls: ClientTlsFiles
+  /** Undefined for an agent with a token of its own, or none. */
+  private readonly enrolled: EnrolledAgent | undefined
+  private readonly stopped = new AbortController()
   private readonly tracing: AgentTracing | undefined
   private readonly listeners: ListenerSet
   private readonly tunnelMetrics: AgentMetrics
@@ -100,6 +105,8 @@ export class Agent implements Reloadable<AgentConfig> {
     this.logger = logger
     this.metrics.withLog(logger)
     this.tls = new ClientTlsFiles(config.connect.tls, 'connect: tls', logger.child('tls'))
+    const toPiko = { tls: () => this.tls.current, signal: this.stopped.signal }
+    this.enrolled = config.stateDir === '' ? undefined : enrolledAgentOf(config, toPiko)
     const { metrics } = this
     this.tracing = AgentTracing.configured(config.tracing, { metrics, logger })
     this.listeners = new ListenerSet({
@@ -171,6 +178,7 @@ export class Agent implements Reloadable<AgentConfig> {
     clearTimeout(cut)
     progress.stop()
     this.listeners.close()
+    this.stopped.abort()
     await this.tracing?.spans.close()
     await this.metricsServer.close()
     this.say('agent stopped')
@@ -283,10 +291,9 @@ export class Agent implements Reloadable<AgentConfig> {
       nodeWait: this.nodeWait,
       dials: this.dials,
       logger: this.logger.child('listener'),
-      token: () => this.config.connect.token.reveal(),
+      token: this.enrolled?.enrollment ?? (() => this.config.connect.token.reveal()),
       hasTokenFile: this.config.connect.tokenFile !== '',
-      adviceOn: (reason: PikoError) =>
-        adviceField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
+      adviceOn: (reason: PikoError) => this.adviceOn(reason, endpointId),
       windowBytesMax: this.config.stream.maxWindowSize,
       announcement: listenerAnnouncement({
         listenerId,
@@ -299,6 +306,16 @@ export class Agent implements Reloadable<AgentConfig> {
       }),
       ...(tenantId !== '' && { tenantId }),
     }
+  }
+
+  private adviceOn(reason: PikoError, endpointId: string) {
+    const { token, tenantId } = this.config.connect
+    const { enrolled } = this
+    const held = {
+      token: enrolled?.lastToken ?? token.reveal(),
+      isEnrolled: enrolled !== undefined,
+    }
+    return adviceField(reason, { ...held, tenantId, endpointId })
   }
 
   private allRefused(): void {

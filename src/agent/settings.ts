@@ -9,6 +9,7 @@ import { connectFields, longEndpointIds } from '../net/connect-settings.ts'
 import { streamSection } from '../mux/settings.ts'
 import { agentTracingSection } from '../tracing/settings.ts'
 import { workerCountField } from '../workers/worker-count.ts'
+import { enrollmentMistakes, joinKeyFields, STATE_DIR_HELP } from './enrollment-settings.ts'
 import { listenerFields, listenerSection, tcpListenerFields } from './listener-settings.ts'
 
 const connectSection = section(
@@ -21,11 +22,13 @@ const connectSection = section(
       help: 'Upstream port of a Piko node, or of the load balancer in front of the nodes.',
     }),
     ...connectFields('The agent retries without end.'),
+    ...joinKeyFields(false),
     tenantId: text({ basic: true, help: 'Tenant to register the endpoints for.' }),
     name: text({
       help:
         'Name of this agent in the API, the dashboard, events and the logs of nodes; at most 128 ' +
-        'characters are sent. By default the name of the host.',
+        'characters are sent. An agent that enrolls does so under this name. By default the name ' +
+        'of the host.',
     }),
     tunnels: integer({
       default: DEFAULT_TUNNELS,
@@ -44,6 +47,7 @@ const connectSection = section(
 /** The settings that all commands of the agent have in common. */
 const programFields = {
   connect: connectSection,
+  stateDir: text({ help: STATE_DIR_HELP }),
   server: section(
     {
       enabled: flag({ basic: true, help: 'Whether to serve metrics and health.' }),
@@ -90,7 +94,8 @@ export const agentConfig = section(
     ...programFields,
   },
   {
-    *check({ listeners, connect }) {
+    *check({ listeners, connect, stateDir }) {
+      yield* enrollmentMistakes({ connect, stateDir })
       yield* longEndpointIds('listeners', listeners, connect.tenantId)
       if (listeners.length === 0) yield 'no listeners configured'
     },
@@ -98,14 +103,41 @@ export const agentConfig = section(
 )
 
 /** `piko agent http`: one listener, named by arguments; its settings are flags. */
-export const agentHttpConfig = section({
-  ...listenerFields,
-  tracing: agentTracingSection,
-  ...programFields,
-})
+export const agentHttpConfig = section(
+  {
+    ...listenerFields,
+    tracing: agentTracingSection,
+    ...programFields,
+  },
+  { check: enrollmentMistakes },
+)
 
 /** `piko agent tcp` and `piko agent tls`: the same for a TCP service. */
-export const agentTcpConfig = section({ ...tcpListenerFields, ...programFields })
+export const agentTcpConfig = section(
+  { ...tcpListenerFields, ...programFields },
+  { check: enrollmentMistakes },
+)
+
+const { url: urlField, tls: tlsSection, proxyUrl } = connectSection.fields
+
+/** `piko enroll`: the settings of the agent that concern its enrollment. */
+export const enrollConfig = section(
+  {
+    connect: section(
+      {
+        url: urlField,
+        name: text({ basic: true, help: 'Name to enroll under. By default that of the host.' }),
+        ...joinKeyFields(true),
+        timeoutMs: connectFields('The command does not retry.').timeoutMs,
+        proxyUrl,
+        tls: tlsSection,
+      },
+      { help: 'How the command connects to Piko.' },
+    ),
+    stateDir: text({ basic: true, required: true, help: STATE_DIR_HELP }),
+  },
+  { check: enrollmentMistakes },
+)
 
 type AgentFile = ConfigOf<typeof agentConfig>
 type FileListener = AgentFile['listeners'][number]

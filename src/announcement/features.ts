@@ -80,6 +80,7 @@ export const NODE_FEATURES = {
   'node-calls':
     'Responds to calls of other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
     'either direction.',
+  'enrolls-agents': 'Responds to the calls `agents.enroll` and `agents.sighted`.',
   'takes-records':
     'Responds to the calls `records.push` and `records.hand-over`, and divides buckets among the ' +
     'pages of `records.pull`.',

@@ -97,7 +97,8 @@ export function allows(grant: Grant, scope: Scope, endpointId: string): boolean 
   return patterns === undefined || patterns.some((pattern) => matches(pattern, endpointId))
 }
 
-function matches(pattern: string, endpointId: string): boolean {
+/** Whether the id is the pattern, or begins with the part before its `*`. */
+export function matches(pattern: string, endpointId: string): boolean {
   return pattern.endsWith('*')
     ? endpointId.startsWith(pattern.slice(0, -1))
     : endpointId === pattern

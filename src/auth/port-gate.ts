@@ -51,6 +51,8 @@ const SHOWN_MAX = 200
  * names a tenant needs a token that the tenant's own keys verify.
  */
 export class PortGate {
+  /** Decides about the tokens that nodes give to enrolled agents; undefined for other tokens. */
+  verifyEnrolled: ((token: string) => Verdict | undefined) | undefined
   private readonly options: PortGateOptions
   private readonly loggedClaims = new RepeatFilter(SAME_CLAIM_MS)
 
@@ -70,6 +72,8 @@ export class PortGate {
   admit(credentials: Credentials): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants, requiresTenant = false } = this.options
     const { token, field, tenantId, address } = credentials
+    const enrolled = typeof token === 'string' ? this.verifyEnrolled?.(token) : undefined
+    if (enrolled !== undefined) return this.refuse(this.ofEnrolled(enrolled, credentials))
     const isOutside = tenantId === '' && !requiresTenant
     if (verifier === undefined && (isOutside || tenants === undefined)) return OPEN
     const responsible = isOutside ? verifier : tenants?.get(tenantId)
@@ -104,6 +108,16 @@ export class PortGate {
     refusals.with(port, outcome.refused).inc()
     if (outcome.failed !== undefined) this.log(outcome.failed)
     return outcome
+  }
+
+  /** The nodes have put the tenant into the token, so the listener need not name it. */
+  private ofEnrolled(verdict: Verdict, { field, tenantId: named }: Credentials): Identity | Denied {
+    if ('refused' in verdict) return verdict
+    const { tenants, requiresTenant = false } = this.options
+    const { tenantId = '' } = verdict
+    if (named !== '' && named !== tenantId) return foreignTenant(verdict, named)
+    const exists = tenantId === '' ? !requiresTenant : tenants?.has(tenantId) === true
+    return exists ? this.unlessRevoked({ grant: verdict, field, tenantId }) : this.unknownTenant()
   }
 
   private log({ claim, found, expected, subject }: FailedClaim): void {

@@ -12,6 +12,7 @@ import { completionCommand } from './commands/completion-command.ts'
 import { CONFIG_COMMANDS } from './commands/config-commands.ts'
 import type { Command } from './command.ts'
 import { doctorCommand, serverDoctorCommand } from './commands/doctor-commands.ts'
+import { enrollCommand, ENROLLMENT_COMMANDS } from './commands/enrollment-commands.ts'
 import { eventsCommand } from './commands/events-command.ts'
 import { forwardStartCommand, forwardTcpCommand } from './commands/forward-commands.ts'
 import { initCommand } from './commands/init-command.ts'
@@ -32,6 +33,7 @@ export const COMMANDS: readonly Command[] = [
   agentTcpCommand,
   agentTlsCommand,
   agentStartCommand,
+  enrollCommand,
   forwardTcpCommand,
   forwardStartCommand,
   ...LIST_COMMANDS,
@@ -39,6 +41,7 @@ export const COMMANDS: readonly Command[] = [
   ...STATUS_COMMANDS,
   ...ADMIN_COMMANDS,
   ...ACCESS_COMMANDS,
+  ...ENROLLMENT_COMMANDS,
   ...BACKUP_COMMANDS,
   ...KEY_COMMANDS,
   ...TOKEN_COMMANDS,

@@ -4,6 +4,7 @@ export type {
   ClientLogger,
   ConnectOptions,
   DialOptions,
+  Enrollment,
   ListenerStatus,
   ListenOptions,
   TokenSource,
@@ -14,6 +15,8 @@ export { EndpointAgent } from './endpoint-agent.ts'
 export { endpointConnector } from './endpoint-connector.ts'
 export type { EndpointConnector } from './endpoint-connector.ts'
 export type { HttpDialOptions } from './endpoint-name.ts'
+export { enroll } from './enrollment/enroll.ts'
+export type { EnrollOptions } from './enrollment/enroll.ts'
 export type { ErrorHandler, FetchHandler, HandlerFacts } from './fetch-handler.ts'
 export { forwardPort } from './forward-port.ts'
 export type { ForwardPortOptions, LocalPort } from './forward-port.ts'

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { ApiClient, OPERATION_IDS } from '../support/api-client.ts'
 import { startCluster } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
 import { send } from '../support/http-client.ts'
 import { knock } from '../support/knock.ts'
 import { ENDPOINT, startServer } from '../support/piko.ts'
@@ -163,8 +164,21 @@ test('every operation responds as the document says, from any node', async () =>
   const { records } = await api.get<{ records: object[] }>('exportRecords', { body: {} })
   expect(await api.get('importRecords', { body: { records } })).toMatchObject({ restored: 0 })
 
+  // Enrollment needs lasting storage, and a port with keys.
+  const fleet = await startEnrollingNode()
+  const joinKey = await makeJoinKey(fleet, { approve: true })
+  await expect(enrollAt(fleet.url, 'pump-1', joinKey)()).rejects.toThrow('approval')
+  const { join_keys: keys } = await fleet.api.get<{ join_keys: { id: string }[] }>('listJoinKeys')
+  expect(keys).toMatchObject([{ names: 'pump-*', used: 1, approve: true }])
+  await fleet.api.get('deleteJoinKey', { params: { id: keys[0]?.id ?? '' } })
+  for (const id of ['approveAgent', 'removeAgent', 'clearAgent']) {
+    expect(await fleet.api.get(id, { params: { name: 'pump-1' } })).toEqual({ durable: true })
+  }
+
   await api.get('getOpenApi')
-  expect([...api.called].sort()).toEqual(OPERATION_IDS.toSorted())
+  expect([...new Set([...api.called, ...fleet.api.called])].sort()).toEqual(
+    OPERATION_IDS.toSorted(),
+  )
 })
 
 test('a wrong request is told what is wrong', async () => {

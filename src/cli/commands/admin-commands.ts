@@ -11,7 +11,7 @@ import { writeWarnings } from '../status/write-warnings.ts'
 import { UsageError } from '../usage.ts'
 
 interface AdminCommandOptions<Own extends Section> {
-  /** The word after `piko admin`. */
+  /** The word after `piko admin`, or two with a blank between them. */
   readonly word: string
   readonly arguments: string
   readonly summary: string
@@ -28,7 +28,7 @@ export function adminCommand<Own extends Section>(options: AdminCommandOptions<O
   const { word, call, ...texts } = options
   return defineCommand({
     ...texts,
-    words: ['admin', word],
+    words: ['admin', ...word.split(' ')],
     root: apiConfig,
     async run(invocation) {
       const { config, context } = invocation

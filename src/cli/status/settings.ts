@@ -45,6 +45,9 @@ export const statusConfig = section({
 /** The settings of the commands that use the API: each node answers for the whole cluster. */
 export const apiConfig = section({ ...adminPort, output })
 
+/** The settings of the commands that use the API and print one value. */
+export const adminConfig = section(adminPort)
+
 /** The flags of `cluster nodes`. */
 export const nodeFilter = section({
   status: choice(['all', 'active', 'unreachable', 'left'], {

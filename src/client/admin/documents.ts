@@ -86,6 +86,8 @@ export interface PikoEvent {
     | 'endpoint.offline'
     | 'tunnel.connected'
     | 'tunnel.disconnected'
+    | 'agent.enrolled'
+    | 'agent.duplicated'
     | 'certificate.expiring'
     | 'certificate.issued'
     | 'certificate.failed'

@@ -1,5 +1,5 @@
 import { bareToken } from '../../std/key-text.ts'
-import type { TokenSource } from './connect-options.ts'
+import type { Enrollment, TokenSource } from './connect-options.ts'
 import { onAbort } from './abort-hooks.ts'
 import { PikoError } from './piko-error.ts'
 
@@ -34,6 +34,10 @@ export async function authorizationFields(
     throw new PikoError('invalid-option', 'token: has characters that a token cannot have')
   }
   return { authorization: `Bearer ${text}` }
+}
+
+export function isEnrollment(token: TokenSource | undefined): token is Enrollment {
+  return typeof token === 'function' && 'refused' in token
 }
 
 async function callFunction(

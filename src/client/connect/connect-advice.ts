@@ -5,6 +5,8 @@ export interface Credentials {
   readonly token: string
   readonly tenantId: string
   readonly endpointId: string
+  /** The token is one that a node gave to an enrolled agent. */
+  readonly isEnrolled?: boolean
 }
 
 /** The claims that the advice shows; the token is not verified here. */
@@ -40,6 +42,10 @@ export function adviceOn(reason: PikoError, credentials: Credentials): string | 
   const { token, tenantId, endpointId } = credentials
   const claims = claimsOf(token)
   const text = reason.message.replace(/^\d+: /, '')
+  if (credentials.isEnrolled === true && text !== 'unknown tenant') {
+    if (text !== 'endpoint not permitted') return undefined
+    return `the join key did not permit ${JSON.stringify(endpointId)}${permittedText(claims)}`
+  }
   switch (text) {
     case 'missing authorization':
       return 'set connect.token or connect.token_file'

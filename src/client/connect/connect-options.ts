@@ -18,6 +18,14 @@ export interface ClientLogger {
  */
 export type TokenSource = string | (() => string | Promise<string>)
 
+/** The token function of an enrolled program. Give the same one to all its listeners. */
+export interface Enrollment {
+  /** Resolves with a valid token, and enrolls first if need be. Rejects with a PikoError. */
+  (): Promise<string>
+  /** Listeners report a refusal here. Returns whether the next token may be accepted. */
+  readonly refused: (reason: PikoError) => boolean
+}
+
 /**
  * A string or a `URL`; other values are refused with the code `invalid-option`. Programs both set
  * such an option to a `URL` and read it as a string, and no narrower type allows both.

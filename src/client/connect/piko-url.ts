@@ -1,3 +1,4 @@
+import { ENROLLMENT_PATH } from '../../announcement/enrollment.ts'
 import { maskUrl } from '../../std/mask-url.ts'
 import { PikoError } from './piko-error.ts'
 
@@ -12,6 +13,11 @@ export function listenerUrl(serverUrl: string, endpointId: string): URL {
 /** The URL of TCP connections to `endpointId` at a proxy port; throws like `listenerUrl`. */
 export function dialUrl(serverUrl: string, endpointId: string): URL {
   return routeUrl(serverUrl, `/_piko/v1/tcp/${encodeURIComponent(endpointId)}`)
+}
+
+/** The URL at which an agent enrolls and gets its tokens; throws like `listenerUrl`. */
+export function enrollmentUrl(serverUrl: string): URL {
+  return new URL(routeUrl(serverUrl, ENROLLMENT_PATH).href.replace(/^ws/, 'http'))
 }
 
 /** A URL for logs: without a name, a password and a query. */

@@ -9,7 +9,7 @@ export function explainWrongPort(
   answer: Pick<DialError, 'error' | 'status' | 'isFromNode' | 'isFromProxyPort'>,
   url: URL,
 ): string | undefined {
-  const wanted: PortName = url.pathname.includes('/piko/v1/upstream/') ? 'upstream' : 'proxy'
+  const wanted: PortName = url.pathname.includes('/piko/v1/') ? 'upstream' : 'proxy'
   // Only the upstream port names its node; a 404 there means that it does not know the route.
   const met =
     portOfError(answer) ?? (answer.isFromNode && answer.status === 404 ? 'upstream' : undefined)

@@ -6,6 +6,7 @@ import { describeError } from '../../std/errors.ts'
 import { DEFAULT_SESSION_CONFIG, WATCHFUL_KEEP_ALIVE } from '../../yamux/config.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
+import { isEnrollment } from '../connect/authorization-fields.ts'
 import { connect } from '../connect/connect.ts'
 import { connectError, isExpiredToken } from '../connect/connect-error.ts'
 import { DialFields } from './dial-fields.ts'
@@ -346,6 +347,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    */
   private isFinal(reason: PikoError): boolean {
     const { token, hasTokenFile = false } = this.options
+    if (isEnrollment(token) && token.refused(reason)) return false
     const { code, retryable } = reason
     const isCurable = this.retryAfterMs > 0 || (hasTokenFile && isExpiredToken(reason))
     if (code === 'unauthorized' && isCurable) return false

@@ -5,10 +5,12 @@ import type { ErrorResponse } from './error-response.ts'
 export type PortName = 'proxy' | 'upstream' | 'admin' | 'gossip'
 
 const LISTENER_ROUTES = /^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\//
+const ENROLLMENT_ROUTE = /^\/piko\/v1\/enroll(?:$|\?)/
 
 /** The routes that exist on one port only, with the programs that use them. */
 const ROUTES: readonly (readonly [route: RegExp, port: PortName, users: string])[] = [
   [LISTENER_ROUTES, 'upstream', 'agents and SDK listeners use'],
+  [ENROLLMENT_ROUTE, 'upstream', 'agents enroll at'],
   [/^\/_piko\/v1\/tcp\//, 'proxy', 'piko forward and SDK clients use'],
   [/^\/(?:status\/|api\/v1\/|(?:health|ready|metrics)$)/, 'admin', 'operators use'],
 ]
@@ -26,9 +28,13 @@ export function wrongPortResponse(port: PortName, path: string): ErrorResponse |
   return { status: 404, error, kind: 'request' }
 }
 
-/** Whether the path is one at which listeners register. */
+/** Whether the path is one at which listeners register, or get their tokens. */
 export function isListenerPath(path: string): boolean {
-  return LISTENER_ROUTES.test(path)
+  return LISTENER_ROUTES.test(path) || isEnrollmentPath(path)
+}
+
+export function isEnrollmentPath(path: string): boolean {
+  return ENROLLMENT_ROUTE.test(path)
 }
 
 /**

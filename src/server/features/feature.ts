@@ -1,4 +1,5 @@
 import type { Authentication } from '../../auth/authentication.ts'
+import type { PortGate } from '../../auth/port-gate.ts'
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { SettingRow } from '../../config/describe/setting-rows.ts'
@@ -30,7 +31,7 @@ import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { Tunnel } from '../tunnels/tunnel.ts'
-import type { UpstreamPort } from '../tunnels/upstream-port.ts'
+import type { EnrollmentRoute, UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { Database } from '../database/database.ts'
 
 /** The parts of a process that features use. Each worker of a node has its own. */
@@ -130,6 +131,8 @@ export interface FeatureParts {
   readonly challenges?: Challenges
   /** One feature has them. Primary process only. */
   readonly endpointLabels?: EndpointLabels | undefined
+  /** Gives tokens to agents at the upstream port, and verifies them there. One feature has it. */
+  readonly enrollment?: EnrollmentRoute & { readonly verify: PortGate['verifyEnrolled'] }
   /** A tunnel is connected. The returned call ends it. */
   tunnelOpened?(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
   /** Before any port opens; an error ends the start. Primary process only. */

@@ -5,6 +5,7 @@ import { table } from '../admin/api/schema.ts'
 import { access } from '../features/access/access.ts'
 import { acme } from '../features/acme/acme.ts'
 import { agentDirectory } from '../features/agents/directory/agent-directory.ts'
+import { enrollment } from '../features/agents/enrollment/enrollment.ts'
 import { backup } from '../features/backup/backup.ts'
 import { blocks } from '../features/blocks/blocks.ts'
 import { eventFeed } from '../features/event-feed/event-feed.ts'
@@ -60,6 +61,7 @@ const FEATURES: readonly Feature[] = [
   shares,
   tenantRecords,
   revocations,
+  enrollment,
   login,
   passwords,
   forwardAuth,
@@ -110,6 +112,8 @@ export class Features {
       if (watcher !== undefined) node.telemetry.watch(watcher)
       if (certificateFor !== undefined) node.tls.add(certificateFor)
       node.tls.challenges ??= feature.challenges
+      node.upstream.enrollment ??= feature.enrollment
+      node.authentication.upstream.verifyEnrolled ??= feature.enrollment?.verify
     }
   }
 

@@ -107,6 +107,19 @@ const rebalanceSection = section(
   { help: 'How upstreams are spread over the nodes, and over workers, after one has joined.' },
 )
 
+const enrollmentSection = section(
+  {
+    tokenLifetimeMs: duration({
+      default: '1h',
+      min: '2s',
+      max: '24h',
+      reload: true,
+      help: 'How long a token of an enrolled agent is valid. Agents renew it on their tunnels.',
+    }),
+  },
+  { help: 'Agents that enroll with a join key.' },
+)
+
 export const upstreamSection = section(
   {
     bindAddr: address({
@@ -140,6 +153,7 @@ export const upstreamSection = section(
         'Whether each tenant has endpoints of its own. Turned off, all tenants share one set of ' +
         'names, as in the Go Piko: a tenant can then register for the endpoint of another.',
     }),
+    enrollment: enrollmentSection,
     rebalance: rebalanceSection,
   },
   {

@@ -9,7 +9,9 @@ import type { Http1Connection } from '../../net/edge/http1-connection.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import { LocalServer } from '../../net/edge/local-server.ts'
+import type { ErrorResponse } from '../../net/http/error-response.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
+import { isEnrollmentPath } from '../../net/http/port-routes.ts'
 import { moveConnection } from '../../net/socket/moved-connection.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'
@@ -81,6 +83,12 @@ export interface UpstreamPortOptions {
   readonly shedding?: DialShedding
 }
 
+/** Responds to agents that enroll, or want their next token (announcement/enrollment.ts). */
+export interface EnrollmentRoute {
+  /** Never rejects. */
+  respond(request: LocalRequest): Promise<ErrorResponse>
+}
+
 const PASSES_NO_TLS = 'clients of this node get no TLS connections: proxy.tls.passthrough is off'
 
 const NEEDS_WEBSOCKET: UpstreamError = { status: 426, error: 'listeners connect with a WebSocket' }
@@ -101,6 +109,7 @@ const SHOWN_MAX = 100
  */
 export class UpstreamPort {
   readonly tunnels: TunnelSet
+  enrollment: EnrollmentRoute | undefined
   private readonly placement: Placement
   private readonly guard: PortGuard
   private readonly exceeded: ExceededLimits
@@ -209,13 +218,24 @@ export class UpstreamPort {
       security,
       guard,
       handler: {
-        respond: (request) => this.dialled(request),
+        respond: (request) => this.take(request),
         refusalFields: () => this.placement.fields(),
         malformed: (socket) => guard.sentMalformed(socket),
         late: (socket) => exceeded.note('upstream.limits.handshake_timeout', peerAddress(socket)),
         endless: (socket) => guard.ban(peerAddress(socket)),
       },
     })
+  }
+
+  private take(request: LocalRequest): undefined {
+    const { enrollment } = this
+    if (enrollment === undefined || !isEnrollmentPath(request.url)) this.dialled(request)
+    else void enrollment.respond(request).then((response) => this.respondLast(request, response))
+  }
+
+  /** The connection may have come from the proxy port, where its next request would belong. */
+  private respondLast(request: LocalRequest, response: ErrorResponse): void {
+    request.refuse({ ...response, fields: { ...response.fields, ...this.placement.fields() } })
   }
 
   private dialled(request: LocalRequest): undefined {

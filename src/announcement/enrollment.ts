@@ -1,0 +1,35 @@
+/**
+ * The exchange in which an agent enrolls and gets its tokens (docs/reference/protocol.md).
+ *
+ *     agent ── GET ──────────────────────────────────────────────────▶ any node
+ *           ◀─ {challenge} ───────────────────────────────────────────
+ *           ── POST {name, public_key, challenge, signature, join_key?, machine?} ──▶ any node
+ *           ◀─ {token, expires_in} ───────────────────────────────────
+ *
+ * The challenge carries the time of a node, so the agent needs no clock.
+ */
+export const ENROLLMENT_PATH = '/piko/v1/enroll'
+
+/** The longest body of a request or a response. */
+export const ENROLLMENT_BYTES_MAX = 16_384
+
+/** The members of a request that its signature covers. */
+export interface EnrollmentProof {
+  readonly challenge: string
+  readonly name: string
+  /** Differs between machines that run at the same time, and never returns once it has changed. */
+  readonly machine?: string | undefined
+}
+
+/** The text that an agent signs with Ed25519. No member contains a line break. */
+export function signedText({ challenge, name, machine = '' }: EnrollmentProof): string {
+  return `piko-enroll-v1\n${challenge}\n${name}\n${machine}`
+}
+
+export const AGENT_NAME_RULE =
+  'up to 63 lower-case letters, digits and single hyphens, with no hyphen at either end'
+
+/** A DNS label without `--`, so that no name is the beginning of another one's `{name}--*`. */
+export function isAgentName(name: string): boolean {
+  return name.length <= 63 && /^[a-z\d]+(?:-[a-z\d]+)*$/.test(name)
+}

@@ -1,0 +1,156 @@
+import { enrolledAgentOf } from '../../agent/enrollment-settings.ts'
+import { enrollConfig } from '../../agent/settings.ts'
+import { duration, flag, integer } from '../../config/schema/number-fields.ts'
+import { list, section } from '../../config/schema/section.ts'
+import { text } from '../../config/schema/text-fields.ts'
+import { labelList } from '../../net/label-settings.ts'
+import { loadClientTls } from '../../net/tls/client-tls-files.ts'
+import { inPlace } from '../../net/tls/tls-error.ts'
+import type {
+  CreatedJoinKeyDocument,
+  JoinKeysDocument,
+} from '../../server/features/agents/enrollment/join-key-operations.ts'
+import { formatDuration } from '../../std/duration.ts'
+import { type Command, defineCommand } from '../command.ts'
+import { ExitCode } from '../exit-code.ts'
+import { callApi } from '../status/admin-client.ts'
+import { adminConfig, apiConfig } from '../status/settings.ts'
+import { renderStatus } from '../status/status-output.ts'
+import { writeWarnings } from '../status/write-warnings.ts'
+import { adminCommand } from './admin-commands.ts'
+
+export const enrollCommand = defineCommand({
+  words: ['enroll'],
+  arguments: '',
+  summary: 'Enroll this machine, and print a token',
+  description:
+    'For agents other than "piko agent", which does this by itself. The first call needs a join ' +
+    'key. Each call prints a fresh token for the upstream port.',
+  examples: [
+    'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
+    'piko enroll --state-dir /var/lib/piko --connect.name pump-17',
+  ],
+  root: enrollConfig,
+  async run({ config, context }) {
+    const tls = inPlace('connect: tls', () => loadClientTls(config.connect.tls))
+    context.print(`${await enrolledAgentOf(config, { tls: () => tls }).enrollment()}\n`)
+    return ExitCode.ok
+  },
+})
+
+const createJoinKey = defineCommand({
+  words: ['admin', 'join-key', 'create'],
+  arguments: '',
+  summary: 'Make a key with which agents enroll',
+  description:
+    'Prints the key, which nobody can read again. An agent needs it once, as ' +
+    '--connect.join-key. The nodes need state_dir or state_url, and keys in upstream.auth.',
+  examples: [
+    'piko admin join-key create --names pump-17',
+    "piko admin join-key create --names 'pump-*' --uses 1000 --expires-in 7d --labels fleet=pumps",
+  ],
+  root: adminConfig,
+  own: section({
+    names: text({
+      required: true,
+      help: 'Names that agents may take: one name, or their beginning and *.',
+    }),
+    listen: list({
+      default: ['{name}', '{name}--*'],
+      help: 'Endpoints of each agent: ids, or beginnings and *. {name} is the name of the agent.',
+    }),
+    uses: integer({ default: 1, min: 1, help: 'How many agents may enroll with the key.' }),
+    expiresInMs: duration({
+      default: '24h',
+      required: true,
+      help: 'For how long agents may enroll. Enrolled agents stay.',
+    }),
+    tenant: text({ help: 'Tenant of the agents.' }),
+    labels: labelList({ help: 'Labels of the agents in the list of agents.' }),
+    approve: flag({ help: 'Whether agents wait for "piko admin agent approve".' }),
+  }),
+  async run({ config, own: { expiresInMs, labels, ...terms }, context }) {
+    const expiry = { expires_in: formatDuration(expiresInMs) }
+    const body = { ...terms, ...expiry, labels: Object.fromEntries(labels) }
+    const call = { what: 'make a join key', method: 'POST', path: 'join-keys', body } as const
+    const made = (await callApi(config, call)) as CreatedJoinKeyDocument
+    context.print(`${made.key}\n`)
+    for (const warning of writeWarnings(made)) context.warn(warning)
+    return ExitCode.ok
+  },
+})
+
+const listJoinKeys = defineCommand({
+  words: ['admin', 'join-key', 'list'],
+  arguments: '',
+  summary: 'Show the join keys and their uses',
+  description: 'Shows the newest first, without their secrets.',
+  examples: ['piko admin join-key list --output table'],
+  root: apiConfig,
+  async run({ config, context }) {
+    const call = { what: 'get join keys', method: 'GET', path: 'join-keys' } as const
+    const value = (await callApi(config, call)) as JoinKeysDocument
+    const headings = ['ID', 'NAMES', 'TENANT', 'USED', 'USES', 'APPROVE', 'EXPIRES']
+    const rows = value.join_keys.map(({ id, names, used, uses, approve, ...key }) => {
+      return [id, names, key.tenant_id, used, uses, approve, key.expires_at]
+    })
+    context.print(renderStatus({ value, headings, rows }, config.output))
+    return ExitCode.ok
+  },
+})
+
+const deleteJoinKey = adminCommand({
+  word: 'join-key delete',
+  arguments: '<id>',
+  summary: 'Delete a join key',
+  description:
+    'No agent enrolls with it any more; those that have stay. "piko admin join-key list" shows ' +
+    'the ids.',
+  examples: ['piko admin join-key delete 3f9a61c04be27d58'],
+  own: section({}),
+  call: ({ positionals: [id = ''] }) => ({
+    what: 'delete the join key',
+    method: 'DELETE',
+    path: `join-keys/${encodeURIComponent(id)}`,
+  }),
+})
+
+function agentCommand(verb: 'approve' | 'remove' | 'clear', summary: string, description: string) {
+  return adminCommand({
+    word: `agent ${verb}`,
+    arguments: '<name>',
+    summary,
+    description,
+    examples: [`piko admin agent ${verb} pump-17`],
+    own: section({ tenant: text({ help: 'Tenant of the agent.' }) }),
+    call: ({ positionals: [name = ''], own: { tenant } }) => ({
+      what: `${verb} agent ${JSON.stringify(name)}`,
+      method: verb === 'clear' ? 'DELETE' : 'POST',
+      path: `agents/${encodeURIComponent(name)}${verb === 'clear' ? '' : `/${verb}`}`,
+      query: { tenant },
+    }),
+  })
+}
+
+export const ENROLLMENT_COMMANDS: readonly Command[] = [
+  createJoinKey,
+  listJoinKeys,
+  deleteJoinKey,
+  agentCommand(
+    'approve',
+    'Let in an agent that waits for approval',
+    'Agents wait if their join key was made with --approve. It connects with its next attempt.',
+  ),
+  agentCommand(
+    'remove',
+    'Shut out an enrolled agent',
+    'Within 2 s all nodes end its tunnels. They refuse its name and its key pair until ' +
+      '"piko admin agent clear".',
+  ),
+  agentCommand(
+    'clear',
+    'Forget an enrolled agent, and free its name',
+    'Its name and its key pair can enroll again, with a join key. A lost device may still have ' +
+      'its join key: delete that first.',
+  ),
+]

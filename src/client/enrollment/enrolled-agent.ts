@@ -1,0 +1,113 @@
+import { createPublicKey, type KeyObject, sign } from 'node:crypto'
+import { AGENT_NAME_RULE, isAgentName, signedText } from '../../announcement/enrollment.ts'
+import { shaped } from '../../std/shape.ts'
+import type { ConnectTarget } from '../connect/connect.ts'
+import type { Enrollment } from '../connect/connect-options.ts'
+import { PikoError } from '../connect/piko-error.ts'
+import { enrollmentUrl } from '../connect/piko-url.ts'
+import { askNode } from './ask-node.ts'
+import { identityKey } from './identity-key.ts'
+import { defaultAgentName, machineId } from './machine.ts'
+
+export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'tenantId'> {
+  readonly url: string
+  readonly stateDir: string
+  /** '' for the name of the host. */
+  readonly name: string
+  /** Called for each request; '' without one. */
+  readonly joinKey: () => string
+  readonly signal?: AbortSignal | undefined
+}
+
+/** A token is shared for this part of its life. Nodes ask for the next one after 40 %. */
+const SHARED_PART = 1 / 3
+/** The listeners of a program share a failure for so long, too. */
+const PAUSE_MS = 1_000
+
+const parseChallenge = shaped({ challenge: 'text' })
+const parseToken = shaped({ token: 'text', expires_in: 'integer' })
+
+interface HeldToken {
+  readonly token: string
+  /** The part of its life that is over. */
+  readonly spent: () => number
+}
+
+/** The key pair of an agent, and the one token that all its listeners use. */
+export class EnrolledAgent {
+  readonly enrollment: Enrollment = Object.assign(async () => this.token(), {
+    refused: (reason: PikoError) => this.refused(reason),
+  })
+  private readonly options: EnrolledAgentOptions
+  private readonly url: URL
+  private readonly name: string
+  private readonly key: KeyObject
+  private readonly machine = machineId()
+  private held: HeldToken | undefined
+  private asking: Promise<string> | undefined
+
+  /** Reads or makes the key pair. Throws a PikoError. */
+  constructor(options: EnrolledAgentOptions) {
+    this.options = options
+    this.url = enrollmentUrl(options.url)
+    this.name = options.name || defaultAgentName()
+    if (!isAgentName(this.name)) {
+      const text = `name: is ${JSON.stringify(this.name)}, and must have ${AGENT_NAME_RULE}`
+      throw new PikoError('invalid-option', text)
+    }
+    this.key = identityKey(options.stateDir, options.joinKey() !== '')
+  }
+
+  /** The token that listeners got last; '' without one. */
+  get lastToken(): string {
+    return this.held?.token ?? ''
+  }
+
+  private async token(): Promise<string> {
+    if (this.held !== undefined && this.held.spent() < SHARED_PART) return this.held.token
+    this.asking ??= this.ask()
+    return this.asking.catch((error: unknown) => {
+      const { held } = this
+      const isPassing = error instanceof PikoError && error.retryable
+      if (isPassing && held !== undefined && held.spent() < 1) return held.token
+      throw error
+    })
+  }
+
+  private refused({ status, message }: PikoError): boolean {
+    if (status !== 401 || message.endsWith(': endpoint not permitted')) return false
+    this.held = undefined
+    return true
+  }
+
+  private async ask(): Promise<string> {
+    try {
+      this.held = await this.exchange()
+      this.asking = undefined
+      return this.held.token
+    } catch (error) {
+      setTimeout(() => (this.asking = undefined), PAUSE_MS).unref()
+      throw error
+    }
+  }
+
+  private async exchange(): Promise<HeldToken> {
+    const { url, name, key, machine } = this
+    const { tls, proxyUrl, connectTimeoutMs: timeoutMs, signal, joinKey } = this.options
+    const target = { url, tls: tls?.(), proxyUrl, timeoutMs, signal }
+    const { challenge } = await askNode({ ...target, parse: parseChallenge })
+    const proof = { challenge, name, machine }
+    const publicKey = createPublicKey(key).export({ type: 'spki', format: 'der' }).subarray(-32)
+    const body = {
+      ...proof,
+      public_key: publicKey.toString('base64url'),
+      signature: sign(null, Buffer.from(signedText(proof)), key).toString('base64url'),
+      join_key: joinKey() || undefined,
+    }
+    const [steadyMs, dateMs] = [performance.now(), Date.now()]
+    const { token, expires_in: lifetimeS } = await askNode({ ...target, body, parse: parseToken })
+    // The steady clock stops while the machine sleeps, and the date may be set back.
+    const ageMs = () => Math.max(performance.now() - steadyMs, Date.now() - dateMs)
+    return { token, spent: () => ageMs() / (lifetimeS * 1_000) }
+  }
+}

@@ -1,0 +1,57 @@
+import { matches } from '../../../../auth/grant.ts'
+import type { ErrorResponse } from '../../../../net/http/error-response.ts'
+import { agentKey } from '../agent-record.ts'
+import { type JoinKey, joinKeyId, listenOf } from './join-key.ts'
+import type { Enrolled, Roster } from './roster.ts'
+
+/** An agent that has proven that it has the key pair. */
+export interface Applicant {
+  readonly name: string
+  readonly publicKey: string
+  /** Undefined without a join key. */
+  readonly joinKeyHash?: string | undefined
+  readonly address: string
+}
+
+/** Why an agent gets no token. With Retry-After, it is to ask again; otherwise to give up. */
+export type Refusal = Pick<ErrorResponse, 'status' | 'error' | 'fields'>
+
+export function passingRefusal(status: number, error: string, retryAfterS = 1): Refusal {
+  return { status, error, fields: { 'Retry-After': String(retryAfterS) } }
+}
+
+export interface AdmissionFacts {
+  readonly roster: Roster
+  /** Undefined for a join key that does not exist, or whose tenant does not. */
+  readonly joinKey: JoinKey | undefined
+  readonly usesOf: (joinKeyId: string) => number
+  readonly nowMs: number
+}
+
+/** The record of an applicant whose key pair is new, or why it gets none. */
+export function admit(applicant: Applicant, facts: AdmissionFacts): Enrolled | Refusal {
+  const { name, publicKey, joinKeyHash } = applicant
+  const { roster, joinKey, usesOf, nowMs } = facts
+  if (joinKeyHash === undefined) return forbidden('this key pair is not enrolled: give a join key')
+  if (joinKey === undefined) return forbidden('unknown join key')
+  const { tenantId, names, labels, needsApproval } = joinKey
+  const id = joinKeyId(joinKey.hash)
+  if (joinKey.endsAtMs <= nowMs) return forbidden('the join key has expired')
+  if (!matches(names, name)) return forbidden(`the join key is for ${names}, not for ${name}`)
+  const key = agentKey({ tenantId, name })
+  if (roster.get(key) !== undefined) {
+    const advice = 'choose another name, or have an operator clear it'
+    return { status: 409, error: `${name} is enrolled with another key pair; ${advice}` }
+  }
+  if (usesOf(id) >= joinKey.uses) return forbidden('the join key is used up')
+  const state = needsApproval ? 'pending' : 'approved'
+  const listen = listenOf(joinKey, name)
+  const agent = { publicKey, state, labels, listen, joinKeyId: id, enrolledAtMs: nowMs } as const
+  const overlap = roster.overlapOf({ key, agent })
+  if (overlap === undefined) return { key, agent }
+  return { status: 409, error: `${overlap} overlaps the endpoints of another agent` }
+}
+
+export function forbidden(error: string): Refusal {
+  return { status: 403, error }
+}

@@ -1,0 +1,76 @@
+import type { Verdict } from '../../../../auth/jwt-verifier.ts'
+import { agentKey, splitAgentKey } from '../agent-record.ts'
+import type { Enrolled, Roster } from './roster.ts'
+import type { Signer, SigningKeys } from './signing-keys.ts'
+
+/** The beginning of the header. Its length is a multiple of 3, so it has one form in base64url. */
+const HEADER_START = '{"typ":"piko-agent+jwt",'
+const TOKEN_START = Buffer.from(HEADER_START).toString('base64url')
+const HEADER = /^\{"typ":"piko-agent\+jwt","alg":"HS256","kid":"(\w+)"\}$/
+
+interface AgentClaims {
+  readonly sub: string
+  readonly iat: number
+  readonly exp: number
+  readonly piko: {
+    readonly listen: readonly string[]
+    readonly tenant_id?: string
+    readonly public_key: string
+  }
+}
+
+/** The token of an enrolled agent: a JSON Web Token (RFC 7519) that only upstream ports accept. */
+export function makeAgentToken(
+  { key, agent }: Enrolled,
+  signer: Signer,
+  { nowMs, lifetimeMs }: { readonly nowMs: number; readonly lifetimeMs: number },
+): string {
+  const { tenantId, name } = splitAgentKey(key)
+  const tenant = tenantId !== '' && { tenant_id: tenantId }
+  const claims: AgentClaims = {
+    sub: name,
+    iat: Math.floor(nowMs / 1_000),
+    exp: Math.ceil((nowMs + lifetimeMs) / 1_000),
+    piko: { listen: agent.listen, ...tenant, public_key: agent.publicKey },
+  }
+  const parts = [`${HEADER_START}"alg":"HS256","kid":"${signer.id}"}`, JSON.stringify(claims)]
+  const text = parts.map((part) => Buffer.from(part).toString('base64url')).join('.')
+  return `${text}.${signer.sign(text)}`
+}
+
+/** The key or the agent may not have reached this node yet: the listener is to try again. */
+const TOO_EARLY: Verdict = { refused: 'early-token' }
+
+/**
+ * Undefined for a token of another kind. The record of the agent decides, so a removal needs no
+ * list of tokens. Nothing is parsed as JSON before the signature is checked.
+ */
+export function verifyAgentToken(
+  token: string,
+  { keys, roster }: { readonly keys: SigningKeys; readonly roster: Pick<Roster, 'get'> },
+  nowMs: number,
+): Verdict | undefined {
+  if (!token.startsWith(TOKEN_START)) return undefined
+  const [header = '', payload = '', ...rest] = token.split('.')
+  const keyId = HEADER.exec(Buffer.from(header, 'base64url').toString())?.[1] ?? ''
+  const isSigned = keys.verify(keyId, `${header}.${payload}`, rest.join('.'))
+  if (isSigned !== true) return isSigned === undefined ? TOO_EARLY : { refused: 'invalid-token' }
+  const claims = JSON.parse(Buffer.from(payload, 'base64url').toString()) as AgentClaims
+  const { sub, iat, exp, piko } = claims
+  if (exp * 1_000 <= nowMs) return { refused: 'expired-token' }
+  const agent = roster.get(agentKey({ tenantId: piko.tenant_id ?? '', name: sub }))
+  if (agent?.publicKey !== piko.public_key || agent.state === 'pending') return TOO_EARLY
+  if (agent.state === 'removed') return { refused: 'revoked-token' }
+  return {
+    listen: agent.listen,
+    connect: [],
+    hosts: [],
+    admin: undefined,
+    agentPublicKey: agent.publicKey,
+    subject: sub,
+    issuedAtMs: iat * 1_000,
+    tenantId: piko.tenant_id,
+    expiresAtMs: exp * 1_000,
+    keyFingerprint: keyId,
+  }
+}
