@@ -429,7 +429,7 @@ test('the agent’s file of the Go documentation loads', () => {
 
 test('the forward’s file of the Go documentation loads', () => {
   const { ports, connect } = load(forwardConfig, DOCUMENTED_FORWARD)
-  expect(ports).toEqual([{ addr: '3000', endpointId: 'my-endpoint' }])
+  expect(ports).toMatchObject([{ addr: '3000', endpointId: 'my-endpoint' }])
   expect(connect).toMatchObject({ url: 'http://localhost:8000', timeoutMs: 30_000 })
 })
 

@@ -6,8 +6,18 @@ import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { referenceFiles } from '../scripts/docs/reference-files.ts'
 import { sdkDocuments } from '../scripts/docs/sdk-documents.ts'
-import { agentConfig, agentHttpConfig, agentTcpConfig } from '../src/agent/settings.ts'
-import { forwardConfig, forwardTcpConfig } from '../src/forward/settings.ts'
+import {
+  agentConfig,
+  agentHttpConfig,
+  agentNetworkConfig,
+  agentTcpConfig,
+} from '../src/agent/settings.ts'
+import {
+  forwardConfig,
+  forwardSocksConfig,
+  forwardStdioConfig,
+  forwardTcpConfig,
+} from '../src/forward/settings.ts'
 import { parseFlags } from '../src/config/read/flags.ts'
 import { configFlags, loadConfig } from '../src/config/read/load-config.ts'
 import { leavesOf } from '../src/config/schema/section.ts'
@@ -39,6 +49,9 @@ const CONFIGURED: readonly (readonly [string, Section])[] = [
   ['piko agent tls', agentTcpConfig],
   ['piko forward start', forwardConfig],
   ['piko forward tcp', forwardTcpConfig],
+  ['piko forward socks', forwardSocksConfig],
+  ['piko forward stdio', forwardStdioConfig],
+  ['piko agent network', agentNetworkConfig],
 ]
 
 const allFlags = new Set(

@@ -1,4 +1,9 @@
-import { agentConfig, agentHttpConfig, agentTcpConfig } from '../../src/agent/settings.ts'
+import {
+  agentConfig,
+  agentHttpConfig,
+  agentNetworkConfig,
+  agentTcpConfig,
+} from '../../src/agent/settings.ts'
 import { jsonSchema } from '../../src/config/describe/json-schema.ts'
 import { referencePage } from '../../src/config/describe/reference-page.ts'
 import type { Section } from '../../src/config/schema/section.ts'
@@ -59,6 +64,13 @@ const PAGES: readonly Page[] = [
     hasSchema: false,
   },
   {
+    name: 'agent-network',
+    title: 'piko agent network',
+    about: 'Every setting of an agent for [a network](networks.md).',
+    root: agentNetworkConfig,
+    hasSchema: false,
+  },
+  {
     name: 'forward',
     title: 'piko forward start',
     about:
@@ -71,7 +83,9 @@ const PAGES: readonly Page[] = [
   {
     name: 'forward-tcp',
     title: 'piko forward tcp',
-    about: 'Every setting of a forward with one port, which the arguments name.',
+    about:
+      'Every setting of a forward with one port, which the arguments name. `piko forward socks` ' +
+      'has all but `target`, and `piko forward stdio` all but `log`.',
     root: forwardTcpConfig,
     hasSchema: false,
   },

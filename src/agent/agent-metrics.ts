@@ -30,7 +30,7 @@ export class AgentMetrics {
     metrics.gauge(
       'piko_agent_service_up',
       'Whether the service could be reached the last time: 1, else 0.',
-      () => this.byEndpoint(({ service }) => toNumber(service.isUp), Math.min),
+      () => this.byEndpoint(({ service }) => toNumber(service?.isUp), Math.min),
       'min',
     )
     metrics.gauge(

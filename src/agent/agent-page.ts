@@ -121,7 +121,7 @@ function listenerDocument(
     service: serviceText(config.addr),
     nodes: tunnels.roundTrips().map(({ node, rttMs }) => ({ id: node, rtt_ms: rttMs })),
     connected: tunnels.isConnected,
-    ...(service.isUp !== undefined && { service_up: service.isUp }),
+    ...(service?.isUp !== undefined && { service_up: service.isUp }),
     access: accessOf({ config, publicUrl: tunnels.publicUrl }, connectUrl),
   }
 }

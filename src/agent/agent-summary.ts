@@ -56,6 +56,7 @@ function listenerLines(listener: SummaryListener, connectUrl: string): string[] 
 
 /** The address of a service as people read it. */
 export function serviceText(addr: string): string {
+  if (addr === '') return 'the targets of its allow-list'
   return /^\d+$/.test(addr) ? `localhost:${addr}` : addr
 }
 
@@ -66,6 +67,9 @@ export function accessOf(
 ): string {
   const { endpointId, protocol, hosts } = config
   if (protocol === 'tcp') return `piko forward tcp <port> ${shellWord(endpointId)}`
+  if (protocol === 'network') {
+    return `piko forward tcp <port> ${shellWord(endpointId)} --target <host:port>`
+  }
   if (protocol === 'tls') {
     const host = hosts[0] ?? `${endpointId.toLowerCase()}.<domain of the nodes>`
     return `TLS connections to the proxy port for ${host}`

@@ -16,6 +16,7 @@ import type { EnrolledAgent } from '../client/enrollment/enrolled-agent.ts'
 import { DialQueue } from '../client/tunnels/dial-queue.ts'
 import { listenerAnnouncement } from '../client/tunnels/listener-announcement.ts'
 import { NodeWait } from '../client/tunnels/node-wait.ts'
+import { AllowList } from '../net/limits/allow-list.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import { MuxShared } from '../mux/mux-connection.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
@@ -203,6 +204,9 @@ export class Agent implements Reloadable<AgentConfig> {
   }
 
   private createListener(config: ListenerConfig, handler: AgentListenerHandler): AgentListener {
+    if (config.protocol === 'network') {
+      return this.createTcpListener(config, new AllowList(config.allow), handler)
+    }
     const service = parseServiceAddress(config.addr)
     assert(service !== undefined, 'a configured address was checked')
     return config.protocol === 'http'
@@ -212,15 +216,21 @@ export class Agent implements Reloadable<AgentConfig> {
 
   private createTcpListener(
     config: TcpListenerConfig,
-    service: ServiceAddress,
+    service: ServiceAddress | AllowList,
     handler: AgentListenerHandler,
   ): TcpListener {
     const features: AgentFeature[] = ['connection-per-stream', 'confirms-connections']
     if (config.protocol === 'tls') features.push('serves-tls')
+    const isNetwork = config.protocol === 'network'
+    if (isNetwork) features.push('dials-targets')
     const readsProxyHeader = config.proxyProtocol === 'v2'
     if (readsProxyHeader) features.push('proxy-header')
     return new TcpListener({
-      tunnel: this.tunnelOptions(config, handler.listenerId, features),
+      tunnel: {
+        ...this.tunnelOptions(config, handler.listenerId, features),
+        // Through an older node, the first bytes of a client would name the target.
+        needs: isNetwork ? 'targets' : undefined,
+      },
       service,
       timeoutMs: config.timeoutMs,
       readsProxyHeader,

@@ -14,7 +14,7 @@ export interface AgentListener {
     TunnelGroup,
     'isConnected' | 'connectedCount' | 'isOnOneNode' | 'nodes' | 'publicUrl' | 'roundTrips'
   >
-  readonly service: Pick<ServiceHealth, 'isUp'>
+  readonly service: Pick<ServiceHealth, 'isUp'> | undefined
   start(): void
   /** Accepts no more requests; resolves when those in flight are done. */
   drain(): Promise<void>

@@ -1,12 +1,14 @@
 import { AFFINITY_MODES, parseAffinityMode } from '../announcement/affinity-mode.ts'
 import { DEFAULT_SHARE, PRIORITY_MAX, WEIGHT_MAX } from '../announcement/listener-share.ts'
 import { duration, flag, integer } from '../config/schema/number-fields.ts'
-import { list, section } from '../config/schema/section.ts'
+import { type Diagnostic, list, section } from '../config/schema/section.ts'
 import { CLAIMED_HOSTS_MAX } from '../announcement/claimed-hosts.ts'
 import { choice, text } from '../config/schema/text-fields.ts'
 import { AGENT_TIMEOUT_MS } from '../http1/response-timeout.ts'
 import { accessLogSection, connectionLogSection } from '../log/access-log-settings.ts'
 import { labelList } from '../net/label-settings.ts'
+import { ALLOW_FORMS } from '../net/limits/allow-list.ts'
+import { allowList } from '../net/limits/allow-settings.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
 import { endpointIdField } from '../net/connect-settings.ts'
@@ -150,8 +152,37 @@ const proxyProtocol = choice(['none', 'v2'], {
 const HEADER_FOR_TCP =
   'proxy protocol is for tcp and tls listeners: http services get X-Forwarded-For'
 
+const allowSetting = allowList({
+  basic: true,
+  help:
+    `The targets that the agent of a network connects to, and no others: ${ALLOW_FORMS}. ` +
+    'Loopback and link-local addresses need an entry within these networks.',
+})
+
+export const MISSING_ALLOW =
+  'missing allow: a network needs the targets that it permits, such as 10.0.0.0/24:5432'
+
+type ListenerPlace = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: string } & {
+  readonly [Key in 'allow' | 'hosts']: readonly string[]
+}
+
+/** A network has `allow`, every other listener `addr`. */
+function* placeMistakes(listener: ListenerPlace): Generator<Diagnostic> {
+  const { protocol, addr, allow, hosts, proxyProtocol: header } = listener
+  if (protocol !== 'network') {
+    if (addr === '') yield { at: 'addr', text: 'missing addr' }
+    if (allow.length > 0) yield { at: 'allow', text: 'allow is for network listeners' }
+    return
+  }
+  if (allow.length === 0) yield { at: 'allow', text: MISSING_ALLOW }
+  const others = { addr: addr !== '', hosts: hosts.length > 0, proxy_protocol: header !== 'none' }
+  for (const [at, isSet] of Object.entries(others)) {
+    if (isSet) yield { at, text: `${at} is not for network listeners` }
+  }
+}
+
 function addrMistake(addr: string): string | undefined {
-  if (parseServiceAddress(addr) !== undefined) return undefined
+  if (addr === '' || parseServiceAddress(addr) !== undefined) return undefined
   if (addr.startsWith('unix:'))
     return 'invalid addr: a socket needs an absolute path of up to 107 bytes'
   const lacksPort = /\D/.test(addr) && parseServiceAddress(`${addr}:1`) !== undefined
@@ -163,24 +194,29 @@ export const listenerSection = section(
   {
     endpointId: endpointIdField('Endpoint to register.'),
     addr: text({
-      required: true,
-      help: `Service to forward to: ${SERVICE_ADDRESS_FORMS}. URLs are for HTTP only.`,
+      help:
+        `Service to forward to: ${SERVICE_ADDRESS_FORMS}. URLs are for HTTP only. ` +
+        'Required, except for a network.',
       allowed: SERVICE_ADDRESS_FORMS,
       check: addrMistake,
     }),
-    protocol: choice(['http', 'tcp', 'tls'], {
+    protocol: choice(['http', 'tcp', 'tls', 'network'], {
       default: 'http',
       help:
         'Protocol of the service. tcp carries the bytes of any protocol unchanged. tls does so, ' +
         'too, and clients need no program of Piko: nodes with proxy.tls.passthrough find the ' +
-        'endpoint by the host name that a TLS client asks for. The service has the certificate.',
+        'endpoint by the host name that a TLS client asks for. The service has the certificate. ' +
+        'network has no addr: each connection names its target, which has to be in allow.',
     }),
+    allow: allowSetting,
     proxyProtocol,
     ...listenerFields,
   },
   {
     defaults: ({ protocol }) => (protocol === 'http' ? {} : { timeoutMs: DIAL_TIMEOUT_MS }),
-    *check({ protocol, addr, affinity, proxyProtocol: header, ...http }) {
+    *check(listener) {
+      yield* placeMistakes(listener)
+      const { protocol, addr, affinity, proxyProtocol: header, ...http } = listener
       if (protocol === 'http') {
         if (header !== 'none') yield { at: 'proxyProtocol', text: HEADER_FOR_TCP }
         return
@@ -195,7 +231,7 @@ export const listenerSection = section(
       for (const [at, isSet] of Object.entries(forHttp)) {
         if (isSet) yield { at, text: `${at} is for http listeners` }
       }
-      if (!isTcpServiceAddress(addr)) {
+      if (addr !== '' && !isTcpServiceAddress(addr)) {
         yield { at: 'addr', text: `invalid addr for ${protocol}: use ${TCP_SERVICE_ADDRESS_FORMS}` }
       }
       if (!tcpAffinity.choices?.includes(affinity)) {
@@ -217,5 +253,14 @@ export const tcpListenerFields = {
   affinity: tcpAffinity,
   ...balancingFields,
   proxyProtocol,
+  accessLog: connectionLogSection,
+}
+
+/** Settings of a listener for a network. */
+export const networkListenerFields = {
+  allow: allowSetting,
+  timeoutMs: tcpListenerFields.timeoutMs,
+  affinity: tcpAffinity,
+  ...balancingFields,
   accessLog: connectionLogSection,
 }

@@ -10,7 +10,13 @@ import { streamSection } from '../mux/settings.ts'
 import { agentTracingSection } from '../tracing/settings.ts'
 import { workerCountField } from '../workers/worker-count.ts'
 import { enrollmentMistakes, joinKeyFields, STATE_DIR_HELP } from './enrollment-settings.ts'
-import { listenerFields, listenerSection, tcpListenerFields } from './listener-settings.ts'
+import {
+  listenerFields,
+  listenerSection,
+  MISSING_ALLOW,
+  networkListenerFields,
+  tcpListenerFields,
+} from './listener-settings.ts'
 
 const connectSection = section(
   {
@@ -139,16 +145,28 @@ export const enrollConfig = section(
   { check: enrollmentMistakes },
 )
 
+/** `piko agent network`: one listener for a network. */
+export const agentNetworkConfig = section(
+  { ...networkListenerFields, ...programFields },
+  {
+    *check(config) {
+      yield* enrollmentMistakes(config)
+      if (config.allow.length === 0) yield { at: 'allow', text: MISSING_ALLOW }
+    },
+  },
+)
+
 type AgentFile = ConfigOf<typeof agentConfig>
 type FileListener = AgentFile['listeners'][number]
 
-export type HttpListenerConfig = Omit<FileListener, 'proxyProtocol'> & {
+export type HttpListenerConfig = Omit<FileListener, 'proxyProtocol' | 'allow'> & {
   readonly protocol: 'http'
 }
 export type TcpListenerConfig = Pick<
   FileListener,
   | 'endpointId'
   | 'addr'
+  | 'allow'
   | 'hosts'
   | 'timeoutMs'
   | 'affinity'
@@ -157,7 +175,7 @@ export type TcpListenerConfig = Pick<
   | 'labels'
   | 'proxyProtocol'
 > & {
-  readonly protocol: 'tcp' | 'tls'
+  readonly protocol: 'tcp' | 'tls' | 'network'
   readonly accessLog: ConfigOf<typeof connectionLogSection>
 }
 export type ListenerConfig = HttpListenerConfig | TcpListenerConfig
@@ -168,6 +186,7 @@ export type AgentConfig = Omit<AgentFile, 'listeners' | 'tracing'> & {
 }
 export type AgentHttpConfig = ConfigOf<typeof agentHttpConfig>
 export type AgentTcpConfig = ConfigOf<typeof agentTcpConfig>
+export type AgentNetworkConfig = ConfigOf<typeof agentNetworkConfig>
 export type ConnectConfig = AgentConfig['connect']
 
 /** An endpoint and the address of its service. */
@@ -200,5 +219,13 @@ export function tcpAgent(
   const { timeoutMs, accessLog, proxyProtocol: header, ...program } = others
   const balancing = { affinity, weight, priority, labels }
   const shared = { hosts, ...balancing, timeoutMs, accessLog, proxyProtocol: header }
-  return { ...program, listeners: [{ ...service, protocol, ...shared }] }
+  return { ...program, listeners: [{ ...service, protocol, allow: [], ...shared }] }
+}
+
+/** The settings of `piko agent network` as those of an agent with one listener. */
+export function networkAgent(config: AgentNetworkConfig, endpointId: string): AgentConfig {
+  const { allow, timeoutMs, accessLog, affinity, weight, priority, labels, ...program } = config
+  const own = { allow, timeoutMs, accessLog, affinity, weight, priority, labels }
+  const unused = { addr: '', hosts: [], proxyProtocol: 'none' } as const
+  return { ...program, listeners: [{ endpointId, protocol: 'network', ...own, ...unused }] }
 }

@@ -7,16 +7,27 @@ import type { Logger, LogLevel } from '../log/logger.ts'
 import type { Counter } from '../metrics/counter.ts'
 import type { ConnectionCounters } from '../metrics/connection-metrics.ts'
 import { formatDuration } from '../std/duration.ts'
-import { formatSocketAddress, SocketDialer } from '../net/socket/socket-dialer.ts'
-import { TcpConnection } from '../net/socket/tcp-connection.ts'
+import { AllowList } from '../net/limits/allow-list.ts'
+import {
+  formatSocketAddress,
+  type ServiceDialer,
+  type SocketAddress,
+  SocketDialer,
+} from '../net/socket/socket-dialer.ts'
+import { TcpConnection, type TcpConnectionOptions } from '../net/socket/tcp-connection.ts'
 import { DisappearedClients } from '../net/socket/disappeared-clients.ts'
-import type { HostPort } from '../std/host-port.ts'
+import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import type { Stream } from '../yamux/session.ts'
+import { awaitTarget } from './network/await-target.ts'
+import { NetworkDialer } from './network/network-dialer.ts'
 import { ServiceHealth } from './service/service-health.ts'
+
+type LogFields = Record<string, unknown>
 
 export interface TcpListenerOptions {
   readonly tunnel: TunnelGroupOptions
-  readonly service: HostPort
+  /** One service, or the targets of a network, of which each connection names one. */
+  readonly service: HostPort | AllowList
   /** How long the service may take to accept a connection. */
   readonly timeoutMs: number
   /** Whether the service reads the PROXY protocol; the tunnel's announcement says so, too. */
@@ -32,18 +43,22 @@ export interface TcpListenerOptions {
   readonly refused: () => void
 }
 
-/** Registers one endpoint and forwards its connections to a TCP service. */
+/** Registers one endpoint and forwards its connections to a TCP service, or into a network. */
 export class TcpListener implements TunnelGroupHandler {
   private readonly options: TcpListenerOptions
   readonly tunnels: TunnelGroup
-  readonly service: ServiceHealth
-  private readonly dialer = new SocketDialer()
+  /** Undefined for a network, which is not down when a target is. */
+  readonly service: ServiceHealth | undefined
+  private readonly dialer: ServiceDialer
   private readonly connections = new DisappearedClients<TcpConnection>()
   private idle: (() => void) | undefined
 
   constructor(options: TcpListenerOptions) {
     this.options = options
-    this.service = new ServiceHealth({ address: options.service, tls: undefined })
+    const { service } = options
+    const isNetwork = service instanceof AllowList
+    this.service = isNetwork ? undefined : new ServiceHealth({ address: service, tls: undefined })
+    this.dialer = isNetwork ? new NetworkDialer(service) : new SocketDialer()
     this.tunnels = new TunnelGroup(options.tunnel, this)
   }
 
@@ -71,7 +86,7 @@ export class TcpListener implements TunnelGroupHandler {
   /** Closes the tunnels and cuts the open connections. */
   close(): void {
     this.connections.stop()
-    this.service.stop()
+    this.service?.stop()
     for (const connection of this.connections) connection.abort()
     this.tunnels.destroy()
   }
@@ -84,22 +99,16 @@ export class TcpListener implements TunnelGroupHandler {
     _peerAddress: string,
     features: Features<NodeFeature>,
   ): void {
-    const startedMs = performance.now()
-    const { service, timeoutMs, counters, readsProxyHeader } = this.options
+    const { service, readsProxyHeader } = this.options
+    if (service instanceof AllowList) {
+      return awaitTarget(stream, ({ target, caller }) => {
+        const about = { target: formatHostPort(target), caller }
+        return this.carry(stream, { service: target, halfCloses }, about)
+      })
+    }
     // Older nodes do not send it.
     const lacksHeader = readsProxyHeader && !features.has('proxy-headers')
-    const connection = new TcpConnection(stream, {
-      service,
-      dialer: this.dialer,
-      halfCloses,
-      timeoutMs,
-      preface: lacksHeader ? UNKNOWN_CLIENT : undefined,
-      connected: () => this.service.reached(),
-      closed: (closed, failure) => this.closed(closed, performance.now() - startedMs, failure),
-    })
-    this.connections.add(connection)
-    counters.opened(connection)
-    this.logAccess('connection opened')
+    this.carry(stream, { service, halfCloses, preface: lacksHeader ? UNKNOWN_CLIENT : undefined })
   }
 
   connected(): void {
@@ -116,15 +125,40 @@ export class TcpListener implements TunnelGroupHandler {
     this.options.refused()
   }
 
-  private closed(
-    connection: TcpConnection,
-    durationMs: number,
-    failure: ServiceFailure | undefined,
-  ): void {
+  /** `named` are further fields for each line of the log. */
+  private carry(
+    stream: Stream,
+    way: Pick<TcpConnectionOptions, 'service' | 'halfCloses' | 'preface'>,
+    named: LogFields = {},
+  ): TcpConnection {
+    const startedMs = performance.now()
+    const { timeoutMs, counters, logger, tunnel } = this.options
+    const about: LogFields = { 'endpoint-id': tunnel.endpointId, ...named }
+    const connection = new TcpConnection(stream, {
+      ...way,
+      dialer: this.dialer,
+      timeoutMs,
+      connected: ({ remoteAddress }) => {
+        this.service?.reached()
+        if ('target' in about) about['address'] = remoteAddress
+      },
+      forbidden: () => logger.warn('target not allowed', about),
+      closed: (closed, failure) => {
+        if (failure !== undefined) this.serviceFailed(failure, way.service, about)
+        this.closed(closed, performance.now() - startedMs, about)
+      },
+    })
+    this.connections.add(connection)
+    counters.opened(connection)
+    this.logAccess('connection opened', about)
+    return connection
+  }
+
+  private closed(connection: TcpConnection, durationMs: number, about: LogFields): void {
     this.connections.remove(connection)
     this.options.counters.closed(connection)
-    if (failure !== undefined) this.serviceFailed(failure)
     this.logAccess('connection closed', {
+      ...about,
       'received-bytes': connection.fromClientBytes,
       'sent-bytes': connection.toClientBytes,
       duration: formatDuration(Math.round(durationMs)),
@@ -132,19 +166,22 @@ export class TcpListener implements TunnelGroupHandler {
     if (this.connections.size === 0) this.idle?.()
   }
 
-  private serviceFailed({ cause, reason }: ServiceFailure): void {
+  private serviceFailed(
+    { cause, reason }: ServiceFailure,
+    service: SocketAddress,
+    about: LogFields,
+  ): void {
     const isUnreachable = cause === 'service_unreachable'
-    if (isUnreachable) this.service.unreachable()
+    if (isUnreachable) this.service?.unreachable()
     this.options.logger.warn(isUnreachable ? 'service unreachable' : 'service failed', {
-      'endpoint-id': this.options.tunnel.endpointId,
-      addr: formatSocketAddress(this.options.service),
+      ...about,
+      addr: formatSocketAddress(service),
       reason,
     })
   }
 
-  private logAccess(message: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    const { accessLog, accessLogger, tunnel } = this.options
-    const level = accessLog.disable ? 'debug' : accessLog.level
-    accessLogger[level](message, { 'endpoint-id': tunnel.endpointId, ...fields })
+  private logAccess(message: string, fields: LogFields): void {
+    const { accessLog, accessLogger } = this.options
+    accessLogger[accessLog.disable ? 'debug' : accessLog.level](message, fields)
   }
 }

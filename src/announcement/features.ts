@@ -77,6 +77,9 @@ export const NODE_FEATURES = {
   'late-trailers':
     'Reads relayed requests whose kind has the bit 128: they are written for a listener with ' +
     '`late-trailers`, and the node makes them plain for others.',
+  targets:
+    'Begins each stream of a listener with `dials-targets` with its header, and gives it no ' +
+    'other. Reads relayed connections that begin with this header (preamble kind 7).',
   'node-calls':
     'Responds to calls of other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
     'either direction.',

@@ -21,6 +21,11 @@ export const TENANT_FIELD = 'x-piko-tenant-id'
  * it in its 101. An empty message is then a FIN. The Go Piko does not know it.
  */
 export const HALF_CLOSE_FIELD = 'x-piko-half-close'
+/**
+ * In that handshake, the target in the endpoint's network (target.ts). The node repeats it in its
+ * 101. Older nodes ignore it, so the client ends a connection whose 101 lacks it.
+ */
+export const TARGET_FIELD = 'x-piko-target'
 
 // Node → client, in a response of the proxy port.
 

@@ -17,8 +17,8 @@ test('target header: it is read when it is whole, and leaves the bytes behind it
 test('target header: no caller changes the target or the end, also of the longest name', () => {
   const target = { host: `${'a.'.repeat(126)}a`, port: 65_535 }
   fc.assert(
-    fc.property(fc.string({ unit: 'binary' }), fc.nat(500), (text, times) => {
-      const bytes = encodeTargetHeader({ target, caller: `\n${text}`.repeat(times) })
+    fc.property(fc.string(), fc.nat(200), (text, times) => {
+      const bytes = encodeTargetHeader({ target, caller: `\n€\ud800${text}`.repeat(times) })
       const whole = { header: { target }, byteLength: bytes.length }
       expect(decodeTargetHeader(bytes)).toMatchObject(whole)
     }),

@@ -17,6 +17,8 @@ export interface Grant {
   readonly connect: readonly string[] | undefined
   /** Hosts that listeners may claim, for `covers`. */
   readonly hosts: readonly string[]
+  /** Targets in networks that connections may ask for, as in an AllowList; undefined allows all. */
+  readonly targets?: readonly string[] | undefined
   /** Undefined when the token has no such claim; AdminGate decides then. */
   readonly admin: AdminScope | undefined
   /** The permissions are those of a mapping of `auth.issuers`, and nothing is implied. */
@@ -50,6 +52,7 @@ export interface GrantContext {
  *       "endpoints": ["orders", "team-a-*"],     both scopes; empty or absent: all of them
  *       "listen": [], "connect": ["orders"],     each takes the place of `endpoints`
  *       "hosts": ["app.customer.com"],           that listeners may claim; absent: none
+ *       "targets": ["10.0.0.7:5432"],            that connections may ask for; absent: all
  *       "admin": "read",                         or "write": the admin port
  *       "tenant_id": "acme"
  *     }
@@ -61,8 +64,8 @@ export interface GrantContext {
 export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
   const { piko = {} } = claims
   if (!isObject(piko)) return undefined
-  const { endpoints, listen, connect, hosts, admin, tenant_id: tenantId } = piko
-  const lists = [endpoints, listen, connect, hosts]
+  const { endpoints, listen, connect, hosts, targets, admin, tenant_id: tenantId } = piko
+  const lists = [endpoints, listen, connect, hosts, targets]
   if (!lists.every((list) => list === undefined || list === null || isTexts(list))) return undefined
   if (tenantId !== undefined && typeof tenantId !== 'string') return undefined
   const adminScope = admin === 'read' || admin === 'write' ? admin : undefined
@@ -73,6 +76,7 @@ export function readGrant(claims: Claims, context: GrantContext): Grant | undefi
     listen: isTexts(listen) ? listen : both,
     connect: isTexts(connect) ? connect : both,
     hosts: isTexts(hosts) ? readHosts(hosts) : [],
+    targets: isTexts(targets) ? targets : undefined,
     admin: adminScope,
     tenantId: tenantId === '' ? undefined : tenantId,
     ...namesOf(claims, context),

@@ -714,7 +714,7 @@ listeners: [{ endpoint_id: a, addr: 1, protocol: udp }]
 piko.yaml:1:50: listener: a: unsupported protocol: udp
     1 | listeners: [{ endpoint_id: a, addr: 1, protocol: udp }]
       |                                                  ^^^
-  allowed: http, tcp, tls
+  allowed: http, tcp, tls, network
 
 ## agent: no address to connect to
 listeners: [{ endpoint_id: a, addr: 1 }]

@@ -2,6 +2,7 @@ import { ACCESS_COMMANDS } from './commands/access-commands.ts'
 import { ADMIN_COMMANDS } from './commands/admin-commands.ts'
 import {
   agentHttpCommand,
+  agentNetworkCommand,
   agentStartCommand,
   agentTcpCommand,
   agentTlsCommand,
@@ -14,7 +15,12 @@ import type { Command } from './command.ts'
 import { doctorCommand, serverDoctorCommand } from './commands/doctor-commands.ts'
 import { enrollCommand, ENROLLMENT_COMMANDS } from './commands/enrollment-commands.ts'
 import { eventsCommand } from './commands/events-command.ts'
-import { forwardStartCommand, forwardTcpCommand } from './commands/forward-commands.ts'
+import {
+  forwardSocksCommand,
+  forwardStartCommand,
+  forwardStdioCommand,
+  forwardTcpCommand,
+} from './commands/forward-commands.ts'
 import { initCommand } from './commands/init-command.ts'
 import { KEY_COMMANDS } from './commands/key-commands.ts'
 import { LIST_COMMANDS } from './commands/list-commands.ts'
@@ -32,9 +38,12 @@ export const COMMANDS: readonly Command[] = [
   agentHttpCommand,
   agentTcpCommand,
   agentTlsCommand,
+  agentNetworkCommand,
   agentStartCommand,
   enrollCommand,
   forwardTcpCommand,
+  forwardSocksCommand,
+  forwardStdioCommand,
   forwardStartCommand,
   ...LIST_COMMANDS,
   eventsCommand,

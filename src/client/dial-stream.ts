@@ -1,14 +1,20 @@
-import { HALF_CLOSE_FIELD } from '../announcement/header-fields.ts'
+import { HALF_CLOSE_FIELD, TARGET_FIELD } from '../announcement/header-fields.ts'
+import { parseTarget, TARGET_FORMS } from '../announcement/target.ts'
+import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { WebSocketStream } from '../websocket/tcp-stream.ts'
 import type { Stream } from '../yamux/stream.ts'
 import { connect } from './connect/connect.ts'
 import type { ConnectTarget } from './connect/connect.ts'
+import { PikoError } from './connect/piko-error.ts'
 import { dialUrl } from './connect/piko-url.ts'
 
-export interface DialTarget extends ConnectTarget {
+/** Where a connection leads, and how it reaches Piko. */
+export interface DialPlan extends ConnectTarget {
   /** The server's proxy port, `http://localhost:8000`; its path is kept. */
   readonly url: string
   readonly endpointId: string
+  /** The host and port in the network that the endpoint stands for. */
+  readonly target?: HostPort | undefined
 }
 
 /**
@@ -17,16 +23,29 @@ export interface DialTarget extends ConnectTarget {
  * with a PikoError.
  */
 export async function dialStream(
-  { url, endpointId, ...target }: DialTarget,
+  { url, endpointId, target, ...way }: DialPlan,
   signal: AbortSignal,
 ): Promise<Stream> {
   let halfCloses = false
-  const transport = await connect(dialUrl(url, endpointId), target, {
+  let answeredTarget: unknown
+  const asked = target && formatHostPort(target)
+  const transport = await connect(dialUrl(url, endpointId), way, {
     signal,
-    fields: { [HALF_CLOSE_FIELD]: 'true' },
+    fields: { [HALF_CLOSE_FIELD]: 'true', ...(asked !== undefined && { [TARGET_FIELD]: asked }) },
     answered: (fields) => {
       halfCloses = fields[HALF_CLOSE_FIELD] === 'true'
+      answeredTarget = fields[TARGET_FIELD]
     },
   })
-  return new WebSocketStream(transport, { halfCloses })
+  if (answeredTarget === asked) return new WebSocketStream(transport, { halfCloses })
+  transport.destroy()
+  throw new PikoError('rejected', 'the node has ignored the target: upgrade it')
+}
+
+/** Reads the option `target`. Throws a PikoError when it is malformed. */
+export function readTarget(option: string | undefined): HostPort | undefined {
+  if (option === undefined) return undefined
+  const target = parseTarget(option)
+  if (target === undefined) throw new PikoError('invalid-option', `target: use ${TARGET_FORMS}`)
+  return target
 }

@@ -3,7 +3,7 @@ import type { Stream } from '../yamux/stream.ts'
 import { onAbort } from './connect/abort-hooks.ts'
 import type { DialOptions } from './connect/connect-options.ts'
 import { abortedBy, connectTarget } from './connect/connect-target.ts'
-import { dialStream } from './dial-stream.ts'
+import { dialStream, readTarget } from './dial-stream.ts'
 import { shownUrl } from './connect/piko-url.ts'
 import { programLogger } from './program-logger.ts'
 import { StreamDuplex } from './stream-duplex.ts'
@@ -24,12 +24,15 @@ export async function dial(
 ): Promise<DialledConnection> {
   const { signal, allowHalfOpen } = options
   const logger = programLogger(options.logger)
-  const target = connectTarget(endpoint, options, DEFAULT_URL)
-  const about = { 'endpoint-id': endpoint, url: shownUrl(target.url) }
+  const plan = {
+    ...connectTarget(endpoint, options, DEFAULT_URL),
+    target: readTarget(options.target),
+  }
+  const about = { 'endpoint-id': endpoint, url: shownUrl(plan.url) }
   const attempt = new AbortController()
   const forget = onAbort(signal, () => attempt.abort())
   try {
-    const stream = await dialStream(target, attempt.signal)
+    const stream = await dialStream(plan, attempt.signal)
     logger?.debug('dialled', about)
     const connection = new DialledConnection(stream, allowHalfOpen)
     connection.once(

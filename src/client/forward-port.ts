@@ -1,6 +1,7 @@
 import { onAbort } from './connect/abort-hooks.ts'
 import type { DialOptions } from './connect/connect-options.ts'
 import { connectTarget } from './connect/connect-target.ts'
+import { readTarget } from './dial-stream.ts'
 import { ForwardedPort } from './forwarded-port.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { programLogger } from './program-logger.ts'
@@ -37,7 +38,7 @@ export async function forwardPort(
   const { host = '127.0.0.1', port = 0, signal } = options
   const forwarded = new ForwardedPort({
     address: { host, port },
-    target: connectTarget(endpoint, options, DEFAULT_URL),
+    plan: { ...connectTarget(endpoint, options, DEFAULT_URL), target: readTarget(options.target) },
     logger: programLogger(options.logger),
   })
   const bound = await forwarded.listen().catch((cause: unknown) => {

@@ -8,16 +8,26 @@ import { formatHostPort } from '../std/host-port.ts'
 import type { HostPort } from '../std/host-port.ts'
 import type { ClientLogger } from './connect/connect-options.ts'
 import { dialStream } from './dial-stream.ts'
-import type { DialTarget } from './dial-stream.ts'
+import type { DialPlan } from './dial-stream.ts'
 import { PikoError } from './connect/piko-error.ts'
 import { shownUrl } from './connect/piko-url.ts'
 
 /** How long a connection is silent before TCP probes whether the client still exists. */
 const KEEP_ALIVE_MS = 15_000
 
+/** The target that the client of a proxy has asked for, and the ways to answer it. */
+export interface ProxyRequest {
+  readonly target: HostPort
+  opened(): void
+  /** Closes the connection. */
+  refused(error: unknown): void
+}
+
 export interface ForwardedPortOptions {
   readonly address: HostPort
-  readonly target: DialTarget
+  readonly plan: DialPlan
+  /** Makes the port a proxy: each client names its target. Undefined: it was refused. */
+  readonly readRequest?: ((socket: Socket) => Promise<ProxyRequest | undefined>) | undefined
   /** Fields for the log of a refusal: what the operator can do about it. */
   readonly adviceOn?: (reason: PikoError) => Readonly<Record<string, string>>
   readonly logger: ClientLogger | undefined
@@ -43,12 +53,13 @@ export class ForwardedPort {
 
   /** Opens the port and returns its address. Rejects with a ListenError. */
   async listen(): Promise<HostPort> {
-    const { address, target, logger } = this.options
+    const { address, plan, logger } = this.options
     const bound = await listen(this.server, address, 'forward')
     logger?.info('forwarding', {
       addr: formatHostPort(bound),
-      'endpoint-id': target.endpointId,
-      url: shownUrl(target.url),
+      'endpoint-id': plan.endpointId,
+      ...targetField(plan.target),
+      url: shownUrl(plan.url),
     })
     return bound
   }
@@ -74,28 +85,37 @@ export class ForwardedPort {
       host: socket.remoteAddress ?? '',
       port: socket.remotePort ?? 0,
     })
+    const { plan, readRequest, logger } = this.options
+    const request = await readRequest?.(socket)
+    if (readRequest !== undefined && request === undefined) return
+    const { target } = request ?? plan
+    const about = { 'endpoint-id': plan.endpointId, ...targetField(target), client }
     try {
-      const stream = await dialStream(this.options.target, closed.signal)
-      void new Splice(stream, socket, () => this.log('connection closed', client))
+      const stream = await dialStream({ ...plan, target }, closed.signal)
+      request?.opened()
+      void new Splice(stream, socket, () => logger?.debug('connection closed', about))
+      // The client of a proxy may have ended its side right behind its request.
+      if (socket.readableEnded) stream.end()
       socket.resume()
-      this.log('connection opened', client)
+      logger?.debug('connection opened', about)
     } catch (error) {
-      if (!closed.signal.aborted) this.refused(socket, client, error)
+      if (closed.signal.aborted) return
+      this.logFailure(about, error)
+      if (request === undefined) abortSocket(socket)
+      else request.refused(error)
     }
   }
 
-  private refused(socket: Socket, client: string, error: unknown): void {
+  private logFailure(about: Readonly<Record<string, string>>, error: unknown): void {
     this.options.logger?.warn('failed to dial endpoint', {
-      'endpoint-id': this.options.target.endpointId,
-      client,
+      ...about,
       reason: describeError(error),
       code: errorCode(error),
       ...(error instanceof PikoError && this.options.adviceOn?.(error)),
     })
-    abortSocket(socket)
   }
+}
 
-  private log(message: string, client: string): void {
-    this.options.logger?.debug(message, { 'endpoint-id': this.options.target.endpointId, client })
-  }
+function targetField(target: HostPort | undefined): Readonly<Record<string, string>> {
+  return target === undefined ? {} : { target: formatHostPort(target) }
 }

@@ -5,7 +5,9 @@ import { adviceField } from '../client/connect/connect-advice.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import { assert } from '../std/assert.ts'
 import type { HostPort } from '../std/host-port.ts'
-import type { ForwardConfig } from './settings.ts'
+import { dialPlan } from './dial-plan.ts'
+import { readProxyRequest } from './proxy-request.ts'
+import type { ForwardConfig, PortConfig } from './settings.ts'
 import { parseLocalAddress } from './local-address.ts'
 
 /** `piko forward`: opens local ports that lead to TCP endpoints. */
@@ -19,7 +21,7 @@ export class Forward implements Reloadable<ForwardConfig> {
     this.config = config
     this.logger = logger
     this.tls = new ClientTlsFiles(config.connect.tls, 'connect: tls', logger.child('tls'))
-    this.ports = config.ports.map(({ addr, endpointId }) => this.createPort(addr, endpointId))
+    this.ports = config.ports.map((port) => this.createPort(port))
   }
 
   /** Opens every port and returns the addresses. Rejects with a ListenError. */
@@ -41,21 +43,15 @@ export class Forward implements Reloadable<ForwardConfig> {
     this.logger.info('forward stopped')
   }
 
-  private createPort(addr: string, endpointId: string): ForwardedPort {
+  private createPort(port: PortConfig): ForwardedPort {
+    const { addr, endpointId, protocol } = port
     const address = parseLocalAddress(addr)
     assert(address !== undefined, 'a configured address was checked')
-    const { url, tenantId, timeoutMs, proxyUrl } = this.config.connect
+    const { tenantId } = this.config.connect
     return new ForwardedPort({
       address,
-      target: {
-        url,
-        endpointId,
-        ...(tenantId !== '' && { tenantId }),
-        token: () => this.config.connect.token.reveal(),
-        tls: () => this.tls.current,
-        proxyUrl: proxyUrl === '' ? undefined : new URL(proxyUrl),
-        connectTimeoutMs: timeoutMs,
-      },
+      plan: dialPlan(port, () => this.config.connect, this.tls),
+      readRequest: protocol === 'socks' ? readProxyRequest : undefined,
       adviceOn: (reason) =>
         adviceField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
       logger: this.logger.child('forward'),

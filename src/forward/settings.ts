@@ -1,19 +1,41 @@
+import { parseTarget, TARGET_FORMS } from '../announcement/target.ts'
 import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
-import { text, url } from '../config/schema/text-fields.ts'
+import { choice, text, url } from '../config/schema/text-fields.ts'
 import { logSection } from '../log/settings.ts'
 import { connectFields, endpointIdField, longEndpointIds } from '../net/connect-settings.ts'
-import { LOCAL_ADDRESS_FORMS, parseLocalAddress } from './local-address.ts'
+import { LOCAL_ADDRESS_FORMS, parseLocalAddress, proxyAddressMistake } from './local-address.ts'
 
-const portSection = section({
-  addr: text({
-    required: true,
-    allowed: LOCAL_ADDRESS_FORMS,
-    help: `Where to listen: ${LOCAL_ADDRESS_FORMS}.`,
-    check: (addr) => (parseLocalAddress(addr) === undefined ? 'invalid addr' : undefined),
-  }),
-  endpointId: endpointIdField('Endpoint to connect to.'),
+const targetField = text({
+  basic: true,
+  allowed: TARGET_FORMS,
+  help: 'Host and port to connect to, if the endpoint is the network of an agent.',
+  check: (target) => (target === '' || parseTarget(target) ? undefined : 'invalid target'),
 })
+
+const portSection = section(
+  {
+    addr: text({
+      required: true,
+      allowed: LOCAL_ADDRESS_FORMS,
+      help: `Where to listen: ${LOCAL_ADDRESS_FORMS}.`,
+      check: (addr) => (parseLocalAddress(addr) === undefined ? 'invalid addr' : undefined),
+    }),
+    endpointId: endpointIdField('Endpoint to connect to.'),
+    target: targetField,
+    protocol: choice(['tcp', 'socks'], {
+      help: 'socks: the port is a proxy for SOCKS5 and HTTP CONNECT; each client names its target.',
+    }),
+  },
+  {
+    *check({ addr, target, protocol }) {
+      if (protocol !== 'socks') return
+      const mistake = proxyAddressMistake(addr)
+      if (mistake !== undefined) yield { at: 'addr', text: mistake }
+      if (target !== '') yield { at: 'target', text: 'clients of socks name their own target' }
+    },
+  },
+)
 
 const programFields = {
   connect: section(
@@ -48,7 +70,16 @@ export const forwardConfig = section(
 )
 
 /** `piko forward tcp`: one port, named by arguments. */
-export const forwardTcpConfig = section(programFields)
+export const forwardTcpConfig = section({ target: targetField, ...programFields })
+
+/** `piko forward socks`: the same for a proxy. */
+export const forwardSocksConfig = section(programFields)
+
+/** `piko forward stdio`: one connection, and no log. */
+export const forwardStdioConfig = section({ target: targetField, connect: programFields.connect })
 
 export type ForwardConfig = ConfigOf<typeof forwardConfig>
 export type ForwardTcpConfig = ConfigOf<typeof forwardTcpConfig>
+export type ForwardSocksConfig = ConfigOf<typeof forwardSocksConfig>
+export type ForwardStdioConfig = ConfigOf<typeof forwardStdioConfig>
+export type PortConfig = ConfigOf<typeof portSection>

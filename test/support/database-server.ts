@@ -64,9 +64,13 @@ export interface Postgres {
 
 /**
  * Starts a PostgreSQL with an empty database `postgres`, whose user `postgres` needs no password.
- * With `tls` it takes no plain connections over TCP. Stopped after the test.
+ * With `tls` it takes no plain connections over TCP. `under` is the command prefix of a network
+ * namespace, where it listens at every address. Stopped after the test.
  */
-export async function startPostgres(tls?: CertificateFiles): Promise<Postgres> {
+export async function startPostgres(
+  tls?: CertificateFiles,
+  under?: readonly [string, ...string[]],
+): Promise<Postgres> {
   const folder = openFolder()
   const data = join(folder, 'data')
   const bin = postgresFolder() as string
@@ -88,9 +92,16 @@ export async function startPostgres(tls?: CertificateFiles): Promise<Postgres> {
     }
     flags.push('-l')
   }
+  if (under !== undefined) {
+    writeFileSync(join(data, 'pg_hba.conf'), 'host all all all trust\n')
+    flags.push('-h', '*')
+  }
   const url = `postgres://postgres@127.0.0.1:${port}/postgres`
-  const run = async () =>
-    running(spawn(...unprivileged(join(bin, 'postgres'), flags), { cwd: folder }), 'SIGQUIT')
+  const [program, ...args] = [
+    ...(under ?? []),
+    ...unprivileged(join(bin, 'postgres'), flags).flat(),
+  ]
+  const run = async () => running(spawn(program, args, { cwd: folder }), 'SIGQUIT')
   let stop = await run()
   return {
     port,

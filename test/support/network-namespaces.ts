@@ -63,6 +63,16 @@ export class TwoSwitchNetwork {
     return ['ip', 'netns', 'exec', host.namespace]
   }
 
+  /** Gives a host further addresses, such as `10.0.0.7/24`. */
+  addAddresses({ namespace }: Host, ...networks: readonly string[]): void {
+    for (const network of networks) ip('-n', namespace, 'address', 'add', network, 'dev', 'eth0')
+  }
+
+  /** Programs that start on the host from now on ask a name server on its own loopback. */
+  useOwnNameServer({ namespace }: Host): void {
+    writeFileSync(`${etcOf(namespace)}/resolv.conf`, 'nameserver 127.0.0.1\n')
+  }
+
   pullCable(): void {
     this.inSwitches('link', 'set', 'cable-l', 'down')
   }

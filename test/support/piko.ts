@@ -6,8 +6,10 @@ import { Agent } from '../../src/agent/agent.ts'
 import {
   agentConfig,
   agentHttpConfig,
+  agentNetworkConfig,
   agentTcpConfig,
   httpAgent,
+  networkAgent,
   tcpAgent,
 } from '../../src/agent/settings.ts'
 import { loadConfig } from '../../src/config/read/load-config.ts'
@@ -170,6 +172,16 @@ export async function startTcpAgent(
   const config = loadConfig(agentTcpConfig, { argv })
   const addr = `127.0.0.1:${service.port}`
   return runAgent(tcpAgent(config, { endpointId, addr }, protocol), upstream)
+}
+
+/** Starts an agent for a network with these entries of `allow`. It is shut down after the test. */
+export async function startNetworkAgent(
+  upstream: HostPort,
+  allow: readonly string[],
+  { endpointId = ENDPOINT, flags = [] }: Omit<AgentOptions, 'scheme'> = {},
+): Promise<RunningAgent> {
+  const argv = agentArguments(upstream, ['--allow', allow.join(), ...flags])
+  return runAgent(networkAgent(loadConfig(agentNetworkConfig, { argv }), endpointId), upstream)
 }
 
 function agentArguments(upstream: HostPort, flags: readonly string[]): string[] {

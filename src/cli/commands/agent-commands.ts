@@ -3,6 +3,7 @@ import { AgentGroup } from '../../agent/agent-group.ts'
 import type {
   AgentConfig,
   AgentHttpConfig,
+  AgentNetworkConfig,
   AgentTcpConfig,
   Service,
   TcpListenerConfig,
@@ -10,8 +11,10 @@ import type {
 import {
   agentConfig,
   agentHttpConfig,
+  agentNetworkConfig,
   agentTcpConfig,
   httpAgent,
+  networkAgent,
   tcpAgent,
 } from '../../agent/settings.ts'
 import {
@@ -127,6 +130,23 @@ export const agentTlsCommand = defineCommand({
   ],
   root: agentTcpConfig,
   run: async (input) => runTcpAgent(input, 'tls'),
+})
+
+export const agentNetworkCommand = defineCommand({
+  words: ['agent', 'network'],
+  arguments: '<endpoint>',
+  summary: 'Register one endpoint for the hosts of a network',
+  description:
+    'Registers the endpoint and carries each of its connections to the target that it names, if ' +
+    '--allow has it. Nothing from Piko widens that list. Clients name a target with piko ' +
+    'forward, or with the SDK.',
+  examples: ["piko agent network site-a --allow 10.0.0.0/24:5432 --allow '*.corp.example:443'"],
+  root: agentNetworkConfig,
+  async run({ config, positionals, source, context }) {
+    const asAgent = (changed: AgentNetworkConfig): AgentConfig =>
+      networkAgent(changed, positionals[0] as string)
+    return runProgram({ context, config, source, read: asAgent, create: createAgent })
+  },
 })
 
 type TcpInvocation = Omit<Invocation<typeof agentTcpConfig, Section>, 'own'>

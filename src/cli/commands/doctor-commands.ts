@@ -70,7 +70,9 @@ export const doctorCommand = defineCommand({
       proxyUrl: settings.proxyUrl === '' ? undefined : new URL(settings.proxyUrl),
       timeoutMs: settings.timeoutMs,
     })
-    const checks = [...list.checks, ...(await checkServices(services, settings.timeoutMs))]
+    // A network has no service of its own.
+    const dialled = [...given, ...config.listeners.filter(({ protocol }) => protocol !== 'network')]
+    const checks = [...list.checks, ...(await checkServices(dialled, settings.timeoutMs))]
     return report(checks, config.output, context)
   },
 })
@@ -81,10 +83,10 @@ export const serverDoctorCommand = defineCommand({
   summary: 'Find faults in the nodes of a cluster and in their protection',
   description:
     'Asks a node, and through it every other node: whether all see each other, their versions, ' +
-    'clocks, cluster secret, ports without keys, tokens without TLS, short HMAC keys, expiring ' +
-    'certificates, lasting storage, the DNS records of the public URLs and automatic ' +
-    'certificates. Each finding says what to do. The exit code is 1 when there is an error, ' +
-    'and 0 with warnings.',
+    'clocks, cluster secret, ports without keys, open networks of agents, tokens without TLS, ' +
+    'short HMAC keys, expiring certificates, lasting storage, the DNS records of the public ' +
+    'URLs and automatic certificates. Each finding says what to do. The exit code is 1 when ' +
+    'there is an error, and 0 with warnings.',
   examples: [
     'piko server doctor',
     'piko server doctor --server.url http://10.0.0.1:8002 --output json',

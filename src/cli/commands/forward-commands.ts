@@ -1,9 +1,20 @@
-import type { ForwardConfig, ForwardTcpConfig } from '../../forward/settings.ts'
-import { forwardConfig, forwardTcpConfig } from '../../forward/settings.ts'
+import type { ForwardConfig, ForwardSocksConfig, ForwardTcpConfig } from '../../forward/settings.ts'
+import {
+  forwardConfig,
+  forwardSocksConfig,
+  forwardStdioConfig,
+  forwardTcpConfig,
+} from '../../forward/settings.ts'
 import { Forward } from '../../forward/forward.ts'
-import { LOCAL_ADDRESS_FORMS, parseLocalAddress } from '../../forward/local-address.ts'
+import { forwardStdio } from '../../forward/forward-stdio.ts'
+import {
+  LOCAL_ADDRESS_FORMS,
+  parseLocalAddress,
+  proxyAddressMistake,
+} from '../../forward/local-address.ts'
 import type { Logger } from '../../log/logger.ts'
 import { defineCommand } from '../command.ts'
+import { ExitCode } from '../exit-code.ts'
 import { runProgram } from '../run-program.ts'
 import { UsageError } from '../usage.ts'
 
@@ -17,17 +28,55 @@ export const forwardTcpCommand = defineCommand({
   examples: [
     'piko forward tcp 7000 my-redis',
     'piko forward tcp 127.0.0.1:5432 my-db --connect.url https://piko.example.com:8000',
+    'piko forward tcp 5432 site-a --target 10.0.0.7:5432',
   ],
   root: forwardTcpConfig,
   async run({ config, positionals, source, context }) {
     const [addr, endpointId] = positionals as [string, string]
-    if (parseLocalAddress(addr) === undefined) {
-      throw new UsageError(`${addr} is not an address; use ${LOCAL_ADDRESS_FORMS}`)
-    }
-    const asForward = (changed: ForwardTcpConfig): ForwardConfig => {
-      return { ...changed, ports: [{ addr, endpointId }] }
+    checkAddress(addr)
+    const asForward = ({ target, ...changed }: ForwardTcpConfig): ForwardConfig => {
+      return { ...changed, ports: [{ addr, endpointId, target, protocol: 'tcp' }] }
     }
     return runProgram({ context, config, source, read: asForward, create: createForward })
+  },
+})
+
+export const forwardSocksCommand = defineCommand({
+  words: ['forward', 'socks'],
+  arguments: '<addr> <endpoint>',
+  summary: 'Open a local proxy that leads into the network of an agent',
+  description:
+    'Listens at <addr> for SOCKS5 and HTTP CONNECT, and carries each connection to the target ' +
+    'that its client names, through the endpoint of "piko agent network". <addr> is a port, or a ' +
+    'loopback address with a port.',
+  examples: ['piko forward socks 1080 site-a'],
+  root: forwardSocksConfig,
+  async run({ config, positionals, source, context }) {
+    const [addr, endpointId] = positionals as [string, string]
+    checkAddress(addr)
+    const mistake = proxyAddressMistake(addr)
+    if (mistake !== undefined) throw new UsageError(mistake)
+    const asForward = (changed: ForwardSocksConfig): ForwardConfig => {
+      return { ...changed, ports: [{ addr, endpointId, target: '', protocol: 'socks' }] }
+    }
+    return runProgram({ context, config, source, read: asForward, create: createForward })
+  },
+})
+
+export const forwardStdioCommand = defineCommand({
+  words: ['forward', 'stdio'],
+  arguments: '<endpoint>',
+  summary: 'Connect standard input and output to a TCP endpoint',
+  description:
+    'Carries one connection through Piko, without a local port: for the ProxyCommand of ssh. It ' +
+    'ends when the service ends the connection. The exit code is 1 when the connection cannot be ' +
+    'opened, or breaks off.',
+  examples: ['piko forward stdio pump-17--ssh', 'piko forward stdio site-a --target 10.0.0.7:22'],
+  root: forwardStdioConfig,
+  async run({ config, positionals }) {
+    const streams = { input: process.stdin, output: process.stdout }
+    await forwardStdio(positionals[0] as string, config, streams)
+    return ExitCode.ok
   },
 })
 
@@ -48,6 +97,11 @@ export const forwardStartCommand = defineCommand({
     })
   },
 })
+
+function checkAddress(addr: string): void {
+  if (parseLocalAddress(addr) !== undefined) return
+  throw new UsageError(`${addr} is not an address; use ${LOCAL_ADDRESS_FORMS}`)
+}
 
 function createForward(config: ForwardConfig, logger: Logger): Forward {
   return new Forward(config, logger)

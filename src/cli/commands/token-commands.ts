@@ -4,6 +4,7 @@ import { duration } from '../../config/schema/number-fields.ts'
 import { readValueFile } from '../../config/schema/secret-file.ts'
 import { type ConfigOf, list, section } from '../../config/schema/section.ts'
 import { choice, secret, text } from '../../config/schema/text-fields.ts'
+import { allowList } from '../../net/limits/allow-settings.ts'
 import { bareToken } from '../../std/key-text.ts'
 import { definePlainCommand } from '../command.ts'
 import type { Command } from '../command.ts'
@@ -35,6 +36,10 @@ const tokenFlags = section({
     help: 'Endpoints that it may send requests to, instead of --endpoints.',
   }),
   hosts: list({ help: 'Hosts that listeners may claim with it.' }),
+  targets: allowList({
+    neverEmpty: true,
+    help: 'The only targets in the network of an agent that it may ask for. By default all.',
+  }),
   admin: choice(['none', 'read', 'write'], { help: 'What it permits on the admin port.' }),
   tenant: text({ neverEmpty: true, help: 'The only tenant that it is valid for.' }),
   audience: text({ help: 'Claim aud, for ports with auth.audience.' }),
@@ -68,12 +73,13 @@ const tokenCreate = definePlainCommand({
 /** The claims in the order of RFC 7519; those without a value are left out. */
 function claimsOf(own: ConfigOf<typeof tokenFlags>, nowMs: number) {
   const issuedAt = Math.floor(nowMs / 1_000)
-  const { endpoints, listen, connect, hosts, tenant, admin, expiresInMs } = own
+  const { endpoints, listen, connect, hosts, targets, tenant, admin, expiresInMs } = own
   const piko = {
     endpoints,
     listen,
     connect,
     hosts,
+    targets,
     admin: admin === 'none' ? '' : admin,
     tenant_id: tenant,
   }

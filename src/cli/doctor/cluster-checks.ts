@@ -13,6 +13,9 @@ const NOT_REPORTED: Finding = {
   detail: 'runs an older version, which does not report it',
 }
 
+/** Further endpoints of a finding are counted only. */
+const NAMES_MAX = 10
+
 /** The checks of a cluster, with the text for a cluster without a fault. */
 const CHECKS: readonly {
   readonly check: string
@@ -36,6 +39,7 @@ const CHECKS: readonly {
     ok: 'each one that other hosts reach requires keys',
     find: (reports) => openPorts(reports, (port) => port !== 'gossip'),
   },
+  { check: 'networks', ok: 'none of an agent is open to everyone', find: openNetworks },
   { check: 'tokens', ok: 'no port takes them from other hosts without TLS', find: plainTokens },
   { check: 'keys', ok: `no HMAC key has fewer than ${HMAC_BYTES_MIN} bytes`, find: shortKeys },
   {
@@ -121,6 +125,21 @@ function openPorts(
       .filter(({ port }) => isWanted(port))
       .map(({ text }) => ({ status: 'warning', detail: text })),
   )
+}
+
+function openNetworks(reports: readonly Report[]): readonly Finding[] {
+  return merged(reports, ({ open_networks: names = [] }): Finding[] => {
+    if (names.length === 0) return []
+    const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
+    const shown = names.slice(0, NAMES_MAX).join(', ') + more
+    return [
+      {
+        status: 'warning',
+        detail: `anyone who reaches the proxy port can connect to the targets of ${shown}`,
+        advice: 'add a rule to proxy.access: allow [token], or allow [] to use services only',
+      },
+    ]
+  })
 }
 
 function plainTokens(reports: readonly Report[]): readonly Finding[] {

@@ -146,6 +146,11 @@ export type Affinity = 'none' | 'client' | 'mcp' | `header:${string}` | `cookie:
 
 /** Options of dials. */
 export interface DialOptions extends ConnectOptions {
+  /**
+   * The host and port to connect to, such as `10.0.0.7:5432`, if the endpoint is that of
+   * `piko agent network`. One that the agent or the token does not allow is `rejected`, with 403.
+   */
+  readonly target?: string | undefined
   /** As in `ListenOptions`, for this connection. Default: false. */
   readonly allowHalfOpen?: boolean | undefined
 }

@@ -37,6 +37,8 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly adviceOn?: (reason: PikoError) => Readonly<Record<string, string>>
   /** Hosts that lead to the endpoint, in the form of parseHostPattern. */
   readonly hosts?: readonly string[] | undefined
+  /** The listener does not serve through a node without this feature; it dials again. */
+  readonly needs?: NodeFeature | undefined
   /** The listener's announcement to nodes, as fields of the handshake. */
   readonly announcement?: Readonly<Record<string, string>>
 }

@@ -223,10 +223,22 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         refused: (fields) => this.refused(fields),
       })
       if (signal.aborted) transport.destroy()
-      else this.opened(transport)
+      else if (this.isNodeFit) this.opened(transport)
+      else this.leaveOldNode(transport)
     } catch (error) {
       if (!signal.aborted) this.failed(connectError(error))
     }
+  }
+
+  private get isNodeFit(): boolean {
+    const { needs } = this.options
+    return needs === undefined || this.facts.features.has(needs)
+  }
+
+  private leaveOldNode(transport: WebSocketTransport): void {
+    transport.destroy()
+    const lack = `the node lacks the feature ${this.options.needs}: upgrade it`
+    this.retry(new PikoError('unavailable', lack))
   }
 
   /**

@@ -104,13 +104,23 @@ export class SocketDialer {
     let endRace = (): void => {}
     this.host.lookup(target.host, (error, addresses) => {
       if (isCancelled) return
-      if (error === null) endRace = this.race(this.sorted(addresses), target, options, done)
+      if (error === null) endRace = this.dialResolved(addresses, target, options, done)
       else done(error)
     })
     return () => {
       isCancelled = true
       endRace()
     }
+  }
+
+  /** Like `dial`, for a host whose addresses the caller has looked up: at least one. */
+  dialResolved(
+    addresses: readonly LookupAddress[],
+    target: HostPort,
+    options: SocketOptions,
+    done: Dialled,
+  ): () => void {
+    return this.race(this.sorted(addresses), target, options, done)
   }
 
   private race(

@@ -16,6 +16,11 @@ class ConnectTimeout extends CodedError<'connect-timeout'> {
   override readonly name = 'ConnectTimeout'
 }
 
+/** The outcome of a dial that the dialer does not allow. Clients read the message. */
+export class ForbiddenDial extends CodedError<'forbidden'> {
+  override readonly name = 'ForbiddenDial'
+}
+
 export interface TcpConnectionOptions {
   readonly service: SocketAddress
   readonly dialer: ServiceDialer
@@ -26,7 +31,9 @@ export interface TcpConnectionOptions {
   /** Bytes that the service gets before the first byte of the client. */
   readonly preface?: Uint8Array | undefined
   /** The service accepted the connection. */
-  readonly connected?: () => void
+  readonly connected?: (socket: Socket) => void
+  /** The dialer does not allow the service, which is no failure. `closed` follows. */
+  readonly forbidden?: () => void
   /**
    * Called once, when the connection has closed. `failure` says why the service was not reached or
    * sent nothing.
@@ -69,6 +76,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     }
     this.cancelDial = dialer.dial(service, socketOptions, (outcome) => {
       if (outcome instanceof Socket) this.connected(outcome)
+      else if (outcome instanceof ForbiddenDial) this.forbid(outcome)
       else this.unreachable(outcome)
     })
   }
@@ -135,7 +143,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     socket.once('error', ended)
     if (this.options.preface !== undefined) socket.write(this.options.preface)
     this.stream.confirm()
-    this.options.connected?.()
+    this.options.connected?.(socket)
     const splice: Splice = new Splice(
       this.stream,
       socket,
@@ -171,6 +179,12 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     const reason = plainReason(describeServiceFailure(error, service, dialer))
     this.stream.decline(reason)
     this.close({ cause: 'service_unreachable', reason })
+  }
+
+  private forbid({ message }: ForbiddenDial): void {
+    this.stream.decline(message, 'forbidden')
+    this.options.forbidden?.()
+    this.close(undefined)
   }
 
   private close(failure: ServiceFailure | undefined): void {

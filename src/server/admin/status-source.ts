@@ -1,7 +1,7 @@
 /** The values that the admin port shows, ready for JSON. */
 export interface StatusSource {
   /** This node's version, clock and protection. */
-  nodeReport(): NodeReport
+  nodeReport(): NodeReport | Promise<NodeReport>
   /** Upstreams connected to this node, by endpoint. */
   upstreamEndpoints(): ReadonlyMap<string, number>
   /** Upstreams by endpoint, with the details of each upstream. */
@@ -26,6 +26,8 @@ export interface NodeReport {
   readonly open_ports: readonly { readonly port: string; readonly text: string }[]
   /** Ports that take tokens from other hosts without TLS. Nodes of 0.2.0 do not report them. */
   readonly plain_token_ports?: readonly string[] | undefined
+  /** Networks of its agents that anyone can connect into. Nodes of 0.2.0 have none. */
+  readonly open_networks?: readonly string[] | undefined
   /** The lengths of the HMAC keys, by the setting that has them. */
   readonly hmac_keys: readonly { readonly auth: string; readonly bytes: number }[]
   /** `file` is the path of a certificate for certain host names. */

@@ -21,6 +21,7 @@ import { EffectiveConfig } from './effective-config.ts'
 import { Features } from './features.ts'
 import type { NodeProcesses } from './foundation.ts'
 import { nodeReport, endpointCounts, upstreamDetails } from './node-status.ts'
+import { openNetworks } from './open-networks.ts'
 import { type Traffic, NodeTraffic } from './node-traffic.ts'
 import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
 import { ProcessParts } from './process-parts.ts'
@@ -138,7 +139,10 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     return new AdminServer({
       operations: this.features.operations,
       status: {
-        nodeReport: () => nodeReport(this.configuration.inForce, this),
+        nodeReport: async () => ({
+          ...nodeReport(this.configuration.inForce, this),
+          open_networks: await openNetworks(this.configuration.inForce, this),
+        }),
         upstreamEndpoints: () => endpointCounts(table.localNode),
         upstreamDetails: async () => upstreamDetails(this.calls, this.nodeId),
         cluster: status,

@@ -27,6 +27,7 @@ import { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { Features } from './features.ts'
 import type { NodeProcesses } from './foundation.ts'
 import { upstreamsHandler } from './node-status.ts'
+import { networksHandler } from './open-networks.ts'
 import { Routing } from './routing.ts'
 
 /**
@@ -112,6 +113,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     })
     table.tlsEndpoints.watch((routeKey) => policies.changed(routeKey))
     this.relays.calls.handle(upstreamsHandler({ registry, table, rules }))
+    this.relays.calls.handle(networksHandler(registry))
   }
 
   /** The node that decides conditional writes. Only a primary process writes records. */

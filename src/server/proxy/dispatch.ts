@@ -1,6 +1,8 @@
 import type { Socket } from 'node:net'
-import { HALF_CLOSE_FIELD } from '../../announcement/header-fields.ts'
+import { HALF_CLOSE_FIELD, TARGET_FIELD } from '../../announcement/header-fields.ts'
+import { encodeTargetHeader } from '../../announcement/target-header.ts'
 import { DENIALS } from '../../auth/denial.ts'
+import { fieldValue } from '../../http/fields.ts'
 import { wantsUpgrade } from '../../http/hop-by-hop.ts'
 import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
@@ -27,6 +29,7 @@ import { UpgradeExchange } from '../exchange/upgrade-exchange.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { AttemptsOptions, AttemptsShared, Route } from '../routing/attempts.ts'
 import type { AccessControl, Client, Decision } from './access-control.ts'
+import { askedTarget } from './asked-target.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
@@ -203,7 +206,7 @@ export class Dispatch {
   }
 
   private carryTcp(asked: Http1Request, client: Client, decision: Decision): void {
-    const { origins, guard, counters, connections } = this.options
+    const { origins, guard, counters, connections, routes } = this.options
     const { socket } = client
     const request = asked.nodeHead()
     const exchange = new ConnectionExchange(socket, this.attemptsOf(client, decision), {
@@ -213,7 +216,11 @@ export class Dispatch {
       webSocket: {
         halfCloses: request.headers[HALF_CLOSE_FIELD] === 'true',
         accept: (head, halfCloses, opened) => {
-          const fields = halfCloses ? { [HALF_CLOSE_FIELD]: 'true' } : {}
+          const target = fieldValue(decision.request.fields, TARGET_FIELD)
+          const fields = {
+            ...(halfCloses && { [HALF_CLOSE_FIELD]: 'true' }),
+            ...(target !== undefined && { [TARGET_FIELD]: target }),
+          }
           acceptWebSocket(request, { socket, head, fields }, opened)
         },
         flooded: () => guard.flooded(client.address),
@@ -224,9 +231,11 @@ export class Dispatch {
     if (foreign !== undefined) {
       return exchange.refuse({ status: 403, error: foreign, kind: 'request' })
     }
-    const malformed = decision.errorResponse === undefined ? handshakeRefusal(request) : undefined
-    if (malformed === undefined) return this.start(exchange, client, decision)
-    exchange.refuse(malformed)
+    if (decision.errorResponse !== undefined) return exchange.refuse(decision.errorResponse)
+    const wanted = handshakeRefusal(request) ?? askedTarget(decision.request, client.namedAddress)
+    if (wanted !== undefined && 'error' in wanted) return exchange.refuse(wanted)
+    const targetHeader = wanted && encodeTargetHeader(wanted)
+    exchange.start({ ...routes.of(client, decision, undefined), targetHeader })
   }
 
   private carryTls(client: Client, decision: Decision): void {

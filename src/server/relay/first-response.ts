@@ -104,9 +104,10 @@ export class FirstResponse implements StreamHandler {
   reset(error: YamuxError): void {
     this.connection?.over()
     this.span?.ended(error.message)
-    const { refused, sibling, declined } = RelayVerdict
+    const { refused, sibling, declined, forbidden } = RelayVerdict
     const { code, message, resetCode } = error
     if (code === 'refused') refuse(this.relay, refused)
+    else if (code === 'forbidden') refuse(this.relay, forbidden, message)
     else if (code === 'declined')
       refuse(this.relay, this.hasSibling() ? sibling : declined, message)
     else this.relay.reset(undefined, resetCode)

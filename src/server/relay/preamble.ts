@@ -24,6 +24,8 @@ export interface RelayPreamble {
   readonly proxyHeader?: Uint8Array | undefined
   /** The request is written for a listener with `late-trailers`. */
   readonly hasLateTrailers?: boolean | undefined
+  /** The connection begins with the header of its target. */
+  readonly hasTarget?: boolean | undefined
 }
 
 /**
@@ -51,6 +53,8 @@ const PIN_STEPS = ['first', 'pinned', 'single', 'over'] as const
 const CONNECTION_ID_BYTES = 16
 /** A call; only for nodes that announced `node-calls`. */
 const CALL_KIND = 6
+/** A connection with a target; only for nodes that announced `targets`. */
+const TARGET_KIND = 7
 
 /** Added to the kind of a recorded request; only for nodes that announced `relays-traces`. */
 const TRACED = 16
@@ -123,7 +127,8 @@ export function encodeCallPreamble({ name, callerId }: CallPreamble): Uint8Array
   return Buffer.concat([Buffer.from(header), ...texts])
 }
 
-function kindOf({ kind, pinning }: RelayPreamble): number {
+function kindOf({ kind, pinning, hasTarget }: RelayPreamble): number {
+  if (hasTarget === true) return TARGET_KIND
   return pinning === undefined ? KINDS.indexOf(kind) : PIN_KINDS[pinning.step]
 }
 
@@ -177,7 +182,8 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
     routeKey: asRouteKey(text(HEADER_BYTES, endpoint)),
     tenantId,
     clientAddress: text(HEADER_BYTES + endpoint + tenant, address),
-    kind: KINDS[kind] ?? 'request',
+    kind: kind === TARGET_KIND ? 'connection' : (KINDS[kind] ?? 'request'),
+    hasTarget: kind === TARGET_KIND ? true : undefined,
     pinning: pinOf(kind, bytes.subarray(textsEnd, idEnd)),
     trace: isTraced ? traceOf(bytes.subarray(idEnd, traceEnd)) : undefined,
     listenerId: isForListener ? hexOf(bytes.subarray(traceEnd, listenerEnd)) : undefined,
@@ -192,7 +198,8 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
 /**
  * The first byte of a relayed response: whether an upstream of the owner took the request.
  * `declined`: the upstream cannot reach its service; `sibling`: another upstream there may.
- * Behind both may follow the reason as text, which older nodes do not read.
+ * `forbidden`: no upstream is to have it; older nodes take this for `refused`. Behind these three
+ * may follow the reason as text, which older nodes do not read.
  */
-export const RelayVerdict = { taken: 0, refused: 1, declined: 2, sibling: 3 } as const
+export const RelayVerdict = { taken: 0, refused: 1, declined: 2, sibling: 3, forbidden: 4 } as const
 export type RelayVerdict = (typeof RelayVerdict)[keyof typeof RelayVerdict]

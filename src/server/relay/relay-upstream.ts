@@ -95,6 +95,9 @@ class RelayedResponse implements StreamHandler {
     this.stream?.reset()
     const [verdict] = refusal
     const reason = refusal.toString('latin1', 1, 1 + REASON_BYTES_MAX)
+    if (verdict === RelayVerdict.forbidden) {
+      return this.handler.reset(new YamuxError('forbidden', reason))
+    }
     const hasSibling = verdict === RelayVerdict.sibling
     const isDeclined = hasSibling || verdict === RelayVerdict.declined
     if (isDeclined) this.serviceUnreachable(hasSibling)

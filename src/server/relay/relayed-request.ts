@@ -9,7 +9,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { withConnectionId } from '../upstreams/connection-pin.ts'
-import type { LocalUpstream } from '../upstreams/upstream.ts'
+import { type LocalUpstream, targetMismatch } from '../upstreams/upstream.ts'
 import type { CallHandlers } from '../calls/call-handlers.ts'
 import { FirstResponse, refuse } from './first-response.ts'
 import {
@@ -118,7 +118,8 @@ export class RelayedRequest implements StreamHandler {
     stream.attach({
       data: (bytes) => {
         stream.attach(fromB)
-        if (bytes[0] !== RelayVerdict.declined) return fromB.data(bytes)
+        const isFailure = bytes[0] === RelayVerdict.declined && preamble.hasTarget !== true
+        if (!isFailure) return fromB.data(bytes)
         workers.choice.declined(worker, preamble.routeKey)
         const verdict = this.hasSibling(preamble) ? RelayVerdict.sibling : RelayVerdict.declined
         fromB.data(Uint8Array.of(verdict, ...bytes.subarray(1)))
@@ -140,11 +141,16 @@ export class RelayedRequest implements StreamHandler {
   }
 
   private handOver(preamble: RelayPreamble): void {
-    const { routeKey, kind, pinning, trace, proxyHeader } = preamble
+    const { routeKey, kind, pinning, trace, proxyHeader, hasTarget = false } = preamble
     const span = trace === undefined ? undefined : this.parts.tracer?.begin(trace, routeKey)
     for (let picks = 0; picks < PICKS_MAX; picks++) {
       const upstream = this.pick(preamble)
       if (upstream === undefined) break
+      if ((upstream.dialsTargets === true) !== hasTarget) {
+        const mismatch = targetMismatch(hasTarget)
+        span?.ended(mismatch)
+        return refuse(this.relay, RelayVerdict.forbidden, mismatch)
+      }
       const response = new FirstResponse(this.relay, {
         kind,
         hasSibling: () => this.hasSibling(preamble),

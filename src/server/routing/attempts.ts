@@ -13,6 +13,7 @@ import {
   type ErrorCause,
   type ErrorResponse,
   type ErrorResponseFields,
+  requestError,
   UPSTREAM_BROKE_OFF,
 } from '../../net/http/error-response.ts'
 import type { InFlightSet, Timed } from '../../net/loop/in-flight-set.ts'
@@ -24,7 +25,7 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { ConnectionPin } from '../upstreams/connection-pin.ts'
 import { PacedUpstream } from '../upstreams/paced-upstream.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
-import type { Upstream } from '../upstreams/upstream.ts'
+import { targetMismatch, type Upstream } from '../upstreams/upstream.ts'
 import type { ClientExchange, RequestObserver, Outcome } from './client-exchange.ts'
 import { isUnprocessed, lateResponse, lostStream } from './failure.ts'
 import type { BalancedSearch } from './listener-router.ts'
@@ -229,6 +230,7 @@ export class Attempts implements Timed {
   /** The stream was reset: tries another upstream if that is allowed. */
   failed(error: YamuxError): void {
     if (this.isOver) return
+    if (error.code === 'forbidden') return this.refuse(requestError(403, error.message))
     const isWaiting = this.state === 'waiting'
     // An agent may have sent an idempotent request on an old connection before it declined.
     const mayBeSent = error.code === 'declined' && isIdempotent(this.options.request.method)
@@ -342,6 +344,8 @@ export class Attempts implements Timed {
     if (code === 'declined') {
       // The service is out of reach for the one agent that the client has logged in through.
       if (pinning?.pin !== undefined) return false
+      // No agent is left out for one target, so the same one would be asked again.
+      if (route.targetHeader !== undefined) return false
       route.healthyOnly = true
       return this.attempt(route)
     }
@@ -367,8 +371,14 @@ export class Attempts implements Timed {
 
   private open(route: Route, first: Upstream): boolean {
     const { rate } = route
+    const hasTarget = route.targetHeader !== undefined
     let upstream: Upstream | undefined = first
     for (let picks = 0; picks < PICKS_MAX && upstream !== undefined; picks++) {
+      // Of a relayed request, the owner decides.
+      if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
+        this.refuse(requestError(403, targetMismatch(hasTarget)))
+        return true
+      }
       const opener: Upstream = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
       const stream = opener.open(this.exchange)
       if (stream !== undefined) {
@@ -380,13 +390,15 @@ export class Attempts implements Timed {
     return false
   }
 
-  private begin({ pinning, head, proxyHeader }: Route, stream: Stream, upstream: Upstream): void {
+  private begin(route: Route, stream: Stream, upstream: Upstream): void {
+    const { pinning, head, proxyHeader, targetHeader } = route
     if (this.count === 0) this.startDeadline()
     this.count += 1
     this.stream = stream
     this.upstream = upstream
     this.state = 'waiting'
     if (upstream.readsProxyHeader === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT)
+    if (targetHeader !== undefined) stream.write(targetHeader)
     const ownHead = pinning === undefined ? head : pinning.headOf(head)
     this.exchange.begin(stream, this.trace?.attempted(ownHead, upstream) ?? ownHead, upstream)
     pinning?.started()

@@ -25,6 +25,9 @@ export interface RouterOptions {
   readonly holdMs: number
 }
 
+/** A node that is too old for a request; another one is picked. */
+const TAKES_NOTHING: Upstream = { canOpen: false, nodeId: '', open: () => undefined }
+
 /**
  * Finds an upstream for a request: one that is connected to this node, else a node that has one.
  * Each node is tried once.
@@ -148,13 +151,16 @@ export class Router {
     serviceUnreachable: ServiceUnreachable,
   ): Upstream {
     const { routeKey, clientAddress, kind, trace: recorded, proxyHeader: header } = search
+    const hasTarget = search.targetHeader !== undefined
+    if (hasTarget && !node.features.has('targets')) return TAKES_NOTHING
     if (!node.isWorker) this.remoteRequests.with(node.id).inc()
     const isTraced = recorded !== undefined && node.features.has('relays-traces')
     const trace = isTraced ? recorded.attempt : undefined
     const proxyHeader = node.features.has('proxy-headers') ? header : undefined
     const hasLateTrailers = search.hasLateTrailers === true && node.features.has('late-trailers')
-    const announced = { trace, proxyHeader, hasLateTrailers }
+    const announced = { trace, proxyHeader, hasLateTrailers, hasTarget }
     const preamble = { routeKey, clientAddress, kind, tenantId: '', ...part, ...announced }
-    return this.relays.upstream(node, preamble, serviceUnreachable)
+    // A target that is down says nothing about the rest of its network.
+    return this.relays.upstream(node, preamble, hasTarget ? () => {} : serviceUnreachable)
   }
 }

@@ -21,9 +21,11 @@ test('AgentAnnouncements: agents that announced themselves get the features of t
   const announcements = new AgentAnnouncements(new RecordingLogger(), new Metrics())
   const agent = { 'x-piko-agent': `id="${ID}"` }
   expect(announcements.read({}, {})).toBe(UNANNOUNCED)
-  expect(announcements.responseFields({})).toEqual({})
+  expect(announcements.responseFields(UNANNOUNCED)).toEqual({})
   expect(announcements.read(agent, {}).listenerId).toBe(ID)
-  expect(announcements.responseFields(agent)['x-piko-features']).toContain('avoid-node')
+  expect(announcements.responseFields(announcements.read(agent, {}))['x-piko-features']).toContain(
+    'avoid-node',
+  )
 })
 
 test('movesFirst: what an agent announces, or an older build sends', () => {

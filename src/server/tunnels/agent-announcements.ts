@@ -46,9 +46,9 @@ export class AgentAnnouncements {
     return UNANNOUNCED
   }
 
-  /** Fields of the response. Only agents that announced themselves get this node's features. */
-  responseFields(headers: IncomingHttpHeaders): Readonly<Record<string, string>> {
-    if (headers[AGENT_FIELD] === undefined) return NOTHING
+  /** Fields of the response. An agent that gets this node's features knows that its own count. */
+  responseFields(agent: AgentAnnouncement): Readonly<Record<string, string>> {
+    if (agent === UNANNOUNCED) return NOTHING
     return { [NODE_FEATURES_FIELD]: NODE_FEATURES_VALUE }
   }
 }

@@ -161,6 +161,10 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.agent.features.has('proxy-header')
   }
 
+  get dialsTargets(): boolean {
+    return this.agent.features.has('dials-targets')
+  }
+
   /** Listeners that open their next tunnel first are this project's, and end each direction. */
   get halfCloses(): boolean {
     return this.movesFirst
@@ -269,7 +273,8 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
 
   serviceUnreachable(): void {
     this.declinedCount += 1
-    this.handler.serviceUnreachable()
+    // A target that is down says nothing about the rest of its network.
+    if (!this.dialsTargets) this.handler.serviceUnreachable()
   }
 
   /** The listener has another tunnel, or shuts down: requests in flight here finish. */

@@ -275,7 +275,7 @@ export class UpstreamPort {
     ]
     const fields = {
       ...this.placement.fields(),
-      ...this.announcements.responseFields(request.headers),
+      ...this.announcements.responseFields(agent),
       ...noticeTo(agent, advice),
       ...this.publicUrls.fieldOf(registration),
       ...this.endpointMachines.fieldFor(routeKey, agent),

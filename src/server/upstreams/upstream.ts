@@ -31,6 +31,16 @@ export interface Upstream {
   open(handler: StreamHandler): Stream | undefined
 }
 
+/**
+ * The refusal of a stream whose tunnel is of the wrong kind. A network would read the first bytes
+ * of a client without a target as one, and any other listener would lead to the wrong service.
+ */
+export function targetMismatch(hasTarget: boolean): string {
+  return hasTarget
+    ? 'the endpoint is no network: it takes no target'
+    : 'the endpoint is a network: it takes TCP connections with a target only'
+}
+
 /** An upstream that is connected to this node. */
 export interface LocalUpstream extends Upstream, PinnableTunnel {
   /** The address and port of the tunnel's other end. */
@@ -58,6 +68,8 @@ export interface UpstreamSearch {
   readonly hasLateTrailers?: boolean
   /** Names the client of a TCP connection to services with the PROXY protocol. */
   readonly proxyHeader?: Uint8Array | undefined
+  /** Begins the stream of a TCP connection that names a target (announcement/target-header.ts). */
+  readonly targetHeader?: Uint8Array | undefined
   /** Nodes that have failed for this request, and listeners on a node: `<node>/<listener>`. */
   readonly triedNodes: Set<string>
   /** An upstream could not reach its service, so that others known to fail are left out. */

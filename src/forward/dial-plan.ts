@@ -1,0 +1,23 @@
+import { parseTarget } from '../announcement/target.ts'
+import type { DialPlan } from '../client/dial-stream.ts'
+import type { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
+import type { ForwardConfig, PortConfig } from './settings.ts'
+
+/** How the connections of a port reach their endpoint. `connect` gives the present settings. */
+export function dialPlan(
+  { endpointId, target }: Pick<PortConfig, 'endpointId' | 'target'>,
+  connect: () => ForwardConfig['connect'],
+  tls: Pick<ClientTlsFiles, 'current'>,
+): DialPlan {
+  const { url, tenantId, timeoutMs, proxyUrl } = connect()
+  return {
+    url,
+    endpointId,
+    target: parseTarget(target),
+    ...(tenantId !== '' && { tenantId }),
+    token: () => connect().token.reveal(),
+    tls: () => tls.current,
+    proxyUrl: proxyUrl === '' ? undefined : new URL(proxyUrl),
+    connectTimeoutMs: timeoutMs,
+  }
+}

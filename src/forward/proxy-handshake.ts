@@ -1,0 +1,113 @@
+import { STATUS_CODES } from 'node:http'
+import { parseTarget } from '../announcement/target.ts'
+import { formatHostPort, type HostPort } from '../std/host-port.ts'
+import { ipText } from '../std/ip-address.ts'
+
+/** The reply to a request: for the status 200 when its connection is open, else for a refusal. */
+export type ProxyReply = (status: number, reason?: string) => Buffer
+
+/** What the first bytes of a client say. With `isGreeted`, it gets SOCKS_GREETING first. */
+export type ProxyHandshake = { readonly isGreeted?: boolean } & (
+  | { readonly kind: 'more' }
+  | { readonly kind: 'refusal'; readonly bytes: Buffer }
+  | {
+      readonly kind: 'request'
+      readonly target: HostPort
+      readonly byteLength: number
+      readonly reply: ProxyReply
+    }
+)
+
+export const CONNECT_HEAD_BYTES_MAX = 8_192
+
+const SOCKS_4 = 4
+const SOCKS_5 = 5
+const NO_AUTHENTICATION = 0
+const CONNECT = 1
+const AddressType = { ipv4: 1, name: 3, ipv6: 4 } as const
+const SocksReply = { failure: 1, notAllowed: 2, unreachable: 4, command: 7, type: 8 } as const
+
+/** The choice of the method without authentication (RFC 1928 §3). */
+export const SOCKS_GREETING = Buffer.of(SOCKS_5, NO_AUTHENTICATION)
+
+const SOCKS_REPLIES: Readonly<Record<number, number>> = {
+  200: 0,
+  401: SocksReply.notAllowed,
+  403: SocksReply.notAllowed,
+  502: SocksReply.unreachable,
+  504: SocksReply.unreachable,
+}
+
+const MORE = { kind: 'more' } as const
+
+/** Reads all that a client of the proxy has sent so far: SOCKS5, or else HTTP's CONNECT. */
+export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
+  // SOCKS4 has "request rejected" only.
+  if (bytes[0] === SOCKS_4) return refusal(Buffer.of(0, 91, 0, 0, 0, 0, 0, 0))
+  if (bytes[0] !== SOCKS_5) return readConnect(bytes)
+  const end = 2 + (bytes[1] ?? 0)
+  if (bytes.length < end) return MORE
+  if (!bytes.subarray(2, end).includes(NO_AUTHENTICATION)) return refusal(Buffer.of(SOCKS_5, 255))
+  return { ...readSocksRequest(bytes, end), isGreeted: true }
+}
+
+/**
+ * RFC 1928 §4. A name has its length in front.
+ *
+ *     │ version │ command │ 0 │ address type │ address │ port (2) │
+ */
+function readSocksRequest(bytes: Buffer, start: number): ProxyHandshake {
+  const [version, command, , type = 0, nameBytes] = bytes.subarray(start)
+  if (nameBytes === undefined) return MORE
+  if (version !== SOCKS_5) return refusal(socksReply(SocksReply.failure))
+  if (command !== CONNECT) return refusal(socksReply(SocksReply.command))
+  const { ipv4, ipv6, name } = AddressType
+  const addressBytes = { [ipv4]: 4, [ipv6]: 16, [name]: 1 + nameBytes }[type]
+  if (addressBytes === undefined) return refusal(socksReply(SocksReply.type))
+  const portAt = start + 4 + addressBytes
+  if (bytes.length < portAt + 2) return MORE
+  const address = bytes.subarray(start + 4, portAt)
+  const host = type === name ? address.toString('latin1', 1) : ipText(address)
+  const target = parseTarget(formatHostPort({ host, port: bytes.readUInt16BE(portAt) }))
+  if (target === undefined) return refusal(socksReply(SocksReply.notAllowed))
+  const reply: ProxyReply = (status) => socksReply(SOCKS_REPLIES[status] ?? SocksReply.failure)
+  return { kind: 'request', target, byteLength: portAt + 2, reply }
+}
+
+/** RFC 1928 §6. The address from which the agent connects is not known here. */
+function socksReply(code: number): Buffer {
+  return Buffer.of(SOCKS_5, code, 0, AddressType.ipv4, 0, 0, 0, 0, 0, 0)
+}
+
+/** RFC 9110 §9.3.6. The fields have no meaning here. */
+function readConnect(bytes: Buffer): ProxyHandshake {
+  const text = bytes.toString('latin1', 0, CONNECT_HEAD_BYTES_MAX)
+  if (!'CONNECT '.startsWith(text.slice(0, 'CONNECT '.length))) {
+    return refusal(httpReply(405, 'this proxy takes SOCKS5 and CONNECT only (curl --proxytunnel)'))
+  }
+  const end = /\r?\n\r?\n/.exec(text)
+  if (end === null) {
+    return text.length < CONNECT_HEAD_BYTES_MAX ? MORE : refusal(httpReply(431, 'head too large'))
+  }
+  const target = parseTarget(/^CONNECT (\S+) HTTP\/1\.[01]\r?\n/.exec(text)?.[1] ?? '')
+  if (target === undefined) return refusal(httpReply(400, 'invalid target'))
+  return { kind: 'request', target, byteLength: end.index + end[0].length, reply: httpReply }
+}
+
+function httpReply(asked: number, reason = ''): Buffer {
+  // The token is that of the forward: its client has no credentials to send.
+  const status = asked === 401 ? 403 : asked
+  const line = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`
+  if (status === 200) return Buffer.from(`${line}\r\n`)
+  const fields = [
+    ...(status === 405 ? ['Allow: CONNECT'] : []),
+    'Content-Type: text/plain; charset=utf-8',
+    `Content-Length: ${Buffer.byteLength(reason) + 1}`,
+    'Connection: close',
+  ]
+  return Buffer.from(`${line}${fields.join('\r\n')}\r\n\r\n${reason}\n`)
+}
+
+function refusal(bytes: Buffer): ProxyHandshake {
+  return { kind: 'refusal', bytes }
+}

@@ -1,0 +1,57 @@
+import type { Socket } from 'node:net'
+import { PikoError } from '../client/connect/piko-error.ts'
+import type { ProxyRequest } from '../client/forwarded-port.ts'
+import { closeGently } from '../net/socket/close-gently.ts'
+import { readFirstBytes } from '../net/socket/first-bytes.ts'
+import { describeError } from '../std/errors.ts'
+import { type ProxyHandshake, readProxyHandshake, SOCKS_GREETING } from './proxy-handshake.ts'
+
+/** How long a client may take to name its target. */
+const HANDSHAKE_MS = 10_000
+
+/** How long a client that is refused may go on sending. */
+const LINGER_MS = 500
+
+/**
+ * Reads which target a client of `piko forward socks` asks for; the bytes behind its request stay
+ * in the socket. Undefined: the client is refused or too slow, and its connection closes.
+ */
+export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | undefined> {
+  const handshake = await readHandshake(socket)
+  if (handshake.kind !== 'request') {
+    if (handshake.kind === 'refusal') socket.write(handshake.bytes)
+    closeGently(socket, LINGER_MS)
+    return undefined
+  }
+  const { target, byteLength, reply } = handshake
+  socket.read(byteLength)
+  return {
+    target,
+    opened: () => void socket.write(reply(200)),
+    refused: (error) => {
+      socket.write(reply(statusOf(error), describeError(error)))
+      closeGently(socket, LINGER_MS)
+    },
+  }
+}
+
+async function readHandshake(socket: Socket): Promise<ProxyHandshake> {
+  let bytes = Buffer.alloc(0)
+  let handshake: ProxyHandshake = { kind: 'more' }
+  const take = (chunk: Buffer): boolean => {
+    const wasGreeted = handshake.isGreeted === true
+    bytes = Buffer.concat([bytes, chunk])
+    handshake = readProxyHandshake(bytes)
+    if (handshake.isGreeted === true && !wasGreeted) socket.write(SOCKS_GREETING)
+    return handshake.kind !== 'more'
+  }
+  return new Promise((resolve) => {
+    readFirstBytes(socket, { take, timeoutMs: HANDSHAKE_MS, done: () => resolve(handshake) })
+  })
+}
+
+/** The status of Piko's refusal. Another server's, such as a 200, must not reach the client. */
+function statusOf(error: unknown): number {
+  const status = error instanceof PikoError ? (error.status ?? 0) : 0
+  return [401, 403, 429, 502, 504].includes(status) ? status : 503
+}

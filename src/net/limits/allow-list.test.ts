@@ -1,0 +1,84 @@
+import { BlockList } from 'node:net'
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { parseTarget } from '../../announcement/target.ts'
+import { allowEntryMistake, AllowList } from './allow-list.ts'
+
+test.each([
+  ['10.0.0.0/24:5432', '10.0.0.255:5432', true],
+  ['10.0.0.0/24:5432', '10.0.1.0:5432', false],
+  ['10.0.0.0/24:5432', '10.0.0.7:5433', false],
+  ['10.0.0.0/24:5432', '[::ffff:10.0.0.7]:5432', true],
+  ['10.0.0.0/24:5432', '[::10.0.0.7]:5432', false],
+  ['10.0.0.0/24:5432', 'db:5432', false],
+  ['10.0.0.7:80-81', '10.0.0.7:81', true],
+  ['10.0.0.7:80-81', '10.0.0.7:82', false],
+  ['[fd00::/64]:*', '[fd00::7]:65535', true],
+  ['[::ffff:10.0.0.0/120]:*', '10.0.0.7:1', true],
+  ['[::/0]:*', '10.0.0.7:1', false],
+  ['[::/0]:*', '[::1]:1', false],
+  ['[::/0]:*', '[::]:1', false],
+  ['[::/0]:*', '[fe80::1]:1', false],
+  ['[fd00::/8]:*', '[fd00:ec2::254]:80', false],
+  ['0.0.0.0/0:*', '10.0.0.7:1', true],
+  ['0.0.0.0/0:*', '0.0.0.0:1', false],
+  ['0.0.0.0/0:*', '127.0.0.2:1', false],
+  ['0.0.0.0/0:*', '[::ffff:127.0.0.1]:1', false],
+  ['169.0.0.0/8:*', '169.254.0.7:80', false],
+  ['169.254.0.0/16:*', '169.254.0.7:80', true],
+  ['127.0.0.1:22', '127.0.0.1:22', true],
+  ['DB.corp.:22', 'db.CORP:22', true],
+  ['*.corp.example:443', 'a.corp.example:443', true],
+  ['*.corp.example:443', 'corp.example:443', false],
+  ['*.corp.example:443', 'a.b.corp.example:443', false],
+  ['*.corp.example:443', 'acorp.example:443', false],
+  ['10.0.0.7', '10.0.0.7:22', false],
+])('AllowList: %s lists %s: %s', (entry, target, isListed) => {
+  expect(new AllowList([entry]).lists(parseTarget(target))).toBe(isListed)
+})
+
+test.each([
+  [['db.corp:22'], '192.0.2.7', true],
+  [['db.corp:22'], '127.0.0.1', false],
+  [['db.corp:22'], '::ffff:169.254.0.7', false],
+  [['db.corp:22'], 'fe80::1%eth0', false],
+  [['db.corp:22'], '0.0.0.0', false],
+  [['db.corp:22', '127.0.0.1:22'], '127.0.0.1', true],
+  [['db.corp:22', '127.0.0.1:23'], '127.0.0.1', false],
+  [['10.0.0.0/24:22'], '10.0.0.7', true],
+  [['10.0.0.0/24:22'], '10.0.1.7', false],
+])('AllowList: with %j, db.corp:22 may resolve to %s: %s', (entries, address, isPermitted) => {
+  expect(new AllowList(entries).permits({ host: 'db.corp', port: 22 }, address)).toBe(isPermitted)
+})
+
+test('AllowList: a network has the addresses that it has for Node', () => {
+  const inTen = fc.nat(2 ** 24 - 1).map((low) => 10 * 2 ** 24 + low)
+  const text = (value) => [24, 16, 8, 0].map((shift) => (value >> shift) & 255).join('.')
+  fc.assert(
+    fc.property(inTen, fc.integer({ min: 8, max: 32 }), fc.nat(23), (some, length, flipped) => {
+      const first = text(some - (some % 2 ** (32 - length)))
+      const host = text(some ^ (1 << flipped))
+      const oracle = new BlockList()
+      oracle.addSubnet(first, length)
+      const list = new AllowList([`${first}/${length}:1`])
+      expect(list.lists({ host, port: 1 })).toBe(oracle.check(host))
+    }),
+  )
+})
+
+test.each([
+  ['10.0.0.0/24', 'needs a host and a port'],
+  ['fd00::7:22', 'needs a host and a port'],
+  ['db:0', 'ports are'],
+  ['db:1-65536', 'ports are'],
+  ['db:81-80', 'ports are'],
+  ['10.0.0.7/24:22', 'its first address'],
+  ['10.0.0.0/33:22', 'its first address'],
+  ['010.0.0.7:22', 'neither'],
+  ['*:22', 'neither'],
+  ['10.0.0.*:22', 'neither'],
+  ['0.0.0.0:22', 'no host has'],
+  ['localhost:22', 'write 127.0.0.1'],
+])('allowEntryMistake: %s', (entry, mistake) => {
+  expect(allowEntryMistake(entry)).toContain(mistake)
+})

@@ -1,0 +1,47 @@
+import type { RouteKey } from '../../cluster/route-key.ts'
+import { type Caller, type CallHandler, defineCall, handler, noBody } from '../calls/call.ts'
+import type { AccessRules } from '../policy/access-rules.ts'
+import { chooseRules, hasPath } from '../policy/rule-choice.ts'
+import { shownName } from '../tenants/route-key.ts'
+import type { EndpointRegistry } from '../upstreams/registry.ts'
+import { isOpen, type PortSettings } from './port-exposure.ts'
+
+/** Asks for the endpoints of a node that are networks. */
+const NETWORKS_CALL = defineCall<null, readonly RouteKey[]>({
+  name: 'node-networks',
+  parse: noBody,
+  merge: (results) => [...new Set(results.flat())],
+})
+
+const CONNECTION = { target: '/', isTcp: true, fields: [] }
+
+export function networksHandler(registry: EndpointRegistry): CallHandler {
+  return handler(NETWORKS_CALL, () =>
+    [...registry.upstreams()]
+      .filter(([, upstreams]) => upstreams.some(({ dialsTargets }) => dialsTargets === true))
+      .map(([routeKey]) => routeKey),
+  )
+}
+
+interface NetworkOwner {
+  readonly nodeId: string
+  readonly calls: Caller
+  readonly accessRules: AccessRules
+}
+
+/**
+ * The networks of this node in which any client may ask for a target, without a token. Undefined
+ * when its workers do not respond.
+ */
+export async function openNetworks(
+  settings: PortSettings,
+  { nodeId, calls, accessRules }: NetworkOwner,
+): Promise<readonly string[] | undefined> {
+  const admitsAnyone = (routeKey: RouteKey): boolean => {
+    const [rule] = chooseRules(accessRules.of(routeKey), CONNECTION).rules
+    if (rule === undefined) return isOpen(settings, 'proxy')
+    return rule.allow.includes('public') && rule.networks.length === 0 && !hasPath(rule)
+  }
+  const networks = await calls.call(nodeId, NETWORKS_CALL, null).catch(() => undefined)
+  return networks?.filter(admitsAnyone).map(shownName).toSorted()
+}
