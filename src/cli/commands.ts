@@ -26,6 +26,7 @@ import { KEY_COMMANDS } from './commands/key-commands.ts'
 import { LIST_COMMANDS } from './commands/list-commands.ts'
 import { healthCommand } from './commands/health-command.ts'
 import { serverCommand } from './commands/server-command.ts'
+import { SERVICE_COMMANDS } from './commands/service-commands.ts'
 import { STATUS_COMMANDS } from './commands/status-commands.ts'
 import { testClusterCommand } from './commands/test-cluster-command.ts'
 import { TOKEN_COMMANDS } from './commands/token-commands.ts'
@@ -51,6 +52,7 @@ export const COMMANDS: readonly Command[] = [
   ...ADMIN_COMMANDS,
   ...ACCESS_COMMANDS,
   ...ENROLLMENT_COMMANDS,
+  ...SERVICE_COMMANDS,
   ...BACKUP_COMMANDS,
   ...KEY_COMMANDS,
   ...TOKEN_COMMANDS,

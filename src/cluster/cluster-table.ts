@@ -91,6 +91,8 @@ export class ClusterTable {
   private readonly hosts = new HostClaims()
   /** Endpoints that clients reach by TLS connections which pass through. */
   readonly tlsEndpoints = new TlsEndpoints()
+  /** For each endpoint without tunnels of its own, the endpoint whose tunnels carry it. */
+  readonly carriers = new Map<RouteKey, RouteKey>()
 
   constructor(
     localId: string,
@@ -157,6 +159,13 @@ export class ClusterTable {
   /** The reachable nodes with an upstream of the endpoint, the local one included. */
   servedBy(routeKey: RouteKey): readonly ClusterNode[] {
     return [...(this.owners.get(routeKey) ?? [])].filter(({ status }) => status === 'reachable')
+  }
+
+  /** The tunnels of a node, as this one knows them. */
+  tunnelCountOf({ endpoints }: ClusterNode): number {
+    let total = 0
+    for (const [routeKey, count] of endpoints) if (!this.carriers.has(routeKey)) total += count
+    return total
   }
 
   /** Nodes that can take a request for the endpoint now; never the local one. */

@@ -124,6 +124,11 @@ test('every operation responds as the document says, from any node', async () =>
   await api.get('blockEndpoint', { ...shop, body: { reason: 'abuse' } })
   expect(await api.get('listBlocks')).toMatchObject({ blocks: [{ endpoint_id: 'shop' }] })
   expect(await api.get('unblockEndpoint', shop)).toEqual({ durable: false })
+  const service = { via: 'site-a', target: '10.0.0.7:5432', protocol: 'tcp' }
+  await api.get('createService', { body: { id: 'shop', ...service } })
+  await api.get('putService', { ...shop, body: service })
+  expect(await api.get('listServices')).toMatchObject({ services: [{ id: 'shop', ...service }] })
+  expect(await api.get('deleteService', shop)).toEqual({ id: 'shop', durable: false })
   expect(await api.get('listCertificates')).toEqual({ certificates: [] })
   const rule = { params: { name: 'www' } }
   await api.get('putAccessRule', { ...rule, body: { endpoint: 'www', allow: ['public'] } })

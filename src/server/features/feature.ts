@@ -32,6 +32,7 @@ import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { Tunnel } from '../tunnels/tunnel.ts'
 import type { EnrollmentRoute, UpstreamPort } from '../tunnels/upstream-port.ts'
+import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Database } from '../database/database.ts'
 
 /** The parts of a process that features use. Each worker of a node has its own. */
@@ -57,6 +58,7 @@ export interface NodeServices {
   readonly accessRules: AccessRules
   readonly publicOrigins: PublicOrigins
   readonly ownHosts: OwnHost[]
+  readonly registry: EndpointRegistry
   readonly router: Router
   readonly relays: RelaySessions
   readonly notices: ListenerNotices

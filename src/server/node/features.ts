@@ -30,6 +30,7 @@ import { tunnelList } from '../features/presence/tunnel-view.ts'
 import { forwardAuth } from '../features/forward-auth/forward-auth.ts'
 import { passwords } from '../features/passwords/passwords.ts'
 import { revocations } from '../features/revocations/revocations.ts'
+import { services } from '../features/services/services.ts'
 import { shares } from '../features/shares/shares.ts'
 import { tenantRecords } from '../features/tenants/tenant-records.ts'
 import { traffic } from '../features/traffic/traffic-view.ts'
@@ -58,6 +59,7 @@ const FEATURES: readonly Feature[] = [
   shownConfig,
   access,
   blocks,
+  services,
   shares,
   tenantRecords,
   revocations,

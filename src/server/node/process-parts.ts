@@ -87,7 +87,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     )
     for (const tunnel of refused) tunnel.end()
     if (refused.length === 0) return
-    const text = 'ended tunnels of blocked endpoints'
+    const text = 'ended tunnels of endpoints that take no listeners'
     logger.child('upstream').info(text, { tunnels: refused.length })
   })
 

@@ -60,31 +60,32 @@ export class Rebalancer {
 
   private compare(): void {
     const { config, table, upstreams, logger } = this.options
-    const others = stayingPeers(table)
+    const peers = stayingPeers(table)
+    const others = peers.map(({ count }) => count)
     this.seek(others)
-    const seeker = this.seeksUpstreams ? undefined : seekerOf(others)
+    const seeker = this.seeksUpstreams ? undefined : seekerOf(peers)
     if (config.threshold === 0 && seeker === undefined) return
     const local = upstreams.stayingCount
-    const excess = upstreamsToShed(local, others.map(upstreamCount), config)
+    const excess = upstreamsToShed(local, others, config)
     const lent =
       seeker === undefined
         ? 0
-        : Math.min(upstreamsToLend(local, upstreamCount(seeker), others.length + 1), LENT_MAX)
+        : Math.min(upstreamsToLend(local, seeker.count, others.length + 1), LENT_MAX)
     const count = Math.max(excess, lent)
     if (count === 0) return this.evenOutWorkers(others)
     logger.info('rebalancing', { upstreams: local, 'sent-away': count })
     if (seeker !== undefined && lent > excess) {
-      upstreams.redial({ reason: 'peer-seeks', count, there: [...seeker.endpoints.keys()] })
+      upstreams.redial({ reason: 'peer-seeks', count, there: [...seeker.node.endpoints.keys()] })
     } else upstreams.redial({ reason: 'node-has-too-many', count })
   }
 
   /** The tunnels of a worker that died are with the others before its successor has started. */
-  private evenOutWorkers(others: readonly ClusterNode[]): void {
+  private evenOutWorkers(others: readonly number[]): void {
     const { config, upstreams, logger } = this.options
     const { workers } = upstreams
     if (workers === undefined) return
     const staying = workers.map(({ stayingCount }) => stayingCount)
-    const counts = upstreamsToHandOver(staying, others.map(upstreamCount), config)
+    const counts = upstreamsToHandOver(staying, others, config)
     for (const [i, count] of counts.entries()) {
       if (count === 0) continue
       logger.info('rebalancing workers', { upstreams: staying[i], 'sent-away': count })
@@ -93,7 +94,7 @@ export class Rebalancer {
   }
 
   /** Tells the other nodes whether this one seeks upstreams. */
-  private seek(others: readonly ClusterNode[]): void {
+  private seek(others: readonly number[]): void {
     const seeksUpstreams = this.demand.isOn(performance.now(), () => this.hasFewest(others))
     if (seeksUpstreams === this.seeksUpstreams) return
     this.seeksUpstreams = seeksUpstreams
@@ -101,32 +102,30 @@ export class Rebalancer {
   }
 
   /** Load balancers by least connections lead all dials to the node that has the fewest. */
-  private hasFewest(others: readonly ClusterNode[]): boolean {
-    const counts = others.map(upstreamCount)
+  private hasFewest(others: readonly number[]): boolean {
     const local = this.options.upstreams.stayingCount
-    return Math.min(...counts) >= local && Math.max(...counts) > local
+    return Math.min(...others) >= local && Math.max(...others) > local
   }
 }
 
+/** Another node, and the number of its tunnels. */
+interface Peer {
+  readonly node: ClusterNode
+  readonly count: number
+}
+
 /** The node that seeks upstreams; of several, for a moment, the one with the fewest. */
-function seekerOf(nodes: readonly ClusterNode[]): ClusterNode | undefined {
-  const seekers = nodes.filter(({ seeksUpstreams }) => seeksUpstreams)
-  return seekers.sort((a, b) => upstreamCount(a) - upstreamCount(b))[0]
+function seekerOf(peers: readonly Peer[]): Peer | undefined {
+  return peers.filter(({ node }) => node.seeksUpstreams).sort((a, b) => a.count - b.count)[0]
 }
 
 /** The other nodes that upstreams can move to. */
-export function stayingPeers(table: ClusterTable): readonly ClusterNode[] {
-  return [...table.nodes()].filter((node) => {
+export function stayingPeers(table: ClusterTable): readonly Peer[] {
+  const nodes = [...table.nodes()].filter((node) => {
     const isOther = node !== table.localNode && !node.isWorker
     return isOther && node.status === 'reachable' && !node.isLeaving
   })
-}
-
-/** The upstreams of a node, as this one knows them. */
-export function upstreamCount({ endpoints }: ClusterNode): number {
-  let total = 0
-  for (const count of endpoints.values()) total += count
-  return total
+  return nodes.map((node) => ({ node, count: table.tunnelCountOf(node) }))
 }
 
 /** The tunnels of a node, of all its workers together. */

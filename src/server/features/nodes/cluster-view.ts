@@ -74,7 +74,7 @@ class ClusterView implements ClusterSource {
       admin_addr: node.adminAddress,
       gossip_addr: node.gossipAddress,
       endpoints: node.endpoints.size,
-      tunnels: sum(node.endpoints.values(), (count) => count),
+      tunnels: table.tunnelCountOf(node),
       report: results[0],
       error: missing[0]?.error,
     }

@@ -1,6 +1,6 @@
 import { upstreamsToShed } from '../../../cluster/rebalance.ts'
 import { noBody, defineCall, handler, type Call } from '../../calls/call.ts'
-import { stayingPeers, upstreamCount } from '../../tunnels/rebalancer.ts'
+import { stayingPeers } from '../../tunnels/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import { unknownNode } from './cluster-operations.ts'
 import { operation, type ApiError } from '../../admin/api/operation.ts'
@@ -91,7 +91,7 @@ class NodeActions {
   private rebalance(): RebalanceDocument {
     const { nodeId, table } = this.node
     const { tunnels } = this.primary
-    const others = stayingPeers(table).map(upstreamCount)
+    const others = stayingPeers(table).map(({ count }) => count)
     const moving = upstreamsToShed(tunnels.stayingCount, others, TO_THE_AVERAGE)
     tunnels.redial({ reason: 'node-has-too-many', count: moving })
     return { id: nodeId, moving }

@@ -1,4 +1,5 @@
 import { UNANNOUNCED } from '../../../announcement/agent-announcement.ts'
+import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shaped } from '../../../std/shape.ts'
 import { timeText } from '../../admin/api/schema.ts'
 import { defineCall, textBody, handler, type Call } from '../../calls/call.ts'
@@ -127,8 +128,9 @@ class TunnelView implements TunnelSource {
   }
 
   private endpointHere(routeKey: string): readonly TunnelDocument[] {
+    const carrier = this.node.table.carriers.get(asRouteKey(routeKey))
     return Array.from(this.node.upstream.tunnels.all())
-      .filter((tunnel) => tunnel.routeKey === routeKey)
+      .filter((tunnel) => tunnel.routeKey === routeKey || tunnel.routeKey === carrier)
       .map((tunnel) => this.documentOf(tunnel))
   }
 

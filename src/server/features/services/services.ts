@@ -1,0 +1,42 @@
+import { asRouteKey } from '../../../cluster/route-key.ts'
+import type { RequestFilter } from '../../policy/request-filter.ts'
+import { recordHandler } from '../../records/record-kind.ts'
+import { defineFeature } from '../feature.ts'
+import { SERVICE_OPERATIONS } from './service-operations.ts'
+import { SERVICE } from './service-record.ts'
+import { ServiceUpstreams } from './service-upstreams.ts'
+
+const NO_HTTP = { status: 421, error: 'the service takes TCP only', kind: 'request' } as const
+const TAKEN = { status: 409, error: 'a service has the name', kind: 'request' } as const
+
+/** A listener of the same name would get a share of the connections. */
+const HTTP: RequestFilter = { listener: () => TAKEN }
+
+/** Servers such as Redis run lines of a request as commands, and any web page can send one. */
+const TCP: RequestFilter = {
+  ...HTTP,
+  request: ({ request }) => (request.isTcp ? undefined : NO_HTTP),
+}
+
+/** Operators make a target in the network of an agent an endpoint. The agent stores nothing. */
+export const services = defineFeature({
+  operations: SERVICE_OPERATIONS,
+  build: (node) => {
+    const upstreams = new ServiceUpstreams(node)
+    return {
+      node,
+      upstreams,
+      recordHandlers: [
+        recordHandler(SERVICE, (key, record) => {
+          node.policies.changed(asRouteKey(key))
+          upstreams.set(asRouteKey(key), record?.value)
+          if (record !== undefined) node.endRefusedTunnels()
+        }),
+      ],
+      filterFor: (routeKey) => {
+        const service = node.records.get(SERVICE, routeKey)?.value
+        return service && (service.protocol === 'http' ? HTTP : TCP)
+      },
+    }
+  },
+})

@@ -1,0 +1,214 @@
+import { once } from 'node:events'
+import { createServer } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { WebSocket, WebSocketServer } from 'ws'
+import { dial, listen } from '../../src/client/index.ts'
+import { ApiClient } from '../support/api-client.ts'
+import { freeAddress, metricOf, startCluster } from '../support/cluster.ts'
+import { send } from '../support/http-client.ts'
+import { HttpService } from '../support/http-service.ts'
+import { ENDPOINT, startNetworkAgent, startServer, startTcpAgent } from '../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { stateFolder } from '../support/state-folder.ts'
+
+/** A target in the network of an agent is an endpoint like any other. */
+
+const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
+const LOOPBACK = ['127.0.0.1:*']
+
+const urlOf = ({ port }) => `http://127.0.0.1:${port}`
+const targetOf = ({ port }) => `127.0.0.1:${port}`
+
+async function startWeb(name) {
+  const web = await HttpService.start(async (request, response) => {
+    response.end(`${name} ${request.method} ${request.url} ${await text(request)}`.trim())
+  })
+  onTestFinished(async () => web.close())
+  return web
+}
+
+async function startEcho() {
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    echo.connections += 1
+    socket.on('error', () => socket.destroy()).pipe(socket)
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  onTestFinished(() => void server.close())
+  const echo = { port: server.address().port, connections: 0 }
+  return echo
+}
+
+/** What clients and operators do at one node. */
+function clientOf(node) {
+  const api = new ApiClient(node)
+  const ask = async (id, { sent, ...request } = {}) => {
+    const headers = { 'x-piko-endpoint': id }
+    const { status, body } = await send(node.addresses.proxy, { ...request, headers }, sent)
+    return `${status} ${body.toString().trim()}`
+  }
+  const put = async (id, service, { protocol = 'http', via = ENDPOINT } = {}) =>
+    api.get('putService', { params: { id }, body: { via, target: targetOf(service), protocol } })
+  const stateOf = async (id) => {
+    const { services } = await api.get('listServices')
+    return services.find((service) => service.id === id)?.state
+  }
+  const online = async (id) => expect.poll(async () => stateOf(id)).toBe('online')
+  return { api, ask, put, stateOf, online }
+}
+
+describe.each([
+  ['at the node of the agent', 1, []],
+  ['relayed', 2, []],
+  ['relayed, with workers', 2, ['--workers=2']],
+])('%s', (_, count, flags) => {
+  test('services carry requests, WebSockets and TCP, each to its own target', async () => {
+    const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
+    const entry = nodes.at(-1)
+    const { api, ask, put, online } = clientOf(entry)
+    const [wiki, shop, echo] = await Promise.all([startWeb('wiki'), startWeb('shop'), startEcho()])
+    // One service is there before its agent, the others come later.
+    await put('wiki', wiki)
+    const agent = await startNetworkAgent(nodes[0].addresses.upstream, LOOPBACK)
+    await put('shop', shop)
+    await put('db', echo, { protocol: 'tcp' })
+    for (const id of ['wiki', 'shop', 'db']) await online(id)
+
+    await expect.poll(async () => ask('wiki', { path: '/a' })).toBe('200 wiki GET /a')
+    await expect.poll(async () => ask('shop')).toBe('200 shop GET /')
+    const body = 'x'.repeat(1_000_000)
+    expect(await ask('shop', { method: 'POST', sent: body })).toBe(`200 shop POST / ${body}`)
+    expect(wiki.requests.at(-1).headers['x-forwarded-for']).toBe('127.0.0.1')
+
+    const sockets = new WebSocketServer({ server: wiki.server })
+    sockets.on('connection', (socket) => socket.on('message', (data) => socket.send(data)))
+    const socket = new WebSocket(urlOf(entry.addresses.proxy), {
+      headers: { 'x-piko-endpoint': 'wiki' },
+    })
+    onTestFinished(() => socket.terminate())
+    await once(socket, 'open')
+    socket.send('ping')
+    expect(String((await once(socket, 'message'))[0])).toBe('ping')
+
+    await expect.poll(async () => ask('db')).toMatch(/^421 .*the service takes TCP only/)
+    expect(echo.connections).toBe(0)
+    const url = urlOf(entry.addresses.proxy)
+    const echoed = async () => text((await dial('db', { url, allowHalfOpen: true })).end('hello'))
+    await expect.poll(echoed).toBe('hello')
+    await expect(dial('db', { url, target: targetOf(shop) })).rejects.toThrow('is no network')
+    expect(JSON.stringify(agent.log)).toContain('service db')
+
+    // It shows the tunnel of its network, which the cluster counts once.
+    expect(await api.get('getEndpoint', { params: { id: 'db' } })).toMatchObject({
+      state: 'online',
+      connected: [{ endpoint_id: ENDPOINT }],
+    })
+    await expect.poll(async () => api.get('getCluster')).toMatchObject({ endpoints: 4, tunnels: 1 })
+  })
+
+  test('a target that is down or not allowed fails alone', async () => {
+    const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
+    const { ask, put, online } = clientOf(nodes.at(-1))
+    const [wiki, other, down] = await Promise.all([startWeb('wiki'), startWeb('x'), freeAddress()])
+    await startNetworkAgent(nodes[0].addresses.upstream, [wiki, down].map(targetOf))
+    for (const [id, target] of Object.entries({ wiki, other, down })) await put(id, target)
+    for (const id of ['wiki', 'other', 'down']) await online(id)
+    await expect.poll(async () => ask('other')).toMatch(/^403 .*does not allow the target/)
+    await expect.poll(async () => ask('down')).toMatch(/^502 .*upstream unreachable/)
+    await expect.poll(async () => ask('wiki')).toBe('200 wiki GET /')
+    expect(other.requests).toEqual([])
+  })
+})
+
+test('a service follows its record and its agent', async () => {
+  const node = await startServer()
+  const { api, ask, put, stateOf, online } = clientOf(node)
+  const [first, second] = await Promise.all([startWeb('first'), startWeb('second')])
+  await put('wiki', first)
+  expect(await stateOf('wiki')).toBe('offline')
+  const agent = await startNetworkAgent(node.addresses.upstream, LOOPBACK)
+  await online('wiki')
+  await put('wiki', second)
+  await expect.poll(async () => ask('wiki')).toBe('200 second GET /')
+  const requests = 'piko_endpoint_requests_total{endpoint="wiki",status="2xx"}'
+  await expect.poll(async () => metricOf(node, requests)).toBeGreaterThan(0)
+
+  await api.get('putAccessRule', { params: { name: 'a' }, body: { endpoint: 'wiki', allow: [] } })
+  await expect.poll(async () => ask('wiki')).toMatch(/^403 /)
+  await api.get('deleteAccessRule', { params: { name: 'a' } })
+  // Closing the network to direct targets leaves its services open.
+  await api.get('putAccessRule', { params: { name: 'a' }, body: { endpoint: ENDPOINT, allow: [] } })
+  await expect.poll(async () => ask('wiki')).toBe('200 second GET /')
+
+  await put('shop', first)
+  await online('shop')
+  await api.get('deleteService', { params: { id: 'shop' } })
+  await expect.poll(async () => ask('shop')).toMatch(/^502 .*no available upstreams/)
+  await agent.stop()
+  await expect.poll(async () => stateOf('wiki')).toBe('offline')
+})
+
+test('a service is back after a restart of its node', async () => {
+  const flags = ['--state-dir', stateFolder()]
+  const wiki = await startWeb('wiki')
+  const before = await startServer(flags)
+  await clientOf(before).put('wiki', wiki)
+  await before.stop()
+  const node = await startServer(flags)
+  await startNetworkAgent(node.addresses.upstream, LOOPBACK)
+  await expect.poll(async () => clientOf(node).ask('wiki')).toBe('200 wiki GET /')
+})
+
+test('no ordinary listener serves a service, under either name', async () => {
+  const node = await startServer()
+  const { api, put, stateOf } = clientOf(node)
+  const echo = await startEcho()
+  await startTcpAgent(node.addresses.upstream, echo)
+  await expect.poll(async () => (await api.get('listEndpoints')).total).toBe(1)
+  await put('db', echo, { protocol: 'tcp' })
+  expect(await stateOf('db')).toBe('offline')
+  const url = urlOf(node.addresses.upstream)
+  await expect(listen('db', { url })).rejects.toThrow(/409.*a service has the name/)
+})
+
+test('a mistaken service is refused with the reason', async () => {
+  const node = await startServer()
+  const { api } = clientOf(node)
+  await startTcpAgent(node.addresses.upstream, await startEcho())
+  await expect.poll(async () => (await api.get('listEndpoints')).total).toBe(1)
+  const db = { id: 'db', via: 'site-a', target: '10.0.0.7:5432', protocol: 'tcp' }
+  await api.get('createService', { body: db })
+  const refusals = [
+    [{}, 409, /the service .*db.* exists/],
+    [{ id: 'b', target: '10.0.0.7' }, 400, /target must be host:port/],
+    [{ id: 'b', target: '0x7f.1:22' }, 400, /target must be host:port/],
+    [{ id: 'b', via: 'b' }, 400, /not a service/],
+    [{ id: 'b', via: 'db' }, 400, /not a service/],
+    [{ id: 'site-a', via: 'site-b' }, 409, /endpoint of a listener/],
+    [{ id: ENDPOINT }, 409, /endpoint of a listener/],
+    [{ id: 'a\u001fb' }, 400, /endpoint/],
+    [{ id: 'b', via: 'a\u001fb' }, 400, /endpoint/],
+  ]
+  for (const [change, status, error] of refusals) {
+    const response = await api.call('createService', { body: Object.assign({}, db, change) })
+    expect([change, response.status]).toEqual([change, status])
+    expect(JSON.stringify(response)).toMatch(error)
+  }
+  const ofNobody = { query: { tenant: 'nobody' }, body: { ...db, id: 'b' } }
+  expect(await api.call('createService', ofNobody)).toMatchObject({ status: 404 })
+  expect(await api.get('listServices')).toMatchObject({ services: [db] })
+})
+
+test('piko admin service creates, replaces and deletes one', async () => {
+  const node = await startServer()
+  const piko = (line) =>
+    new RunningProgram([BUNDLE, ...line.split(' '), `--server.url=${urlOf(node.addresses.admin)}`])
+  const create = 'admin service create db --via site-a --protocol tcp --target'
+  await piko(`${create} 10.0.0.7:5432`).line(/id: db/)
+  await piko(`${create} DB.corp:5432`).line(/the service "db" exists/)
+  await piko(`${create} DB.corp:5432 --replace`).line(/id: db/)
+  await piko('status services --output table').line(/db .*offline +site-a +db\.corp:5432 +tcp/)
+  await piko('admin service delete db').line(/id: db/)
+  await piko('admin service delete db').line(/there is no service "db"/)
+  expect(await new ApiClient(node).get('listServices')).toEqual({ services: [] })
+})
