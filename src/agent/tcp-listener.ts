@@ -22,7 +22,7 @@ import { awaitTarget } from './network/await-target.ts'
 import { NetworkDialer } from './network/network-dialer.ts'
 import { ServiceHealth } from './service/service-health.ts'
 
-type LogFields = Record<string, unknown>
+type LogFields = Readonly<Record<string, unknown>>
 
 export interface TcpListenerOptions {
   readonly tunnel: TunnelGroupOptions
@@ -133,14 +133,15 @@ export class TcpListener implements TunnelGroupHandler {
   ): TcpConnection {
     const startedMs = performance.now()
     const { timeoutMs, counters, logger, tunnel } = this.options
-    const about: LogFields = { 'endpoint-id': tunnel.endpointId, ...named }
+    const about = { 'endpoint-id': tunnel.endpointId, ...named }
+    const isNetwork = this.options.service instanceof AllowList
     const connection = new TcpConnection(stream, {
       ...way,
       dialer: this.dialer,
       timeoutMs,
       connected: ({ remoteAddress }) => {
         this.service?.reached()
-        if ('target' in about) about['address'] = remoteAddress
+        if (isNetwork) this.logAccess('connection opened', { ...about, address: remoteAddress })
       },
       forbidden: () => logger.warn('target not allowed', about),
       closed: (closed, failure) => {
@@ -150,7 +151,8 @@ export class TcpListener implements TunnelGroupHandler {
     })
     this.connections.add(connection)
     counters.opened(connection)
-    this.logAccess('connection opened', about)
+    // The log of a network must not suggest that a target was reached which was refused.
+    if (!isNetwork) this.logAccess('connection opened', about)
     return connection
   }
 

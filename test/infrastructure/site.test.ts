@@ -126,12 +126,13 @@ test('psql and curl reach two hosts through one agent, and nothing outside its l
     for (const scheme of ['socks5h', 'http']) {
       const through = async (target) => curl('-px', `${scheme}://127.0.0.1:${socks}`, target)
       for (const host of ['10.0.0.8', 'web.corp.test', 'inside.test', 'both.test']) {
-        expect(await through(host), `${scheme} ${host}`).toBe('10.0.0.8')
+        expect([host, await through(host)]).toEqual([host, '10.0.0.8'])
       }
       for (const target of OUTSIDE) expect(await through(target)).toBe('')
     }
     for (const [status, targets] of Object.entries(REFUSED)) {
-      for (const target of targets) expect(await statusOf(proxy, target), target).toBe(status)
+      for (const target of targets)
+        expect([target, await statusOf(proxy, target)]).toEqual([target, status])
     }
     if (proxy !== PROXIES[1]) continue
     const changing = ['-x', `socks5h://127.0.0.1:${socks}`, 'changing.test']
@@ -147,5 +148,6 @@ test('psql and curl reach two hosts through one agent, and nothing outside its l
   const ends = await Promise.all(hosts.map(async (host) => host.stop('SIGKILL')))
   const dialled = ends.flatMap(({ stdout }) => stdout.match(/(?<=connection ).*/g))
   const others = dialled.filter((target) => target !== '10.0.0.8:80')
-  expect(others.toSorted()).toEqual([...OUTSIDE, ...last].toSorted())
+  expect(new Set(others)).toEqual(new Set([...OUTSIDE, ...last]))
+  expect(others).toHaveLength(OUTSIDE.length + last.length)
 }, 600_000)

@@ -7,10 +7,27 @@ const NODE_PARTS = 'src/server/node/primary-parts.test.ts'
 const LISTENER_ROUTER = 'src/server/routing/listener-router.test.ts'
 const REGISTRY = 'src/server/upstreams/registry.test.ts'
 const DISAPPEARED_CLIENTS = 'test/system/tcp-disappeared-clients.test.ts'
+const NETWORKS = 'test/system/networks.test.ts'
 const PACED = 'src/server/upstreams/paced-upstream.test.ts'
 
 /** Faults in the routing table, relay sessions and tunnels. */
 export const ROUTING_FAULTS: readonly Fault[] = [
+  {
+    name: 'relayed-stream-names-its-target',
+    file: 'src/server/relay/relayed-request.ts',
+    search: 'if ((upstream.dialsTargets === true) !== hasTarget) {',
+    replace: 'if (upstream.dialsTargets !== true && hasTarget) {',
+    why: 'The first bytes of a client name its target, whatever its token permits.',
+    tests: [NETWORKS],
+  },
+  {
+    name: 'target-fails-its-network',
+    file: 'src/server/tunnels/tunnel.ts',
+    search: 'if (!this.dialsTargets) this.handler.serviceUnreachable()',
+    replace: 'this.handler.serviceUnreachable()',
+    why: 'One host that is down makes the agent of a whole site look broken.',
+    tests: [NETWORKS],
+  },
   {
     name: 'tenant-outlives-its-deletion',
     file: 'src/server/features/tenants/tenant-records.ts',

@@ -8,9 +8,11 @@ import { createServer } from 'node:http'
  * JSON with the answers for each name, of which the last one stays.
  */
 
+const print = (line) => process.stdout.write(`${line}\n`)
+
 for (const port of [80, 81]) {
   const server = createServer(({ socket }, response) => response.end(socket.localAddress))
-  server.on('connection', ({ localAddress }) => console.log(`connection ${localAddress}:${port}`))
+  server.on('connection', ({ localAddress }) => print(`connection ${localAddress}:${port}`))
   await once(server.listen(port, '0.0.0.0'), 'listening')
 }
 
@@ -29,4 +31,4 @@ names.on('message', (query, { port, address }) => {
   names.send(Buffer.from([...head, ...query.subarray(12, at + 5), ...records]), port, address)
 })
 await once(names.bind(53, '127.0.0.1'), 'listening')
-console.log('ready')
+print('ready')
