@@ -1,3 +1,4 @@
+import { AGENTS } from './agents/command.ts'
 import { ATTACK } from './attack/command.ts'
 import { CERTIFICATES } from './certificates/command.ts'
 import { CHAOS } from './chaos/command.ts'
@@ -12,6 +13,7 @@ import { SOAK_SPREAD } from './soak/spread-command.ts'
 import { STORM } from './storm/command.ts'
 
 const CAMPAIGNS = [
+  AGENTS,
   ATTACK,
   CERTIFICATES,
   CHAOS,

@@ -1,12 +1,16 @@
 import { expect, test } from 'vitest'
 import { ApiClient } from '../support/api-client.ts'
-import { startCluster, startNodeProcess } from '../support/cluster.ts'
+import { metricOf, startCluster, startNodeProcess } from '../support/cluster.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
 import { eventually } from '../support/eventually.ts'
 import { startServer } from '../support/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { listenOn } from '../support/sdk.ts'
+import { stateFolder } from '../support/state-folder.ts'
 
 /** The list of agents, and the labels of endpoints, on real nodes. */
+
+const SIGHTINGS = 'piko_records{kind="agent-sighting"}'
 
 const urlOf = ({ port }: { readonly port: number }) => `http://127.0.0.1:${port}`
 
@@ -58,4 +62,32 @@ test('The agents of workers are listed, and are gone when their node is killed',
   await eventually(async () => expect(await counts()).toMatchObject({ online: 3, gone: 0 }))
   await other.program.stop('SIGKILL')
   await eventually(async () => expect(await counts()).toMatchObject({ online: 0, gone: 3 }))
+})
+
+test('An enrolled agent that went is known after a restart, until it is cleared', async () => {
+  const flags = [`--state-dir=${stateFolder()}`]
+  const before = await startEnrollingNode('n1', flags)
+  const joinKey = await makeJoinKey(before, { labels: { site: 'north' } })
+  const listener = await listenOn('pump-1--ssh', {
+    url: before.url,
+    token: enrollAt(before.url, 'pump-1', joinKey),
+    labels: { site: 'claimed', model: 'x2' },
+  })
+  await listener.shutdown()
+  const pump = { params: { name: 'pump-1' } }
+  const gone = await eventually(async () => {
+    const agent = await before.api.get('getAgent', pump)
+    expect(agent).toMatchObject({ state: 'gone', endpoints: ['pump-1--ssh'], address: '127.0.0.1' })
+    return agent
+  })
+  expect(gone.labels).toEqual({ site: 'north', model: 'x2' })
+  await before.stop()
+
+  const after = await startEnrollingNode('n1', flags)
+  expect(await after.api.get('getAgent', pump)).toEqual(gone)
+  expect(await metricOf(after, SIGHTINGS)).toBe(1)
+  await after.api.get('clearAgent', pump)
+  expect(await after.api.get('listAgents')).toMatchObject({ total: 0 })
+  await after.stop()
+  expect(await metricOf(await startEnrollingNode('n1', flags), SIGHTINGS)).toBe(0)
 })

@@ -53,7 +53,7 @@ const PAGE_BYTES = 256 * 1024
  * only for what has changed. Workers have a feed and nothing else.
  *
  *     each process: OwnAgents ─▶ each node: FeedReader ─▶ AgentTable ─▶ findAgents
- *                                               records ◀──▶ ┘ (one node writes: SightingSaver)
+ *                   one node: SightingSaver ─▶ records ───────▲
  */
 class AgentDirectory implements AgentSource {
   readonly handlers = [
@@ -73,6 +73,7 @@ class AgentDirectory implements AgentSource {
   private readonly saver: SightingSaver
   private hasEnrolled = false
   private isRunning = false
+  private isFailing = false
   private readMs = Number.NEGATIVE_INFINITY
 
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
@@ -104,7 +105,7 @@ class AgentDirectory implements AgentSource {
     if (!this.hasEnrolled) return
     const endMs = performance.now() + PATIENCE_MS
     const saveAll = async (): Promise<void> => {
-      await this.read()
+      await this.read(PATIENCE_MS / 3)
       while ((await this.save(0)) && performance.now() < endMs);
     }
     await Promise.race([saveAll(), SYSTEM_TIMERS.wait(PATIENCE_MS)])
@@ -153,10 +154,16 @@ class AgentDirectory implements AgentSource {
   /** Resolves with whether more is due. What fails stays due for the next round. */
   private async save(goneMs?: number): Promise<boolean> {
     if (this.primary?.isUninformed() !== false) return false
-    return this.saver.save(Date.now(), goneMs).catch((error: unknown) => {
-      this.node.logger.debug('sightings of agents not saved', { reason: describeError(error) })
+    try {
+      const hasMore = await this.saver.save(Date.now(), goneMs)
+      this.isFailing = false
+      return hasMore
+    } catch (error) {
+      const about = { reason: describeError(error) }
+      if (!this.isFailing) this.node.logger.warn('sightings of agents not saved; retrying', about)
+      this.isFailing = true
       return false
-    })
+    }
   }
 
   private async documentsOf(rows: readonly AgentRow[]): Promise<ListedAgentDocument[]> {
@@ -172,6 +179,7 @@ class AgentDirectory implements AgentSource {
   private documentOf(row: AgentRow, rttMs: number | undefined): ListedAgentDocument {
     const { tenantId, record, present, last } = row
     const { version = '', platform = '', address = '', listeners = [] } = row.sighting ?? {}
+    const labels = row.labelsOf(listeners)
     const seenMs = Math.max(last?.atMs ?? 0, ...present.map(({ feed }) => feed.readAtMs))
     return {
       name: splitListedId(row.id).name,
@@ -186,7 +194,9 @@ class AgentDirectory implements AgentSource {
       version,
       platform,
       address,
-      labels: row.labels,
+      labels: Object.fromEntries(
+        labels.map((label) => label.split(/=(.*)/s, 2) as [string, string]),
+      ),
       rtt_ms: rttMs === undefined ? undefined : Math.round(rttMs * 10) / 10,
       endpoints: [...new Set(listeners.map(endpointOf))],
       endpoint_tenant_id: this.node.tenants.namespaceOf(tenantId),

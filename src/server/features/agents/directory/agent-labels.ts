@@ -1,9 +1,10 @@
 import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../../../cluster/route-key.ts'
+import { splitRouteKey } from '../../../tenants/route-key.ts'
 import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import type { EndpointLabels } from '../../feature.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
-import { endpointOf, labelTexts, labelsOf } from './sighting.ts'
+import { endpointOf } from './sighting.ts'
 
 /** Many agents may serve one endpoint, each with labels of its own. */
 const LABELS_MAX = 32
@@ -25,42 +26,42 @@ export class AgentLabels implements EndpointLabels {
   }
 
   async withLabel(part: string): Promise<ReadonlySet<RouteKey>> {
+    const { agents, tenants, refresh } = this.options
+    const hasPart = (text: string): boolean => text.toLowerCase().includes(part)
     const found = new Set<RouteKey>()
-    await this.visit(part, (routeKey, labels) => {
-      if (labels().some((label) => label.toLowerCase().includes(part))) found.add(routeKey)
-    })
+    await refresh()
+    for await (const slice of agents.slices()) {
+      for (const row of slice.filter(({ labelText }) => labelText.includes(part))) {
+        for (const listener of row.listeners) {
+          const routeKey = tenants.routeKeyOf(row.tenantId, endpointOf(listener))
+          if (this.labelsAt(row, listener, routeKey).some(hasPart)) found.add(routeKey)
+        }
+      }
+    }
     return found
   }
 
   async of(routeKeys: readonly RouteKey[]): Promise<ReadonlyMap<RouteKey, ReadonlySet<string>>> {
-    const found = new Map(routeKeys.map((routeKey) => [routeKey, new Set<string>()]))
-    await this.visit('', (routeKey, labels) => {
-      const all = found.get(routeKey)
-      if (all === undefined) return
-      for (const label of labels()) if (all.size < LABELS_MAX) all.add(label)
-    })
-    return found
+    await this.options.refresh()
+    return new Map(routeKeys.map((routeKey) => [routeKey, this.labelsOf(routeKey)]))
   }
 
-  /** Visits the listeners of all agents with a label that have `part` among their facts. */
-  private async visit(
-    part: string,
-    visit: (routeKey: RouteKey, labels: () => readonly string[]) => void,
-  ): Promise<void> {
-    const { agents, tenants, refresh } = this.options
-    await refresh()
-    for await (const slice of agents.slices()) {
-      for (const row of slice.filter(({ text }) => text.includes('=') && text.includes(part))) {
-        for (const listener of row.sighting?.listeners ?? []) {
-          const routeKey = tenants.routeKeyOf(row.tenantId, endpointOf(listener))
-          visit(routeKey, () => this.labelsAt(row, listener, routeKey))
-        }
+  private labelsOf(routeKey: RouteKey): ReadonlySet<string> {
+    const { agents, tenants } = this.options
+    const { endpointId, tenantId } = splitRouteKey(routeKey)
+    const labels = new Set<string>()
+    for (const row of agents.byEndpoint.get(endpointId)) {
+      if (tenants.namespaceOf(row.tenantId) !== tenantId) continue
+      const listeners = row.listeners.filter((listener) => endpointOf(listener) === endpointId)
+      for (const label of listeners.flatMap((one) => this.labelsAt(row, one, routeKey))) {
+        if (labels.add(label).size === LABELS_MAX) return labels
       }
     }
+    return labels
   }
 
-  private labelsAt({ present, record }: AgentRow, listener: string, routeKey: RouteKey): string[] {
-    const isReplaced = present.length === 0 && this.options.table.servedBy(routeKey).length > 0
-    return isReplaced ? [] : labelTexts({ ...labelsOf([listener]), ...record?.labels })
+  private labelsAt(row: AgentRow, listener: string, routeKey: RouteKey): string[] {
+    const isReplaced = row.present.length === 0 && this.options.table.servedBy(routeKey).length > 0
+    return isReplaced ? [] : row.labelsOf([listener])
   }
 }

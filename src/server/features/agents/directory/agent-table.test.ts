@@ -44,6 +44,7 @@ function startNode(pageBytes = 100_000) {
   })
   return {
     workers,
+    agents,
     saved,
     writes,
     enroll: (key: string, record = {}) => {
@@ -109,7 +110,8 @@ test('AgentTable: no agent can claim the name or the labels of an enrolled one',
   workers[0].opened(tunnel('pump', { labels: { site: 'x' } }))
   expect((await find()).items.map(({ state }) => state)).toEqual(['gone', 'online'])
   workers[0].opened(tunnel('pump', { labels: { site: 'b', os: 'a=b' }, isEnrolled: true }))
-  expect((await find({ q: 'site=a' })).items[0].labels).toEqual({ site: 'a', os: 'a=b' })
+  const [row] = (await find({ q: 'site=a' })).items
+  expect(row.labelsOf(row.listeners)).toEqual(['site=a', 'os=a=b'])
   expect(await find({ q: 'site=b' })).toMatchObject({ total: 0 })
 })
 
@@ -207,4 +209,19 @@ test('AgentTable: a name that is enrolled anew has no sighting of the earlier ag
   await save()
   enroll('pump')
   expect((await find()).items[0].sighting).toBeUndefined()
+})
+
+test('AgentTable: an endpoint leads to the agents that have it now', async () => {
+  const { workers, agents, find } = startNode()
+  const owners = async (endpoint: string) => {
+    await find()
+    return Array.from(agents.byEndpoint.get(endpoint), ({ id }) => splitListedId(id).name)
+  }
+  const ends = ['a', 'b'].map((name) => workers[0].opened(tunnel(name, { endpoint: 'shop' })))
+  expect(await owners('shop')).toEqual(['a', 'b'])
+  for (const end of ends) end()
+  workers[0].opened(tunnel('a', { endpoint: 'wiki' }))
+  expect([await owners('shop'), await owners('wiki')]).toEqual([['b'], ['a']])
+  pass(2 * HOUR_MS)
+  expect(await owners('shop')).toEqual([])
 })

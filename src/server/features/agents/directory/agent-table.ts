@@ -1,11 +1,13 @@
 import type { AgentName, AgentRecord } from '../agent-record.ts'
+import { EndpointIndex } from './endpoint-index.ts'
 import type { AgentChange } from './own-agents.ts'
 import {
   type Sighting,
   TOGETHER_MS,
   joined,
   labelTexts,
-  labelsOf,
+  claimedLabels,
+  endpointOf,
   listedId,
   splitListedId,
 } from './sighting.ts'
@@ -48,8 +50,11 @@ export class AgentRow {
   last: Sighting | undefined
   /** The time of the saved sighting; 0 without one. */
   savedAtMs = 0
-  /** What a search looks at, in small letters. */
+  /** Those of `sighting`. */
+  listeners: readonly string[] = []
+  /** What a search looks at, in small letters; `labelText` has only the labels. */
   text = ''
+  labelText = ''
 
   constructor(id: string) {
     const { tenantId, isEnrolled } = splitListedId(id)
@@ -76,9 +81,17 @@ export class AgentRow {
     return all ?? this.last
   }
 
-  /** An agent cannot replace a label that an operator gave it. */
-  get labels(): Readonly<Record<string, string>> {
-    return { ...labelsOf(this.sighting?.listeners ?? []), ...this.record?.labels }
+  /** As `region=eu`. An agent cannot replace a label that an operator gave it. */
+  labelsOf(listeners: readonly string[]): string[] {
+    const given = this.record?.labels ?? {}
+    const labels = new Set(labelTexts(given))
+    for (const listener of listeners) {
+      for (const label of claimedLabels(listener)) {
+        const isGiven = Object.hasOwn(given, label.slice(0, label.indexOf('=')))
+        if (!isGiven) labels.add(label)
+      }
+    }
+    return [...labels]
   }
 
   /** Notes a sighting that is over, unless it is of an earlier agent with this name. */
@@ -87,18 +100,14 @@ export class AgentRow {
     this.last = joined(this.last, sighting, TOGETHER_MS)
   }
 
-  /** Brings `text` up to date. */
+  /** Brings `listeners` and the texts up to date. */
   describe(): void {
     const { version = '', platform = '', address = '', listeners = [] } = this.sighting ?? {}
     const { name } = splitListedId(this.id)
     const facts = [name, this.tenantId, this.state, version, platform, address]
-    const given = this.record?.labels ?? {}
-    const isOverridden = (line: string) =>
-      Object.keys(given).some((key) => line.startsWith(`${key}=`))
-    const claimed = listeners
-      .flatMap((one) => one.split('\n'))
-      .filter((line) => !isOverridden(line))
-    this.text = [...new Set([...facts, ...claimed, ...labelTexts(given)])].join('\n').toLowerCase()
+    this.listeners = listeners
+    this.labelText = this.labelsOf(listeners).join('\n').toLowerCase()
+    this.text = [...facts, ...listeners.map(endpointOf), this.labelText].join('\n').toLowerCase()
   }
 }
 
@@ -109,6 +118,7 @@ export class AgentRow {
  *     records: agent, agent-sighting ─▶ record, last ──┴─▶ AgentRow
  */
 export class AgentTable {
+  readonly byEndpoint = new EndpointIndex<AgentRow>()
   private readonly rememberMs: number
   private readonly rows = new Map<string, AgentRow>()
   /** Those without a record and without tunnels; the one that went first comes first. */
@@ -143,6 +153,8 @@ export class AgentTable {
   /** One of the two records of an enrolled agent has changed. */
   recorded(name: AgentName, record: AgentRecord | undefined, saved: Sighting | undefined): void {
     const row = this.rowOf(listedId({ ...name, isEnrolled: true }))
+    // At a start both records are there before the first is reported.
+    if (record !== undefined && row.record === record && row.savedAtMs === saved?.atMs) return
     row.record = record
     row.savedAtMs = saved?.atMs ?? 0
     if ((row.last?.atMs ?? 0) < (record?.enrolledAtMs ?? 0)) row.last = undefined
@@ -182,7 +194,9 @@ export class AgentTable {
   }
 
   private settle(row: AgentRow): void {
+    this.unindex(row)
     row.describe()
+    for (const listener of row.listeners) this.byEndpoint.add(endpointOf(listener), row)
     this.gone.delete(row)
     if (row.record !== undefined || row.present.length > 0) return
     if (row.isEnrolled) return this.drop(row)
@@ -190,7 +204,12 @@ export class AgentTable {
     if (this.gone.size > GONE_MAX) this.drop(this.gone.values().next().value as AgentRow)
   }
 
+  private unindex(row: AgentRow): void {
+    for (const listener of row.listeners) this.byEndpoint.delete(endpointOf(listener), row)
+  }
+
   private drop(row: AgentRow): void {
+    this.unindex(row)
     this.gone.delete(row)
     this.rows.delete(row.id)
   }

@@ -48,7 +48,8 @@ export class SightingSaver {
       due = [...due, ...more].sort((a, b) => a.savedAtMs - b.savedAtMs).slice(0, BATCH)
     }
     const deletions = Array.from(this.orphans, (key): Change => [key, {}])
-    const changes = [...deletions, ...due.flatMap((row) => changeOf(row, nowMs))]
+    // Deletions go alone: a kind that is full refuses a whole batch, and they make room.
+    const changes = deletions.length > 0 ? deletions : due.flatMap((row) => changeOf(row, nowMs))
     const batch = fitting(changes.slice(0, BATCH), BATCH_BYTES)
     if (batch.length > 0) await this.records.putAll(SIGHTING, batch)
     return batch.length < dueCount

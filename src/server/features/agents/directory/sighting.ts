@@ -88,9 +88,8 @@ export function endpointOf(listener: string): string {
   return end === -1 ? listener : listener.slice(0, end)
 }
 
-export function labelsOf(listeners: readonly string[]): Labels {
-  const texts = listeners.flatMap((listener) => listener.split('\n').slice(1))
-  return Object.fromEntries(texts.map((text) => text.split(/=(.*)/s, 2) as [string, string]))
+export function claimedLabels(listener: string): string[] {
+  return listener.split('\n').slice(1)
 }
 
 /** As people write and search them: `region=eu`. */
