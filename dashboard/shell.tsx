@@ -2,6 +2,8 @@ import type { ComponentType, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import type { ClusterDocument } from '../src/server/features/nodes/cluster-operations.ts'
 import { useApp, useDocument, type Shown } from './app.ts'
+import { AgentDetail } from './pages/agent-detail.tsx'
+import { AgentsPage } from './pages/agents-page.tsx'
 import { ConfigPage } from './pages/config-page.tsx'
 import { EndpointPage } from './pages/endpoint-page.tsx'
 import { EndpointsPage } from './pages/endpoints-page.tsx'
@@ -26,6 +28,7 @@ interface Page {
 const PAGES: Readonly<Record<string, Page>> = {
   '': { title: 'Overview', page: OverviewPage },
   nodes: { title: 'Nodes', page: NodesPage },
+  agents: { title: 'Agents', page: AgentsPage, item: AgentDetail },
   endpoints: { title: 'Endpoints', page: EndpointsPage, item: EndpointPage },
   requests: { title: 'Requests', page: RequestsPage },
   usage: { title: 'Usage', page: UsagePage },

@@ -2,6 +2,7 @@ import type {
   AddressesDocument,
   PortAddressDocument,
 } from '../../src/server/features/nodes/addresses.ts'
+import { shellWord } from '../../src/std/shell-word.ts'
 
 /** The endpoint that a command is about. */
 export interface CommandEndpoint {
@@ -32,26 +33,36 @@ export class ClientCommands {
     if (url.includes('*.') && isLabel && tenantId === '') {
       return `curl ${url.replace('*', id)}${token}`
     }
-    const name = ` -H ${quote(`x-piko-endpoint: ${id}`)}`
-    const tenant = tenantId === '' ? '' : ` -H ${quote(`x-piko-tenant-id: ${tenantId}`)}`
+    const name = ` -H ${shellWord(`x-piko-endpoint: ${id}`)}`
+    const tenant = tenantId === '' ? '' : ` -H ${shellWord(`x-piko-tenant-id: ${tenantId}`)}`
     return `curl ${url.replace('*.', '')}${name}${tenant}${token}`
   }
 
   /** An agent for a service at this port of its machine. */
-  agent({ id, tenantId = '' }: CommandEndpoint, port: number): string {
-    const { upstream } = this.addresses
-    const token = upstream.needs_token ? ' --connect.token "$TOKEN"' : ''
-    const tenant = tenantId === '' ? '' : ` --connect.tenant-id ${quote(tenantId)}`
-    const url = this.urlOf(upstream)
-    return `piko agent http ${quote(id)} ${port} --connect.url ${url}${tenant}${token}`
+  agent(endpoint: CommandEndpoint, port: number): string {
+    const token = this.addresses.upstream.needs_token ? ['--connect.token "$TOKEN"'] : []
+    return [...this.agentParts(endpoint, port), ...token].join(' ')
+  }
+
+  /** Such an agent that enrolls under the name `id`. The join key decides its tenant. */
+  enrollingAgent(id: string, port: number, joinKey: string): string {
+    return [
+      ...this.agentParts({ id }, port),
+      `--connect.join-key ${shellWord(joinKey)}`,
+      `--connect.name ${shellWord(id)}`,
+      `--state-dir ~/.local/state/piko/${shellWord(id)}`,
+    ].join(' \\\n  ')
+  }
+
+  private agentParts({ id, tenantId = '' }: CommandEndpoint, port: number): string[] {
+    return [
+      `piko agent http ${shellWord(id)} ${port}`,
+      `--connect.url ${shellWord(this.urlOf(this.addresses.upstream))}`,
+      ...(tenantId === '' ? [] : [`--connect.tenant-id ${shellWord(tenantId)}`]),
+    ]
   }
 
   private urlOf({ url, port, tls }: PortAddressDocument): string {
     return url ?? `${tls ? 'https' : 'http'}://${this.hostname}:${port}`
   }
-}
-
-/** A word for a POSIX shell. Endpoint ids may hold any character. */
-function quote(word: string): string {
-  return /^[\w.:/-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`
 }

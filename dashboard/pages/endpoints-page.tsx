@@ -1,23 +1,21 @@
-import { useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 import type {
   EndpointDocument,
   EndpointsDocument,
 } from '../../src/server/features/presence/endpoint-operations.ts'
-import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
+import type { EndpointTrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Choice, choiceOf } from '../parts/choice.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
-import { countOf, countText } from '../parts/quantities.ts'
+import { Labels } from '../parts/labels.tsx'
+import { MoreRows, useLongList } from '../parts/long-list.tsx'
+import { causesOf } from '../parts/outcomes.ts'
+import { countOf, countText, numberText, shareText } from '../parts/quantities.ts'
 import { SearchField } from '../parts/search-field.tsx'
-import { Empty, Failure, State } from '../parts/state.tsx'
+import { Empty, Failure, MissingNodes, State } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { hrefOf } from '../router.ts'
-import { failingEndpoints } from './health.ts'
-
-/** How many rows come first, and how many more at each request. The API has a limit of 1,000. */
-const ROWS = 100
-const ROWS_MAX = 1_000
+import { failedOf, failingEndpoints } from './health.ts'
 
 const STATES = { online: 'Online', gone: 'Gone', all: 'Online and gone' } as const
 const ORDERS = { name: 'By name', tunnels: 'Most tunnels', recent: 'Last change' } as const
@@ -30,22 +28,19 @@ export function EndpointsPage(): JSX.Element {
   const sort = choiceOf(ORDERS, query.get('sort'), 'name')
   const q = query.get('q') ?? ''
   const node = query.get('node') ?? ''
-  const limit = Math.min(Number(query.get('rows') ?? ROWS) || ROWS, ROWS_MAX)
-  const search = new URLSearchParams({ state, sort, limit: String(limit) })
-  if (q !== '') search.set('q', q)
-  if (node !== '') search.set('node', node)
-  const { value, failure } = useDocument<EndpointsDocument>(`/endpoints?${search}`, 3_000)
-  const { value: traffic } = useDocument<TrafficDocument>('/traffic', 5_000)
-  // While another search runs, the result of the last one stays.
-  const last = useRef(value)
-  if (value !== undefined) last.current = value
-  const shown = last.current
+  const { value: shown, failure } = useLongList<EndpointsDocument>('/endpoints', {
+    state,
+    sort,
+    q,
+    node,
+  })
+  const { value: traffic } = useDocument<EndpointTrafficDocument>('/traffic/endpoints', 5_000)
   return (
     <>
       <header class="title">
         <h1>Endpoints</h1>
         <SearchField
-          label="Search by name"
+          label="Search by name or label"
           value={q}
           search={(text) => router.setQuery({ q: text, rows: undefined })}
         />
@@ -78,38 +73,28 @@ export function EndpointsPage(): JSX.Element {
 
 interface ResultProps {
   readonly found: EndpointsDocument
-  readonly traffic: TrafficDocument | undefined
+  readonly traffic: EndpointTrafficDocument | undefined
   readonly isSearch: boolean
 }
 
 function Result({ found, traffic, isSearch }: ResultProps): JSX.Element {
-  const { router } = useApp()
   const { endpoints, total } = found
   if (total === 0) return <NoEndpoints isSearch={isSearch} />
   const hasTenants = endpoints.some(({ tenant_id: tenant }) => tenant !== '')
-  const failing = new Set(
-    traffic === undefined
-      ? []
-      : failingEndpoints(traffic).map(({ id, tenantId }) => keyOf({ id, tenant_id: tenantId })),
+  const minutes = new Map(
+    traffic?.endpoints.map((minute) => [keyOf({ ...minute, id: minute.endpoint_id }), minute]),
   )
-  const columns = [NAME, ...(hasTenants ? [TENANT] : []), stateColumn(failing), NODES, TUNNELS]
+  const rows = endpoints.map((endpoint) => ({ ...endpoint, minute: minutes.get(keyOf(endpoint)) }))
+  const columns = [NAME, ...(hasTenants ? [TENANT] : []), ...COLUMNS]
   return (
     <>
-      <DataTable caption="Endpoints" columns={columns} rows={endpoints} keyOf={keyOf} />
-      {endpoints.length < total && (
-        <p class="more">
-          {endpoints.length < ROWS_MAX ? (
-            <button
-              type="button"
-              onClick={() => router.setQuery({ rows: String(endpoints.length + ROWS) })}
-            >
-              Show more
-            </button>
-          ) : (
-            `These are the first ${countText(ROWS_MAX)}. Search by name to find the others.`
-          )}
-        </p>
-      )}
+      <MissingNodes nodes={traffic?.missing_nodes ?? []} />
+      <DataTable caption="Endpoints" columns={columns} rows={rows} keyOf={keyOf} />
+      <p class="label">
+        Requests and failures are those of the last minute, for the busiest endpoints (
+        <code>proxy.endpoint_metrics</code>).
+      </p>
+      <MoreRows count={endpoints.length} total={total} />
     </>
   )
 }
@@ -131,46 +116,67 @@ function NoEndpoints({ isSearch }: { readonly isSearch: boolean }): JSX.Element 
   )
 }
 
-const NAME: Column<EndpointDocument> = {
+interface Row extends EndpointDocument {
+  /** Undefined for an endpoint without metrics of its own. */
+  readonly minute: EndpointTrafficDocument['endpoints'][number] | undefined
+}
+
+const NAME: Column<Row> = {
   title: 'Endpoint',
-  cell: ({ id, tenant_id: tenant }) => <a href={hrefOf(['endpoints', id], { tenant })}>{id}</a>,
+  cell: ({ id, tenant_id: tenant, labels = [] }) => (
+    <>
+      <a class="name" href={hrefOf(['endpoints', id], { tenant })}>
+        {id}
+      </a>
+      <Labels labels={labels} page="endpoints" />
+    </>
+  ),
 }
 
-const TENANT: Column<EndpointDocument> = { title: 'Tenant', cell: (row) => row.tenant_id }
+const TENANT: Column<Row> = { title: 'Tenant', cell: (row) => row.tenant_id }
 
-/** `failing`: the keys of endpoints whose requests fail. */
-function stateColumn(failing: ReadonlySet<string>): Column<EndpointDocument> {
-  return {
-    title: 'State',
-    cell: (row) => {
-      const { state, online_since: online, gone_since: gone } = row
-      if (state !== 'online') {
-        return (
-          <State tone="idle">
-            Gone for <Age of={gone ?? online} />
-          </State>
-        )
-      }
-      const isFailing = failing.has(keyOf(row))
-      return (
-        <State tone={isFailing ? 'warning' : 'good'}>
-          Online for <Age of={online} />
-          {isFailing && ', but requests fail'}
-        </State>
-      )
-    },
+const COLUMNS: readonly Column<Row>[] = [
+  { title: 'State', cell: (row) => <Presence row={row} /> },
+  { title: 'Nodes', cell: ({ nodes }) => nodes.toSorted().join(', ') },
+  { title: 'Tunnels', isNumber: true, cell: ({ tunnels }) => countText(tunnels) },
+  {
+    title: 'Requests/s',
+    isNumber: true,
+    cell: ({ minute }) => (minute === undefined ? '–' : numberText(minute.requests / 60)),
+  },
+  {
+    title: 'Failed',
+    isNumber: true,
+    cell: ({ minute }) =>
+      minute === undefined || minute.requests === 0 ? (
+        '–'
+      ) : (
+        <span class={isFailing(minute) ? 'error' : undefined}>
+          {shareText(failedOf(causesOf(minute)) / minute.requests)}
+        </span>
+      ),
+  },
+]
+
+function Presence({ row }: { readonly row: Row }): JSX.Element {
+  const { state, online_since: online, gone_since: gone, minute } = row
+  if (state !== 'online') {
+    return (
+      <State tone="idle">
+        Gone for <Age of={gone ?? online} />
+      </State>
+    )
   }
+  return (
+    <State tone={isFailing(minute) ? 'warning' : 'good'}>
+      Online for <Age of={online} />
+      {isFailing(minute) && ', but requests fail'}
+    </State>
+  )
 }
 
-const NODES: Column<EndpointDocument> = {
-  title: 'Nodes',
-  cell: ({ nodes }) => nodes.toSorted().join(', '),
-}
-
-const TUNNELS: Column<EndpointDocument> = {
-  title: 'Tunnels',
-  isNumber: true,
-  cell: ({ tunnels }) => countText(tunnels),
+function isFailing(minute: Row['minute']): boolean {
+  return minute !== undefined && failingEndpoints({ failing: [minute] }).length > 0
 }
 
 function keyOf({ id, tenant_id: tenant }: Pick<EndpointDocument, 'id' | 'tenant_id'>): string {

@@ -57,7 +57,7 @@ export function healthOf({ cluster, traffic, limits, nowMs }: HealthFacts): Heal
   return { summary: summary.join(' '), problems }
 }
 
-function failedOf(errors: Readonly<Record<string, number>>): number {
+export function failedOf(errors: Readonly<Record<string, number>>): number {
   return Object.entries(errors)
     .filter(([cause]) => !NO_FAILURES.has(cause))
     .reduce((sum, [, count]) => sum + count, 0)
@@ -75,7 +75,9 @@ export interface FailingEndpoint {
 }
 
 /** The endpoints where at least FAILED_SHARE failed in the last minute, most failures first. */
-export function failingEndpoints({ failing }: TrafficDocument): readonly FailingEndpoint[] {
+export function failingEndpoints({
+  failing,
+}: Pick<TrafficDocument, 'failing'>): readonly FailingEndpoint[] {
   return failing.flatMap(({ endpoint_id: id, tenant_id: tenantId, requests, ...outcomes }) => {
     const causes = Object.entries(causesOf(outcomes))
       .filter(([cause, count]) => count > 0 && !NO_FAILURES.has(cause))

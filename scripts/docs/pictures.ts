@@ -4,8 +4,9 @@ import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { chromium, type Browser } from 'playwright-core'
 import { Demo } from '../../examples/demo/demo.ts'
+import { startSampleFleet } from './sample-fleet.ts'
 
-// Takes the pictures of the dashboard for the documentation, from the cluster of the demo:
+// Takes the pictures of the dashboard for the documentation, from the demo and a small fleet:
 //
 //     npm run bundle && npm run docs:pictures
 //
@@ -42,6 +43,7 @@ async function main(): Promise<void> {
   try {
     const ports = await demo.start()
     demo.startTraffic(ports)
+    const { adminPort } = await startSampleFleet(folder)
     await setTimeout(TRAFFIC_MS)
     const fonts = join(folder, 'fonts.conf')
     writeFileSync(fonts, FONTS)
@@ -51,7 +53,8 @@ async function main(): Promise<void> {
       env: { ...process.env, FONTCONFIG_FILE: fonts },
     })
     for (const colorScheme of ['light', 'dark'] as const) {
-      await takePictures(browser, `http://localhost:${ports.admin}/ui/`, colorScheme)
+      await takePictures(browser, ports.admin, PAGES, colorScheme)
+      await takePictures(browser, adminPort, { agents: 'agents' }, colorScheme)
     }
     await browser.close()
   } finally {
@@ -62,13 +65,14 @@ async function main(): Promise<void> {
 
 async function takePictures(
   browser: Browser,
-  url: string,
+  port: number,
+  pages: Readonly<Record<string, string>>,
   colorScheme: 'light' | 'dark',
 ): Promise<void> {
   const context = await browser.newContext({ viewport: SIZE, colorScheme })
   const page = await context.newPage()
-  for (const [name, path] of Object.entries(PAGES)) {
-    await page.goto(`${url}#/${path}`)
+  for (const [name, path] of Object.entries(pages)) {
+    await page.goto(`http://localhost:${port}/ui/#/${path}`)
     // Long enough for the live requests to fill the page.
     await setTimeout(name === 'requests' ? 8_000 : 2_000)
     await page.screenshot({ path: `assets/images/dashboard-${name}-${colorScheme}.png` })

@@ -21,6 +21,7 @@ const SECRET = ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes']
 const PAGES = [
   '',
   'nodes',
+  'agents',
   'endpoints',
   `endpoints/${ENDPOINT}`,
   'requests',

@@ -1,0 +1,158 @@
+import type { JSX } from 'preact'
+import type {
+  AgentsDocument,
+  ListedAgentDocument,
+} from '../../src/server/features/agents/directory/agent-operations.ts'
+import { useApp } from '../app.ts'
+import { Choice, choiceOf } from '../parts/choice.tsx'
+import { DataTable, type Column } from '../parts/data-table.tsx'
+import { MoreRows, useLongList } from '../parts/long-list.tsx'
+import { countText, latencyText } from '../parts/quantities.ts'
+import { SearchField } from '../parts/search-field.tsx'
+import { Empty, Failure, MissingNodes } from '../parts/state.tsx'
+import { hrefOf } from '../router.ts'
+import { AddAgent } from './add-agent.tsx'
+import {
+  AGENT_STATES,
+  AgentActions,
+  AgentEndpoints,
+  AgentLabels,
+  AgentState,
+  LastSeen,
+} from './agent-parts.tsx'
+
+const STATES = { all: 'All', ...AGENT_STATES } as const
+const ORDERS = { name: 'By name', recent: 'Last seen first', silent: 'Longest unseen' } as const
+
+/** The agents that the cluster knows, online or not; the server searches and sorts them. */
+export function AgentsPage(): JSX.Element {
+  const { router } = useApp()
+  const { query } = router.route.value
+  const state = choiceOf(STATES, query.get('state'), 'all')
+  const sort = choiceOf(ORDERS, query.get('sort'), 'name')
+  const q = query.get('q') ?? ''
+  const { value, failure, refresh } = useLongList<AgentsDocument>('/agents', { state, sort, q })
+  return (
+    <>
+      <header class="title">
+        <h1>Agents</h1>
+        <SearchField
+          label="Search by name, label, address, version…"
+          value={q}
+          search={(text) => router.setQuery({ q: text, rows: undefined })}
+        />
+        <Choice
+          label="Order"
+          value={sort}
+          options={ORDERS}
+          choose={(chosen) => router.setQuery({ sort: chosen })}
+        />
+        <AddAgent />
+      </header>
+      <Failure failure={failure} />
+      {value !== undefined && (
+        <>
+          <MissingNodes nodes={value.missing_nodes} />
+          <StateFilter counts={value.counts} chosen={state} />
+          {value.total > 0 ? (
+            <AgentTable found={value} changed={refresh} />
+          ) : (
+            <NoAgents isSearch={q !== '' || state !== 'all'} />
+          )}
+        </>
+      )}
+    </>
+  )
+}
+
+function StateFilter(props: { counts: AgentsDocument['counts']; chosen: string }): JSX.Element {
+  const { router } = useApp()
+  const all = Object.values(props.counts).reduce((sum, count) => sum + count, 0)
+  const counts = { all, ...props.counts }
+  return (
+    <div class="tools filters" role="group" aria-label="State">
+      {(Object.keys(STATES) as (keyof typeof STATES)[]).map((state) => (
+        <button
+          key={state}
+          type="button"
+          class={state === 'pending' && counts.pending > 0 ? 'waiting' : undefined}
+          aria-pressed={state === props.chosen}
+          onClick={() => router.setQuery({ state, rows: undefined })}
+        >
+          {STATES[state]} <span class="label">{countText(counts[state])}</span>
+        </button>
+      ))}
+    </div>
+  )
+}
+
+function AgentTable(props: { found: AgentsDocument; changed: () => void }): JSX.Element {
+  const { agents, total } = props.found
+  const hasTenants = agents.some(({ tenant_id: tenant }) => tenant !== '')
+  const actions: Column<ListedAgentDocument> = {
+    title: '',
+    cell: (agent) => <AgentActions agent={agent} done={props.changed} />,
+  }
+  const columns = [NAME, ...(hasTenants ? [TENANT] : []), ...COLUMNS, actions]
+  return (
+    <div class="agents">
+      <DataTable caption="Agents" columns={columns} rows={agents} keyOf={hrefOfAgent} />
+      <MoreRows count={agents.length} total={total} />
+    </div>
+  )
+}
+
+function NoAgents({ isSearch }: { readonly isSearch: boolean }): JSX.Element {
+  return isSearch ? (
+    <Empty title="No agent matches.">
+      <p>Each word must be part of a name, state, version, platform, address, label or endpoint.</p>
+    </Empty>
+  ) : (
+    <Empty title="No agent has connected yet.">
+      <p>“Add an agent” makes a join key, and shows the command that enrolls a machine with it.</p>
+    </Empty>
+  )
+}
+
+function hrefOfAgent({ name, tenant_id: tenant, enrollment }: ListedAgentDocument): string {
+  return hrefOf(['agents', name], { tenant, enrolled: enrollment === undefined ? 'false' : '' })
+}
+
+const NAME: Column<ListedAgentDocument> = {
+  title: 'Agent',
+  cell: (agent) => (
+    <>
+      <a class="name" href={hrefOfAgent(agent)}>
+        {agent.name}
+      </a>
+      {agent.enrollment === undefined && <span class="label"> not enrolled</span>}
+      <AgentLabels agent={agent} />
+    </>
+  ),
+}
+
+const TENANT: Column<ListedAgentDocument> = { title: 'Tenant', cell: (row) => row.tenant_id }
+
+const COLUMNS: readonly Column<ListedAgentDocument>[] = [
+  { title: 'State', cell: (agent) => <AgentState agent={agent} /> },
+  { title: 'Last seen', cell: (agent) => <LastSeen agent={agent} /> },
+  { title: 'Address', cell: ({ address }) => address || '–' },
+  {
+    title: 'Version',
+    cell: ({ version, platform }) => (
+      <>
+        {version || '–'}
+        <span class="detail">{platform}</span>
+      </>
+    ),
+  },
+  {
+    title: 'Round trip',
+    isNumber: true,
+    cell: ({ rtt_ms: rtt }) => (rtt === undefined ? '–' : latencyText(rtt)),
+  },
+  {
+    title: 'Endpoints',
+    cell: (agent) => (agent.endpoints.length > 0 ? <AgentEndpoints agent={agent} max={2} /> : '–'),
+  },
+]

@@ -1,0 +1,40 @@
+import type { JSX } from 'preact'
+import { useRef } from 'preact/hooks'
+import { type Shown, useApp, useDocument } from '../app.ts'
+import { countText } from './quantities.ts'
+
+/** How many rows come first, and how many more at each request. The API has a limit of 1,000. */
+const ROWS = 100
+const ROWS_MAX = 1_000
+
+/** The first rows of a list that the server searches. Values that are '' are not sent. */
+export function useLongList<Document>(
+  path: string,
+  search: Readonly<Record<string, string>>,
+): Shown<Document> {
+  const rows = Number.parseInt(useApp().router.route.value.query.get('rows') ?? '', 10)
+  const limit = String(rows > 0 ? Math.min(rows, ROWS_MAX) : ROWS)
+  const given = Object.entries({ ...search, limit }).filter(([, value]) => value !== '')
+  const shown = useDocument<Document>(`${path}?${new URLSearchParams(given)}`, 3_000)
+  // While another search runs, the result of the last one stays.
+  const last = useRef(shown.value)
+  last.current = shown.value ?? last.current
+  return { ...shown, value: last.current }
+}
+
+/** The way to the further rows of such a list. */
+export function MoreRows({ count, total }: { count: number; total: number }): JSX.Element | null {
+  const { router } = useApp()
+  if (count >= total) return null
+  return (
+    <p class="more">
+      {count < ROWS_MAX ? (
+        <button type="button" onClick={() => router.setQuery({ rows: String(count + ROWS) })}>
+          Show more
+        </button>
+      ) : (
+        `These are the first ${countText(ROWS_MAX)}. Search to find the others.`
+      )}
+    </p>
+  )
+}
