@@ -8,6 +8,7 @@ export class TenantDirectory {
   private readonly hasNamespaces: boolean
   private readonly ofFile: ReadonlyMap<string, TenantConfig>
   private readonly made = new Map<string, TenantConfig>()
+  private readonly incarnations = new Map<string, string>()
 
   constructor(ofFile: readonly TenantConfig[], hasNamespaces = true) {
     this.ofFile = new Map(ofFile.map((tenant) => [tenant.id, tenant]))
@@ -38,8 +39,23 @@ export class TenantDirectory {
   }
 
   /** Adds or replaces a tenant that was made at run time; undefined deletes it. */
-  setMade(id: string, tenant: TenantConfig | undefined): void {
-    if (tenant === undefined) this.made.delete(id)
-    else this.made.set(id, tenant)
+  setMade(id: string, tenant: TenantConfig | undefined, incarnation = ''): void {
+    if (tenant === undefined) {
+      this.made.delete(id)
+      this.incarnations.delete(id)
+    } else {
+      this.made.set(id, tenant)
+      this.incarnations.set(id, incarnation)
+    }
+  }
+
+  /** Tells a tenant that was made at run time from an earlier one with its id. */
+  incarnationOf(id: string): string | undefined {
+    return this.incarnations.get(id)
+  }
+
+  /** Whether the tenant of that incarnation was deleted, and another one has its id. */
+  isReplaced(id: string, incarnation: string | undefined): boolean {
+    return incarnation !== undefined && (this.incarnations.get(id) ?? incarnation) !== incarnation
   }
 }

@@ -21,6 +21,8 @@ export interface AgentRecord {
   readonly listen: readonly string[]
   readonly joinKeyId: string
   readonly enrolledAtMs: number
+  /** Of a tenant that was made at run time: a later tenant with its id does not get the agent. */
+  readonly tenantIncarnation?: string | undefined
 }
 
 /** Identifies an enrolled agent. */
@@ -37,6 +39,7 @@ const parseShape = shaped({
   listen: 'list',
   joinKeyId: 'text',
   enrolledAtMs: 'integer',
+  tenantIncarnation: 'text?',
 })
 
 /** Enrolled agents, under `agentKey`. Each feature that follows them has its own handler. */

@@ -43,8 +43,6 @@ type Outcome = Promise<TenantWrittenDocument | ApiError>
 class TenantRecords {
   readonly recordHandlers = [recordHandler(TENANT, (id, record) => this.changed(id, record?.value))]
   private readonly node: NodeServices
-  /** Of the tenants that were made by the API and are served. */
-  private readonly incarnations = new Map<string, string>()
   /** Tenants that were deleted in this turn, even if their id is in use again. */
   private readonly deleted = new Set<string>()
 
@@ -115,11 +113,9 @@ class TenantRecords {
     const { tenants, authentication, quotas } = this.node
     if (tenants.isOfFile(id)) return
     const tenant = value && this.tenantOf(id, value.settings ?? {})
-    const before = this.incarnations.get(id)
+    const before = tenants.incarnationOf(id)
     const incarnation = tenant && (value.incarnation ?? '')
-    if (incarnation === undefined) this.incarnations.delete(id)
-    else this.incarnations.set(id, incarnation)
-    tenants.setMade(id, tenant)
+    tenants.setMade(id, tenant, incarnation)
     authentication.setTenant(id, tenant)
     quotas.setTenant(id, tenant)
     if (before === undefined) return

@@ -34,7 +34,7 @@ export function admit(applicant: Applicant, facts: AdmissionFacts): Enrolled | R
   const { roster, joinKey, usesOf, nowMs } = facts
   if (joinKeyHash === undefined) return forbidden('this key pair is not enrolled: give a join key')
   if (joinKey === undefined) return forbidden('unknown join key')
-  const { tenantId, names, labels, needsApproval } = joinKey
+  const { tenantId, names, tenantIncarnation, labels, needsApproval } = joinKey
   const id = joinKeyId(joinKey.hash)
   if (joinKey.endsAtMs <= nowMs) return forbidden('the join key has expired')
   if (!matches(names, name)) return forbidden(`the join key is for ${names}, not for ${name}`)
@@ -46,7 +46,8 @@ export function admit(applicant: Applicant, facts: AdmissionFacts): Enrolled | R
   if (usesOf(id) >= joinKey.uses) return forbidden('the join key is used up')
   const state = needsApproval ? 'pending' : 'approved'
   const listen = listenOf(joinKey, name)
-  const agent = { publicKey, state, labels, listen, joinKeyId: id, enrolledAtMs: nowMs } as const
+  const origin = { joinKeyId: id, enrolledAtMs: nowMs, tenantIncarnation }
+  const agent = { publicKey, state, labels, listen, ...origin } as const
   const overlap = roster.overlapOf({ key, agent })
   if (overlap === undefined) return { key, agent }
   return { status: 409, error: `${overlap} overlaps the endpoints of another agent` }

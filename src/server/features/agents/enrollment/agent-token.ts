@@ -47,7 +47,7 @@ const TOO_EARLY: Verdict = { refused: 'early-token' }
  */
 export function verifyAgentToken(
   token: string,
-  { keys, roster }: { readonly keys: SigningKeys; readonly roster: Pick<Roster, 'get'> },
+  { keys, roster }: { readonly keys: SigningKeys; readonly roster: Roster },
   nowMs: number,
 ): Verdict | undefined {
   if (!token.startsWith(TOKEN_START)) return undefined
@@ -58,9 +58,10 @@ export function verifyAgentToken(
   const claims = JSON.parse(Buffer.from(payload, 'base64url').toString()) as AgentClaims
   const { sub, iat, exp, piko } = claims
   if (exp * 1_000 <= nowMs) return { refused: 'expired-token' }
-  const agent = roster.get(agentKey({ tenantId: piko.tenant_id ?? '', name: sub }))
+  const key = agentKey({ tenantId: piko.tenant_id ?? '', name: sub })
+  const agent = roster.get(key)
   if (agent?.publicKey !== piko.public_key || agent.state === 'pending') return TOO_EARLY
-  if (agent.state === 'removed') return { refused: 'revoked-token' }
+  if (roster.isShutOut({ key, agent })) return { refused: 'revoked-token' }
   return {
     listen: agent.listen,
     connect: [],

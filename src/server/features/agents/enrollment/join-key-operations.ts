@@ -126,7 +126,8 @@ const createJoinKey = operation({
     const [key, createdAtMs] = [makeJoinKey(), Date.now()]
     const terms = { names, listen, uses, tenantId, labels, needsApproval: body.approve === true }
     const endsAtMs = createdAtMs + lifetimeMs
-    const value = { hash: joinKeyHash(key), ...terms, createdAtMs, endsAtMs }
+    const tenantIncarnation = source.node.tenants.incarnationOf(tenantId)
+    const value = { hash: joinKeyHash(key), ...terms, tenantIncarnation, createdAtMs, endsAtMs }
     const mistake = mistakeIn(value)
     if (mistake !== undefined) return new ApiError(400, mistake)
     const obstacle = obstacleAt(source.node, tenantId)

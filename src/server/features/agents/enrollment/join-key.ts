@@ -13,6 +13,8 @@ export interface JoinKey {
   readonly listen: readonly string[]
   readonly uses: number
   readonly tenantId: string
+  /** As in AgentRecord. */
+  readonly tenantIncarnation?: string | undefined
   readonly labels: Readonly<Record<string, string>>
   readonly needsApproval: boolean
   readonly createdAtMs: number
@@ -25,6 +27,7 @@ const parseShape = shaped({
   listen: 'list',
   uses: 'integer',
   tenantId: 'text',
+  tenantIncarnation: 'text?',
   labels: 'object',
   createdAtMs: 'integer',
   endsAtMs: 'integer',

@@ -113,7 +113,9 @@ export class Ledger {
   private joinKeyOf({ joinKeyHash = '' }: Applicant) {
     const { records, tenants } = this.node
     const key = findJoinKey(records, joinKeyHash)
-    return key?.tenantId === '' || tenants.get(key?.tenantId ?? '') !== undefined ? key : undefined
+    if (key === undefined || key.tenantId === '') return key
+    const { tenantId: id, tenantIncarnation } = key
+    return tenants.get(id) && !tenants.isReplaced(id, tenantIncarnation) ? key : undefined
   }
 
   private isUnfinished(entry: Entry): boolean {

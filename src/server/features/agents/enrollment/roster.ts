@@ -17,14 +17,14 @@ export function enrollmentId({ key, agent }: Enrolled): string {
 
 /** The enrolled agents by name, by public key, by their endpoints and by their join keys. */
 export class Roster {
-  private readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
+  private readonly tenants: TenantDirectory
   private readonly agents = new Map<string, AgentRecord>()
   private readonly keysByPublicKey = new Map<string, string>()
   private readonly countsByJoinKey = new Map<string, number>()
   /** Undefined in a worker, which decides no enrollment. */
   private readonly claims: EndpointClaims | undefined
 
-  constructor(tenants: Pick<TenantDirectory, 'namespaceOf'>, isPrimary: boolean) {
+  constructor(tenants: TenantDirectory, isPrimary: boolean) {
     this.tenants = tenants
     this.claims = isPrimary ? new EndpointClaims() : undefined
   }
@@ -40,6 +40,12 @@ export class Roster {
   withPublicKey(publicKey: string): Enrolled | undefined {
     const key = this.keysByPublicKey.get(publicKey)
     return key === undefined ? undefined : { key, agent: this.agents.get(key) as AgentRecord }
+  }
+
+  /** Whether an operator has removed the agent, or has deleted its tenant and made another. */
+  isShutOut({ key, agent }: Enrolled): boolean {
+    const { tenantId } = splitAgentKey(key)
+    return agent.state === 'removed' || this.tenants.isReplaced(tenantId, agent.tenantIncarnation)
   }
 
   /** Adds or replaces an agent; undefined deletes it. */

@@ -19,6 +19,7 @@ import { isSigned, parseTokenRequest, type TokenRequest } from './token-request.
 const NO_KEYS = passingRefusal(503, 'this node knows no join keys', 5)
 const TOO_MANY = passingRefusal(429, 'too many failed enrollments from this address')
 const PENDING = passingRefusal(403, 'the agent waits for the approval of an operator', 2)
+const REMOVED = forbidden('an operator has removed the agent')
 
 const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
 
@@ -79,6 +80,7 @@ export class TokenExchange {
     if (typeof request === 'string') return { status: 400, error: request }
     const found = await this.identify(request, address)
     if ('error' in found) return found
+    if (this.roster.isShutOut(found)) return REMOVED
     return refusalOf(found, request.name) ?? this.issue(found, request, address)
   }
 
@@ -126,10 +128,9 @@ export class TokenExchange {
   }
 }
 
-/** Why an enrolled agent gets no token. */
+/** Why an agent that is not shut out gets no token. */
 function refusalOf({ key, agent: { state } }: Enrolled, askedName: string): Refusal | undefined {
   const { name } = splitAgentKey(key)
-  if (state === 'removed') return forbidden(`an operator has removed ${name}`)
   if (name !== askedName) return { status: 409, error: `this key pair is enrolled as ${name}` }
   return state === 'pending' ? PENDING : undefined
 }
