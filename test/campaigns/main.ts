@@ -3,6 +3,7 @@ import { ATTACK } from './attack/command.ts'
 import { CERTIFICATES } from './certificates/command.ts'
 import { CHAOS } from './chaos/command.ts'
 import { UsageError, Flags, type CampaignCommand } from './command.ts'
+import { ENROLLMENT } from './enrollment/command.ts'
 import { FUZZ } from './fuzz/command.ts'
 import { PRESENCE } from './presence/command.ts'
 import { SIM } from './sim/command.ts'
@@ -17,6 +18,7 @@ const CAMPAIGNS = [
   ATTACK,
   CERTIFICATES,
   CHAOS,
+  ENROLLMENT,
   FUZZ,
   PRESENCE,
   SIM,

@@ -11,6 +11,14 @@ export const FEATURE_FAULTS: readonly Fault[] = [
     tests: ['src/workers/worker-silence.test.ts'],
   },
   {
+    name: 'unfinished-enrollment-ignored',
+    file: 'src/server/features/agents/enrollment/ledger.ts',
+    search: ' || last?.entries.some((entry) => this.isUnfinished(entry))',
+    replace: '',
+    why: 'A use of a join key that a killed node had given away is given away again.',
+    tests: ['test/system/enrollment.test.ts'],
+  },
+  {
     name: 'refusal-pauses-webhook',
     file: 'src/server/features/webhooks/webhook-queue.ts',
     search: "if (outcome.kind === 'failed') this.slowDown(",

@@ -1,6 +1,8 @@
-import { enroll, type Enrollment } from '../../src/client/index.ts'
+import { enroll, type Enrollment, type PikoError } from '../../src/client/index.ts'
+import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from './api-client.ts'
 import { type ClusterMember, startMember } from './cluster.ts'
+import { eventually } from './eventually.ts'
 import { stateFolder } from './state-folder.ts'
 
 /** Signs the ordinary tokens of the upstream port. */
@@ -43,4 +45,40 @@ export function enrollAt(
   stateDir = stateFolder(),
 ): Enrollment {
   return enroll({ url, name, joinKey, stateDir })
+}
+
+/** Starts `n1`, `n2`, …; resolves when each knows all others. */
+export async function startEnrollingCluster(count: number, flags: readonly string[] = []) {
+  const nodes = [await startEnrollingNode('n1', flags)] as [EnrollingNode, ...EnrollingNode[]]
+  const join = `--cluster.join=${formatHostPort(nodes[0].addresses.gossip)}`
+  while (nodes.length < count) {
+    nodes.push(await startEnrollingNode(`n${nodes.length + 1}`, [join, ...flags]))
+  }
+  await Promise.all(
+    nodes.map(async ({ log }) => log.logged('node told its address', 2 * (count - 1))),
+  )
+  return nodes
+}
+
+/** Asks again after a passing refusal, as listeners do: `enrolled`, or the final refusal. */
+export async function outcomeOf(enrollment: Enrollment): Promise<string> {
+  return eventually(async () =>
+    enrollment().then(
+      () => 'enrolled',
+      (error: PikoError) => {
+        if (error.retryable) throw error
+        return error.message
+      },
+    ),
+  )
+}
+
+/** Lets agents with these names enroll at once, at the nodes in turn. Counts their outcomes. */
+export async function race(nodes: readonly EnrollingNode[], joinKey: string, names: string[]) {
+  const agents = names.map((name, i) => enrollAt(nodes[i % nodes.length]?.url ?? '', name, joinKey))
+  const counts: Record<string, number> = {}
+  for (const outcome of await Promise.all(agents.map(outcomeOf))) {
+    counts[outcome] = (counts[outcome] ?? 0) + 1
+  }
+  return counts
 }

@@ -1,0 +1,11 @@
+import { expect, test } from 'vitest'
+import { FailureLimit } from './failure-limit.ts'
+
+test('FailureLimit: ten failures stop only their address, for the rest of a second', () => {
+  const limit = new FailureLimit()
+  for (let i = 0; i < 9; i++) limit.add('a', 0)
+  expect(limit.isExceeded('a', 0)).toBe(false)
+  limit.add('a', 0)
+  expect([limit.isExceeded('a', 999), limit.isExceeded('b', 999)]).toEqual([true, false])
+  expect(limit.isExceeded('a', 1_000)).toBe(false)
+})

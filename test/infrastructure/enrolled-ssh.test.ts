@@ -1,0 +1,87 @@
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { expect, onTestFinished, test } from 'vitest'
+import { makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
+import { eventually } from '../support/eventually.ts'
+import { startTcpAgent } from '../support/piko.ts'
+import { BUNDLE } from '../support/running-program.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { stateFolder } from '../support/state-folder.ts'
+
+/** OpenSSH through `piko forward stdio` to an enrolled agent with short tokens. */
+
+const SSHD = '/usr/sbin/sshd'
+
+skipTestsIf(
+  existsSync(SSHD) ? undefined : 'OpenSSH is not installed (apt-get install openssh-server)',
+)
+
+/** Starts an sshd for each connection, as inetd does. Host and user have the same key. */
+async function startSshd() {
+  const folder = stateFolder()
+  const [key, config] = [join(folder, 'key'), join(folder, 'sshd_config')]
+  execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key])
+  writeFileSync(config, `HostKey ${key}\nAuthorizedKeysFile ${key}.pub\nStrictModes no\n`)
+  // As root it needs this empty folder, which its service would make.
+  if (process.getuid?.() === 0) mkdirSync('/run/sshd', { recursive: true })
+  const server = createServer({ pauseOnConnect: true }, (socket) => {
+    spawn(SSHD, ['-i', '-e', '-f', config], { stdio: [socket, socket, 'ignore'] })
+    socket.destroy()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  return { key, port: server.address().port }
+}
+
+test('ssh lives through three renewals, and its agent returns unless it was removed', async () => {
+  // On a machine that misses a renewal, ssh waits for the next tunnel, or stays on the old one.
+  const patient = ['--proxy.hold=30s', '--grace-period=1m']
+  const short = ['--upstream.enrollment.token-lifetime=3s', ...patient]
+  const [node, sshd] = await Promise.all([startEnrollingNode('n1', short), startSshd()])
+  const identity = [`--state-dir=${stateFolder()}`, '--connect.name=pump-17']
+  const start = async (...flags) =>
+    startTcpAgent(node.addresses.upstream, sshd, {
+      endpointId: 'pump-17--ssh',
+      flags: [...identity, ...flags],
+    })
+  const agent = await start(`--connect.join-key=${await makeJoinKey(node)}`)
+  await node.log.logged('upstream connected')
+
+  const url = `http://127.0.0.1:${node.addresses.proxy.port}`
+  const options = [
+    `ProxyCommand=${process.execPath} ${BUNDLE} forward stdio %h --connect.url ${url}`,
+    'StrictHostKeyChecking=no',
+    'UserKnownHostsFile=/dev/null',
+    'BatchMode=yes',
+    'LogLevel=ERROR',
+  ].flatMap((option) => ['-o', option])
+  const flags = ['-F', 'none', '-i', sshd.key, ...options]
+  const ssh = spawn('ssh', [...flags, 'pump-17--ssh', 'cat'], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  })
+  onTestFinished(() => void ssh.kill())
+  const lines = createInterface({ input: ssh.stdout })[Symbol.asyncIterator]()
+  for (let renewals = 0; ; renewals++) {
+    ssh.stdin.write(`after ${renewals}\n`)
+    expect((await lines.next()).value).toBe(`after ${renewals}`)
+    if (renewals === 3) break
+    await node.log.logged('upstream token renewed', node.log.count('upstream token renewed') + 1)
+  }
+  ssh.stdin.end()
+  expect(await once(ssh, 'exit')).toEqual([0, null])
+
+  await agent.stop()
+  const expiredMs = Date.now() + 4_000
+  await eventually(() => expect(Date.now()).toBeGreaterThan(expiredMs))
+  const returned = await start()
+  await returned.log.logged('connected')
+  await returned.stop()
+  await node.api.get('removeAgent', { params: { name: 'pump-17' } })
+  const removed = await start()
+  const { reason } = await removed.log.entry('refused by the server; giving up', () => true)
+  expect(reason).toBe('403: an operator has removed the agent')
+})

@@ -1,0 +1,44 @@
+import { expect, test } from 'vitest'
+import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
+import {
+  enrollAt,
+  makeJoinKey,
+  outcomeOf,
+  race,
+  startEnrollingCluster,
+  startEnrollingNode,
+} from '../support/enrollment.ts'
+import { eventually } from '../support/eventually.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { stateFolder } from '../support/state-folder.ts'
+
+/** Enrollment on nodes with `state_url`. */
+
+skipTestsIf(whyNoPostgres())
+
+const USED_UP = '403: the join key is used up'
+
+test('two nodes that both decide, as in a partition, give each use and name once', async () => {
+  const flags = [`--state-url=${(await startPostgres()).url}`, '--state-dir=']
+  const nodes = [await startEnrollingNode('n1', flags), await startEnrollingNode('n2', flags)]
+  const [single, joinKey] = [await makeJoinKey(nodes[0]), await makeJoinKey(nodes[1], { uses: 21 })]
+  expect(await race(nodes, single, ['pump-a', 'pump-b'])).toEqual({ enrolled: 1, [USED_UP]: 1 })
+  expect(await race(nodes, joinKey, ['pump-c', 'pump-c'])).toMatchObject({ enrolled: 1 })
+  const names = Array.from({ length: 24 }, (_, i) => `pump-${i}`)
+  expect(await race(nodes, joinKey, names)).toEqual({ enrolled: 20, [USED_UP]: 4 })
+})
+
+test('without the database enrolled agents get tokens, and new ones wait for it', async () => {
+  const postgres = await startPostgres()
+  const [n1, n2] = await startEnrollingCluster(2, [`--state-url=${postgres.url}`, '--state-dir='])
+  const [joinKey, stateDir] = [await makeJoinKey(n1, { uses: 2 }), stateFolder()]
+  expect(await outcomeOf(enrollAt(n1.url, 'pump-1', joinKey, stateDir))).toBe('enrolled')
+  await eventually(async () => n2.api.get('getAgent', { params: { name: 'pump-1' } }))
+
+  await postgres.stop()
+  expect(await outcomeOf(enrollAt(n2.url, 'pump-1', '', stateDir))).toBe('enrolled')
+  const next = enrollAt(n2.url, 'pump-2', joinKey)
+  await expect(next()).rejects.toMatchObject({ status: 503, retryable: true })
+  await postgres.start()
+  expect(await outcomeOf(next)).toBe('enrolled')
+})
