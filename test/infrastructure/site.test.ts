@@ -67,13 +67,15 @@ async function startSite() {
   const hosts = [gateway, web].map((host) =>
     start(host, ['--import', 'tsx', 'test/support/site-host.ts', JSON.stringify(NAMES)]),
   )
-  const n1 = piko(cloud, 'server --cluster.node-id=n1 --cluster.gossip.bind-addr=127.0.0.1:8003')
+  const server = 'server --cluster.secret=a-secret-of-at-least-thirty-two-bytes --cluster.node-id'
+  const local = '--admin.bind-addr=127.0.0.1:8002 --cluster.gossip.bind-addr=127.0.0.1:8003'
+  const n1 = piko(cloud, `${server}=n1 ${local}`)
   const postgres = await startPostgres(undefined, network.runOn(db))
   await Promise.all([n1.line(/"node started"/), ...hosts.map(async (host) => host.line(/ready/))])
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
     .map((port, i) => `--${port}.bind-addr=127.0.0.1:${9000 + i}`)
     .join(' ')
-  piko(cloud, `server --cluster.node-id=n2 --cluster.join=127.0.0.1:8003 ${ports}`)
+  piko(cloud, `${server}=n2 --cluster.join=127.0.0.1:8003 ${ports}`)
   const database = `10.0.0.7:${postgres.port}`
   const allow = `--allow=${database},10.0.0.0/24:80,*.corp.test:80`
   const connect = `--connect.url=http://${cloud.address}:8001 --connect.tunnels=1`
@@ -92,8 +94,8 @@ async function startSite() {
   }
   await eventually(async () => expect(await statusOf(PROXIES[1], '10.0.0.8:81')).toBe('403'))
   /** Starts a forward and resolves with its port. */
-  const forward = async (kind, proxy, ...flags) => {
-    const line = [`forward ${kind} 0 site-a --connect.url=${proxy}`, ...flags].join(' ')
+  const forward = async (what, proxy, ...flags) => {
+    const line = [`forward ${what} --connect.url=${proxy}`, ...flags].join(' ')
     return (await piko(cloud, line).line(/"forwarding","addr":"127.0.0.1:(\d+)"/))[1]
   }
   const psql = async (port) =>
@@ -104,23 +106,40 @@ async function startSite() {
       '-XAtc',
       'select inet_server_addr()',
     )
-  return { cloud, gateway, hosts, database, piko, run, curl, psql, forward, statusOf }
+  const addService = async (name, target, protocol) => {
+    const create = `admin service create ${name} --via=site-a --target=${target}`
+    await piko(cloud, `${create} --protocol=${protocol}`).line(/^id: /)
+  }
+  return { gateway, hosts, database, run, curl, psql, forward, statusOf, addService }
 }
 
 test('psql and curl reach two hosts through one agent, and nothing outside its list', async () => {
-  const { gateway, hosts, database, run, curl, psql, forward, statusOf } = await startSite()
+  const site = await startSite()
+  const { gateway, hosts, database, run, curl, psql, forward, statusOf, addService } = site
   expect(await curl('http://10.0.0.8')).toBe('')
   // The gateway itself reaches them all.
   for (const target of OUTSIDE) {
     expect(await run(gateway, 'curl', '-s', `http://${target}`)).toBe(target.split(':')[0])
   }
 
+  await Promise.all([
+    addService('db', database, 'tcp'),
+    addService('web', 'web.corp.test:80', 'http'),
+    addService('outside', 'outside.test:80', 'http'),
+  ])
+
   for (const proxy of PROXIES) {
-    const [toDatabase, toWeb, socks] = await Promise.all([
-      forward('tcp', proxy, `--target=${database}`),
-      forward('tcp', proxy, '--target=web.corp.test:80'),
-      forward('socks', proxy),
+    const [toDatabase, toWeb, socks, toService] = await Promise.all([
+      forward('tcp 0 site-a', proxy, `--target=${database}`),
+      forward('tcp 0 site-a', proxy, '--target=web.corp.test:80'),
+      forward('socks 0 site-a', proxy),
+      forward('tcp 0 db', proxy),
     ])
+    await eventually(async () => {
+      expect(await psql(toService)).toBe('10.0.0.7')
+      expect(await curl('-Hx-piko-endpoint: web', proxy)).toBe('10.0.0.8')
+      expect(await curl('-Hx-piko-endpoint: outside', proxy)).toContain('does not allow')
+    })
     expect(await psql(toDatabase)).toBe('10.0.0.7')
     expect(await curl(`http://127.0.0.1:${toWeb}`)).toBe('10.0.0.8')
     for (const scheme of ['socks5h', 'http']) {
