@@ -141,7 +141,10 @@ async function timeSearch(node: Node, search: string): Promise<number> {
 
 /** The time until the first rows are painted, each time with an empty cache. */
 async function timePage({ url }: Node): Promise<number> {
-  const browser = await chromium.launch({ executablePath: '/usr/bin/chromium' })
+  const browser = await chromium.launch({
+    executablePath: '/usr/bin/chromium',
+    args: ['--disable-gpu', '--disable-background-networking'],
+  })
   const times: number[] = []
   for (let i = 0; i < 5; i++) {
     const page = await browser.newPage()

@@ -4,7 +4,7 @@ import { splitRouteKey } from '../../../tenants/route-key.ts'
 import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import type { EndpointLabels } from '../../feature.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
-import { endpointOf } from './sighting.ts'
+import { endpointOf, labelTexts } from './sighting.ts'
 
 /** Many agents may serve one endpoint, each with labels of its own. */
 const LABELS_MAX = 32
@@ -32,9 +32,10 @@ export class AgentLabels implements EndpointLabels {
     await refresh()
     for await (const slice of agents.slices()) {
       for (const row of slice.filter(({ labelText }) => labelText.includes(part))) {
-        for (const listener of row.listeners) {
+        const isGiven = labelTexts(row.record?.labels ?? {}).some(hasPart)
+        for (const listener of isGiven ? row.listeners : row.listeners.filter(hasPart)) {
           const routeKey = tenants.routeKeyOf(row.tenantId, endpointOf(listener))
-          if (this.labelsAt(row, listener, routeKey).some(hasPart)) found.add(routeKey)
+          if (!this.isReplaced(row, routeKey)) found.add(routeKey)
         }
       }
     }
@@ -51,17 +52,17 @@ export class AgentLabels implements EndpointLabels {
     const { endpointId, tenantId } = splitRouteKey(routeKey)
     const labels = new Set<string>()
     for (const row of agents.byEndpoint.get(endpointId)) {
-      if (tenants.namespaceOf(row.tenantId) !== tenantId) continue
+      if (tenants.namespaceOf(row.tenantId) !== tenantId || this.isReplaced(row, routeKey)) continue
       const listeners = row.listeners.filter((listener) => endpointOf(listener) === endpointId)
-      for (const label of listeners.flatMap((one) => this.labelsAt(row, one, routeKey))) {
+      for (const label of row.labelsOf(listeners)) {
         if (labels.add(label).size === LABELS_MAX) return labels
       }
     }
     return labels
   }
 
-  private labelsAt(row: AgentRow, listener: string, routeKey: RouteKey): string[] {
-    const isReplaced = row.present.length === 0 && this.options.table.servedBy(routeKey).length > 0
-    return isReplaced ? [] : row.labelsOf([listener])
+  /** Whether the agent is gone, and others serve the endpoint now. */
+  private isReplaced({ present }: AgentRow, routeKey: RouteKey): boolean {
+    return present.length === 0 && this.options.table.servedBy(routeKey).length > 0
   }
 }
