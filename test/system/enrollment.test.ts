@@ -124,7 +124,7 @@ test('agents that race at two nodes get each use and each name once', async () =
   expect(await race(nodes, joinKey, names)).toEqual({ enrolled: 20, [USED_UP]: 4 })
 })
 
-test('the batch of a node that was killed is finished before the next is decided', async () => {
+test.each(['n1', 'n2'])('the batch of a killed %s is finished before the next', async (nodeId) => {
   const node = await startEnrollingNode()
   const joinKey = await makeJoinKey(node)
   const [{ id }] = (await node.api.get('listJoinKeys')).join_keys
@@ -132,7 +132,7 @@ test('the batch of a node that was killed is finished before the next is decided
   const agent = { publicKey: 'key', state: 'approved', labels: {}, listen: ['pump-1'], ...origin }
   const { records } = node.server.parts
   const entries = [{ key: 'pump-1', agent, address: '' }]
-  await records.put(LEDGER, 'last', { nodeId: 'killed', entries })
+  await records.put(LEDGER, 'last', { nodeId, entries })
 
   expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
   expect(records.get(AGENT, 'pump-1')?.value).toEqual(agent)
