@@ -3,8 +3,10 @@ import { useRef } from 'preact/hooks'
 import { type Shown, useApp, useDocument } from '../app.ts'
 import { countText } from './quantities.ts'
 
-/** How many rows come first, and how many more at each request. The API has a limit of 1,000. */
-const ROWS = 100
+/** A few screens. Their layout is the largest part of the time until a list shows. */
+const FIRST_ROWS = 40
+/** How many more rows come at each request. The API has a limit of 1,000. */
+const MORE_ROWS = 100
 const ROWS_MAX = 1_000
 
 /** The first rows of a list that the server searches. Values that are '' are not sent. */
@@ -13,7 +15,7 @@ export function useLongList<Document>(
   search: Readonly<Record<string, string>>,
 ): Shown<Document> {
   const rows = Number.parseInt(useApp().router.route.value.query.get('rows') ?? '', 10)
-  const limit = String(rows > 0 ? Math.min(rows, ROWS_MAX) : ROWS)
+  const limit = String(rows > 0 ? Math.min(rows, ROWS_MAX) : FIRST_ROWS)
   const given = Object.entries({ ...search, limit }).filter(([, value]) => value !== '')
   const shown = useDocument<Document>(`${path}?${new URLSearchParams(given)}`, 3_000)
   // While another search runs, the result of the last one stays.
@@ -29,7 +31,7 @@ export function MoreRows({ count, total }: { count: number; total: number }): JS
   return (
     <p class="more">
       {count < ROWS_MAX ? (
-        <button type="button" onClick={() => router.setQuery({ rows: String(count + ROWS) })}>
+        <button type="button" onClick={() => router.setQuery({ rows: String(count + MORE_ROWS) })}>
           Show more
         </button>
       ) : (

@@ -29,13 +29,13 @@ test('An endpoint whose name is HTML stays text on every page', async () => {
   expect(faults).toEqual([])
 })
 
-test('Of 10,000 endpoints the page loads a hundred, and the server searches them', async () => {
+test('Of 10,000 endpoints the page loads forty, and the server searches them', async () => {
   const node = await startServer()
   await startCrowdedNode(node.addresses.gossip, 10_000)
   const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints`
   const { page } = await openDashboard(url)
   await page.getByText('10,000 endpoints').waitFor()
-  expect(await page.locator('tbody tr').count()).toBe(100)
+  expect(await page.locator('tbody tr').count()).toBe(40)
 
   await page.getByRole('searchbox').fill('DEVICE-4242')
   await page.getByText('1 endpoint', { exact: true }).waitFor()
