@@ -354,7 +354,10 @@ function ourTolerantResponse(bytes: Uint8Array, method: string, size: number) {
   }
   const { violation } = reader
   if (violation !== undefined) return violation.code
-  return reader.finish() === 'complete' ? { head, body, trailers } : 'truncated'
+  if (reader.finish() !== 'complete') return 'truncated'
+  // A head may be repaired in one split only, and then keeps its lines. Only their effect counts.
+  const written = head && formatResponseHead(head)
+  return { head: head && { ...head, lines: undefined }, written, body, trailers }
 }
 
 const irregularityArb = fc.constantFrom(
@@ -385,7 +388,7 @@ test('ResponseReader: Node reads repaired responses in the same way', async () =
       const isChunked = framing.kind === 'chunked'
       const chunks = body === '' ? '' : `${body.length.toString(16)}\r\n${body}\r\n`
       // The agent always writes HTTP/1.1.
-      const written = formatResponseHead({ ...head, minorVersion: 1 })
+      const written = (ours.written as string).replace(/^HTTP\/1\.0/, 'HTTP/1.1')
       const { status, reason, fields } = head
       const read = parseResponseHead(written.slice(0, -2))
       expect(read).toMatchObject({ status, reason, minorVersion: 1, fields })
