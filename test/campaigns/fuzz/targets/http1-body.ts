@@ -2,6 +2,8 @@ import { Buffer } from 'node:buffer'
 import { deepStrictEqual, ok } from 'node:assert/strict'
 import fc from 'fast-check'
 import { BodyDecoder } from '../../../../src/http1/body/body-decoder.ts'
+import type { ResponseHead } from '../../../../src/http1/head/head-parser.ts'
+import { formatResponseHead } from '../../../../src/http1/head/head-writer.ts'
 import { ResponseReader } from '../../../../src/http1/response-reader.ts'
 import { decodeLatin1 } from '../../../../src/net/http/latin1.ts'
 import { cuts, damaged, mostly, pieces } from '../damage.ts'
@@ -161,8 +163,8 @@ function respond(
   const options = { ...request, decodeLatin1, headBytesMax: 2_048 }
   const reader = new ResponseReader(
     {
-      informational: (one) => seen.push(`1xx ${JSON.stringify(one)}`),
-      head: (one, kind) => seen.push(`head ${JSON.stringify([one, kind])}`),
+      informational: (one) => seen.push(`1xx ${shown(one)}`),
+      head: (one, kind) => seen.push(`head ${shown(one)} ${JSON.stringify(kind)}`),
       data: (piece) => (text += latin1(piece)),
       end: (fields) => seen.push(`end ${JSON.stringify(fields)}`),
     },
@@ -177,6 +179,11 @@ function respond(
   if (isRefused) return [...seen.filter((word) => !word.startsWith('end')), 'refused']
   const mayFollow = String(reader.bodyMayFollow)
   return [...seen, text, mayFollow, reader.upgraded ? 'upgraded' : reader.finish()]
+}
+
+/** A head may be repaired in one split only, and then keeps its lines. Only their effect counts. */
+function shown(one: ResponseHead): string {
+  return JSON.stringify({ ...one, lines: formatResponseHead(one) })
 }
 
 function asBytes([first, second]: readonly [string, string]): Uint8Array {
