@@ -26,7 +26,7 @@ pico: piko
 check: static ## Format, lint, layers, types, unit tests
 	$(VITEST) --project unit
 
-test: bin/piko static ## The checks, and the tests with real processes and sockets: five minutes
+test: bin/piko static ## The checks, and the tests with real processes and sockets: five to ten minutes
 	$(VITEST) --project unit --project system
 
 test-all: test test-rest ## Every test; CONTRIBUTING.md lists the programs that they need
