@@ -4,6 +4,9 @@
 for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => {})
 
 async function main(): Promise<number> {
+  if (process.env['PIKO_WORKER'] === 'resolver') {
+    return (await import('./agent/network/resolver-process.ts')).runResolver()
+  }
   const { run } = await import('./cli/run.ts')
   const { wantsColor } = await import('./log/terminal.ts')
   const { StandardStreams } = await import('./cli/standard-streams.ts')

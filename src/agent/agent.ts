@@ -39,6 +39,7 @@ import { enrolledAgentOf } from './enrollment-settings.ts'
 import { HttpListener } from './http-listener.ts'
 import { ListenerSet } from './listener-set.ts'
 import type { AgentListener, AgentListenerHandler } from './listener-set.ts'
+import { NetworkResolvers } from './network/network-dialer.ts'
 import { RequestHistory } from './request-history.ts'
 import { rewriteSettings } from './rewrite-settings.ts'
 import { parseServiceAddress } from './service/service-address.ts'
@@ -90,6 +91,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly enrolled: EnrolledAgent | undefined
   private readonly stopped = new AbortController()
   private readonly tracing: AgentTracing | undefined
+  private readonly resolvers: NetworkResolvers
   private readonly listeners: ListenerSet
   private readonly tunnelMetrics: AgentMetrics
   private isLeaving = false
@@ -110,6 +112,7 @@ export class Agent implements Reloadable<AgentConfig> {
     this.enrolled = config.stateDir === '' ? undefined : enrolledAgentOf(config, toPiko)
     const { metrics } = this
     this.tracing = AgentTracing.configured(config.tracing, { metrics, logger })
+    this.resolvers = new NetworkResolvers(logger.child('listener'))
     this.listeners = new ListenerSet({
       create: (listener, handler) => this.createListener(listener, handler),
       logger: logger.child('listener'),
@@ -179,6 +182,7 @@ export class Agent implements Reloadable<AgentConfig> {
     clearTimeout(cut)
     progress.stop()
     this.listeners.close()
+    this.resolvers.close()
     this.stopped.abort()
     await this.tracing?.spans.close()
     await this.metricsServer.close()
@@ -232,6 +236,7 @@ export class Agent implements Reloadable<AgentConfig> {
         needs: isNetwork ? 'targets' : undefined,
       },
       service,
+      resolvers: this.resolvers,
       timeoutMs: config.timeoutMs,
       readsProxyHeader,
       counters: this.connections.scope(config.endpointId),

@@ -10,7 +10,6 @@ import { formatDuration } from '../std/duration.ts'
 import { AllowList } from '../net/limits/allow-list.ts'
 import {
   formatSocketAddress,
-  type ServiceDialer,
   type SocketAddress,
   SocketDialer,
 } from '../net/socket/socket-dialer.ts'
@@ -19,7 +18,7 @@ import { DisappearedClients } from '../net/socket/disappeared-clients.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import type { Stream } from '../yamux/session.ts'
 import { awaitTarget } from './network/await-target.ts'
-import { NetworkDialer } from './network/network-dialer.ts'
+import { NetworkDialer, type NetworkResolvers } from './network/network-dialer.ts'
 import { ServiceHealth } from './service/service-health.ts'
 
 type LogFields = Readonly<Record<string, unknown>>
@@ -28,6 +27,7 @@ export interface TcpListenerOptions {
   readonly tunnel: TunnelGroupOptions
   /** One service, or the targets of a network, of which each connection names one. */
   readonly service: HostPort | AllowList
+  readonly resolvers: NetworkResolvers
   /** How long the service may take to accept a connection. */
   readonly timeoutMs: number
   /** Whether the service reads the PROXY protocol; the tunnel's announcement says so, too. */
@@ -49,7 +49,7 @@ export class TcpListener implements TunnelGroupHandler {
   readonly tunnels: TunnelGroup
   /** Undefined for a network, which is not down when a target is. */
   readonly service: ServiceHealth | undefined
-  private readonly dialer: ServiceDialer
+  private readonly dialer = new SocketDialer()
   private readonly connections = new DisappearedClients<TcpConnection>()
   private idle: (() => void) | undefined
 
@@ -58,7 +58,6 @@ export class TcpListener implements TunnelGroupHandler {
     const { service } = options
     const isNetwork = service instanceof AllowList
     this.service = isNetwork ? undefined : new ServiceHealth({ address: service, tls: undefined })
-    this.dialer = isNetwork ? new NetworkDialer(service) : new SocketDialer()
     this.tunnels = new TunnelGroup(options.tunnel, this)
   }
 
@@ -99,16 +98,18 @@ export class TcpListener implements TunnelGroupHandler {
     _peerAddress: string,
     features: Features<NodeFeature>,
   ): void {
-    const { service, readsProxyHeader } = this.options
+    const { service, resolvers, readsProxyHeader } = this.options
     if (service instanceof AllowList) {
       return awaitTarget(stream, ({ target, caller }) => {
         const about = { target: formatHostPort(target), caller }
-        return this.carry(stream, { service: target, halfCloses }, about)
+        const dialer = new NetworkDialer(this.dialer, { allowed: service, resolvers, caller })
+        return this.carry(stream, { service: target, dialer, halfCloses }, about)
       })
     }
     // Older nodes do not send it.
     const lacksHeader = readsProxyHeader && !features.has('proxy-headers')
-    this.carry(stream, { service, halfCloses, preface: lacksHeader ? UNKNOWN_CLIENT : undefined })
+    const preface = lacksHeader ? UNKNOWN_CLIENT : undefined
+    this.carry(stream, { service, dialer: this.dialer, halfCloses, preface })
   }
 
   connected(): void {
@@ -128,7 +129,7 @@ export class TcpListener implements TunnelGroupHandler {
   /** `named` are further fields for each line of the log. */
   private carry(
     stream: Stream,
-    way: Pick<TcpConnectionOptions, 'service' | 'halfCloses' | 'preface'>,
+    way: Pick<TcpConnectionOptions, 'service' | 'dialer' | 'halfCloses' | 'preface'>,
     named: LogFields = {},
   ): TcpConnection {
     const startedMs = performance.now()
@@ -137,7 +138,6 @@ export class TcpListener implements TunnelGroupHandler {
     const isNetwork = this.options.service instanceof AllowList
     const connection = new TcpConnection(stream, {
       ...way,
-      dialer: this.dialer,
       timeoutMs,
       connected: ({ remoteAddress }) => {
         this.service?.reached()

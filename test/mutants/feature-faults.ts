@@ -11,6 +11,22 @@ export const FEATURE_FAULTS: readonly Fault[] = [
     tests: ['src/workers/worker-silence.test.ts'],
   },
   {
+    name: 'one-caller-takes-all-look-ups',
+    file: 'src/agent/network/name-resolver.ts',
+    search: 'share.threads >= LOOKUPS_MAX - this.running.size',
+    replace: 'this.running.size >= LOOKUPS_MAX',
+    why: 'The hanging names of one caller delay the good names of all others.',
+    tests: ['src/agent/network/name-resolver.test.ts'],
+  },
+  {
+    name: 'wanted-look-ups-ended',
+    file: 'src/agent/network/name-resolver.ts',
+    search: 'if (abandoned < this.running.size) return this.sweepSoon()',
+    replace: '',
+    why: 'A client that leaves ends the look-ups of others.',
+    tests: ['src/agent/network/name-resolver.test.ts'],
+  },
+  {
     name: 'unfinished-enrollment-ignored',
     file: 'src/server/features/agents/enrollment/ledger.ts',
     search: ' || last?.entries.some((entry) => this.isUnfinished(entry))',

@@ -69,8 +69,8 @@ export class TwoSwitchNetwork {
   }
 
   /** Programs that start on the host from now on ask a name server on its own loopback. */
-  useOwnNameServer({ namespace }: Host): void {
-    writeFileSync(`${etcOf(namespace)}/resolv.conf`, 'nameserver 127.0.0.1\n')
+  useOwnNameServer({ namespace }: Host, furtherLines = ''): void {
+    writeFileSync(`${etcOf(namespace)}/resolv.conf`, `nameserver 127.0.0.1\n${furtherLines}`)
   }
 
   pullCable(): void {

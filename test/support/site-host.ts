@@ -5,7 +5,8 @@ import { createServer } from 'node:http'
 /**
  * The program of a host in a network namespace. It responds to HTTP at the ports 80 and 81 with the
  * address that was dialled, and prints each connection. Its argument makes it a name server too:
- * JSON with the answers for each name, of which the last one stays.
+ * JSON with the answers for each name, of which the last one stays. A name that begins with `hang`
+ * gets no response.
  */
 
 const print = (line) => process.stdout.write(`${line}\n`)
@@ -23,6 +24,7 @@ names.on('message', (query, { port, address }) => {
   const labels = []
   let at = 12
   for (; query[at] > 0; at += query[at] + 1) labels.push(query.subarray(at + 1, at + 1 + query[at]))
+  if (labels.join('.').startsWith('hang')) return
   const series = (query.readUInt16BE(at + 1) === 1 && answers[labels.join('.')]) || [[]]
   const found = series.length > 1 ? series.shift() : series[0]
   const head = [query[0], query[1], 0x81, 0x80, 0, 1, 0, found.length, 0, 0, 0, 0]

@@ -1,55 +1,68 @@
-import type { LookupAddress } from 'node:dns'
-import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
+import type { Logger } from '../../log/logger.ts'
 import type { AllowList } from '../../net/limits/allow-list.ts'
-import {
-  type Dialled,
-  type ServiceDialer,
-  type SocketAddress,
+import type {
+  Dialled,
+  ServiceDialer,
+  SocketAddress,
   SocketDialer,
-  type SocketOptions,
+  SocketOptions,
 } from '../../net/socket/socket-dialer.ts'
 import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
 import { assert } from '../../std/assert.ts'
-import { toError } from '../../std/errors.ts'
+import { clientNetwork } from '../../std/client-network.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import { NameResolver } from './name-resolver.ts'
+import { type Addresses, ResolverProcess } from './resolver-process.ts'
 
-type Addresses = readonly LookupAddress[]
+/** The resolvers of all networks of an agent. Names that callers chose cannot delay listed ones. */
+export class NetworkResolvers {
+  readonly listed: NameResolver
+  readonly chosen: NameResolver
 
-/** A look-up cannot be cancelled, and waits for one of a few threads. */
-export const LOOKUPS_MAX = 64
+  constructor(logger: Logger) {
+    this.listed = new NameResolver(new ResolverProcess(logger))
+    this.chosen = new NameResolver(new ResolverProcess(logger))
+  }
+
+  close(): void {
+    this.listed.close()
+    this.chosen.close()
+  }
+}
+
+export interface NetworkDialerOptions {
+  readonly allowed: AllowList
+  readonly resolvers: Pick<NetworkResolvers, 'listed' | 'chosen'>
+  /** As in the TargetHeader: `203.0.113.9 as alice`. */
+  readonly caller: string
+}
 
 /**
- * Dials the targets that an allow-list permits. A name is resolved once, and only the addresses
- * that passed the check are dialled, so a name server gains nothing by changing its answer:
+ * Dials for one caller the targets that an allow-list permits. A name is resolved once, and only
+ * the addresses that passed the check are dialled, so a name server gains nothing by changing its
+ * answer:
  *
  *     target ─▶ could an entry permit it? ─▶ resolve ─▶ check each address ─▶ dial those
  */
 export class NetworkDialer implements ServiceDialer {
-  private readonly allowed: AllowList
-  private readonly resolve: (name: string) => Promise<Addresses>
-  private readonly dialer = new SocketDialer()
-  /** The look-ups in progress, by name. */
-  private readonly lookups = new Map<string, Promise<Addresses>>()
+  private readonly dialer: SocketDialer
+  private readonly options: NetworkDialerOptions
 
-  constructor(
-    allowed: AllowList,
-    resolve = async (name: string): Promise<Addresses> => lookup(name, { all: true }),
-  ) {
-    this.allowed = allowed
-    this.resolve = resolve
+  constructor(dialer: SocketDialer, options: NetworkDialerOptions) {
+    this.dialer = dialer
+    this.options = options
   }
 
   dial(target: SocketAddress, options: SocketOptions, done: Dialled): () => void {
     assert('host' in target, 'a target is a host and a port')
     let isCancelled = false
-    let cancel = (): void => {}
-    const goOn = (outcome: Addresses | Error): void => {
+    let cancel = this.findAddresses(target, (found) => {
       if (isCancelled) return
+      const outcome = this.permitted(target, found)
       if (outcome instanceof Error) done(outcome)
       else cancel = this.dialer.dialResolved(outcome, target, options, done)
-    }
-    void this.permittedAddresses(target).catch(toError).then(goOn)
+    })
     return () => {
       isCancelled = true
       cancel()
@@ -57,25 +70,27 @@ export class NetworkDialer implements ServiceDialer {
   }
 
   /** The refusal is the same whatever a name resolves to: it tells nothing about the network. */
-  private async permittedAddresses(target: HostPort): Promise<Addresses> {
-    const addresses = await this.addressesOf(target)
-    const permitted = addresses.filter(({ address }) => this.allowed.permits(target, address))
+  private permitted(target: HostPort, found: Addresses | Error): Addresses | Error {
+    const { allowed } = this.options
+    if (found instanceof Error && allowed.lists(target)) return found
+    const addresses = found instanceof Error ? [] : found
+    const permitted = addresses.filter(({ address }) => allowed.permits(target, address))
     if (permitted.length > 0) return permitted
     const refusal = `the agent does not allow the target ${formatHostPort(target)}`
-    throw new ForbiddenDial('forbidden', refusal)
+    return new ForbiddenDial('forbidden', refusal)
   }
 
-  private async addressesOf(target: HostPort): Promise<Addresses> {
+  /** Calls `found` later. Returns a function that ends the look-up, if there is one. */
+  private findAddresses(target: HostPort, found: (outcome: Addresses | Error) => void): () => void {
+    const { allowed, resolvers, caller } = this.options
     const { host } = target
     const family = isIP(host)
-    if (family !== 0) return [{ address: host, family }]
-    if (!this.allowed.mayPermit(target)) return []
-    let found = this.lookups.get(host)
-    if (found === undefined) {
-      if (this.lookups.size >= LOOKUPS_MAX) throw new Error('too many names are being resolved')
-      found = this.resolve(host).finally(() => this.lookups.delete(host))
-      this.lookups.set(host, found)
+    if (family !== 0 || !allowed.mayPermit(target)) {
+      queueMicrotask(() => found(family === 0 ? [] : [{ address: host, family }]))
+      return () => {}
     }
-    return this.allowed.lists(target) ? found : found.catch(() => [])
+    // Each listed name has a share of its own, whoever asks for it.
+    if (allowed.listsExactly(target)) return resolvers.listed.resolve(host, host, found)
+    return resolvers.chosen.resolve(host, caller.replace(/^\S+/, clientNetwork), found)
   }
 }

@@ -52,6 +52,11 @@ export class AllowList {
     return this.entriesOf(port).some(({ name }) => name === host || name === wildcard)
   }
 
+  /** Whether an entry has this very name, so that the operator chose it and not a caller. */
+  listsExactly({ host, port }: HostPort): boolean {
+    return this.entriesOf(port).some(({ name }) => name === host)
+  }
+
   /** Whether some address of the name could be permitted. Other names are not even resolved. */
   mayPermit(target: HostPort): boolean {
     return this.lists(target) || this.entriesOf(target.port).some(({ name }) => name === undefined)
