@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net'
 import type { PikoError } from '../client/connect/piko-error.ts'
 import { TunnelGroup } from '../client/tunnels/tunnel-group.ts'
 import type { TunnelGroupHandler, TunnelGroupOptions } from '../client/tunnels/tunnel-group.ts'
@@ -8,7 +9,7 @@ import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CLIENT_CLOSED } from '../net/http/error-response.ts'
 import { HeadRewrite, type HeadRewriteSettings, ownHost } from '../net/http/head-rewrite.ts'
 import { HealthCheck } from '../net/pool/health-check.ts'
-import { Http2Pool } from '../net/pool/http2-pool.ts'
+import { Http1Offer } from '../net/pool/http1-offer.ts'
 import { askOverHttp2 } from '../net/pool/http2-status.ts'
 import { SocketPool } from '../net/pool/socket-pool.ts'
 import type { SocketPoolOptions } from '../net/pool/socket-pool.ts'
@@ -24,6 +25,7 @@ import { wantsUpgrade } from '../http/hop-by-hop.ts'
 import type { Stream } from '../yamux/session.ts'
 import { BodyCopy, type RequestHistory } from './request-history.ts'
 import { HOST_HINT, HostHint } from './service/host-hint.ts'
+import { Http2Pools } from './service/http2-pools.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { FailureReasons } from './service/service-failure.ts'
 import { ServiceHealth } from './service/service-health.ts'
@@ -53,7 +55,7 @@ export interface HttpListenerOptions {
     SocketPoolOptions,
     'idleMax' | 'idleTimeoutMs' | 'keepAliveMs' | 'ageMaxMs' | 'reuse'
   >
-  /** Whether the service may speak HTTP/2: by its address, always or never. */
+  /** Whether requests use HTTP/2: if they or the service need it, always or never. */
   readonly http2: 'auto' | 'on' | 'off'
   readonly counters: RequestCounters
   /** Undefined: spans go to the node. */
@@ -78,7 +80,8 @@ export class HttpListener implements TunnelGroupHandler {
   private readonly check: HealthCheck | undefined
   private readonly hostHint: HostHint | undefined
   private readonly tracer: ServiceTracer
-  private readonly http2: Http2Pool | undefined
+  private readonly offer: Http1Offer | undefined
+  private readonly http2: Http2Pools | undefined
   private readonly exchanges = new InFlightSet<ServiceExchange>()
   private readonly upgraded = new DisappearedClients<ClientConnection>()
   private idle: (() => void) | undefined
@@ -93,14 +96,14 @@ export class HttpListener implements TunnelGroupHandler {
       tls: service.tls ? serviceTls : undefined,
       ...options.pool,
     }
-    this.pool = new SocketPool({ ...connections, turn: tunnel.runtime.turn })
+    const http1 = (socket: Socket): void => this.pool.adopt(socket)
+    const hasChoice = http2 === 'auto' && service.tls
+    const offer = hasChoice ? new Http1Offer({ ...connections, tls: serviceTls, http1 }) : undefined
+    this.offer = offer
+    this.pool = new SocketPool({ ...connections, turn: tunnel.runtime.turn, offer })
     const mayBeHttp2 = http2 === 'on' || (http2 === 'auto' && (service.tls || service.h2c))
     this.http2 = mayBeHttp2
-      ? new Http2Pool({
-          ...connections,
-          headBytesMax: HEAD_BYTES_MAX,
-          http1: (socket) => this.pool.adopt(socket),
-        })
+      ? new Http2Pools({ ...connections, headBytesMax: HEAD_BYTES_MAX, http1, offer })
       : undefined
     const hasCertificate = service.tls && serviceTls().hasCertificate
     this.reasons = new FailureReasons(service, hasCertificate)
@@ -143,6 +146,7 @@ export class HttpListener implements TunnelGroupHandler {
     for (const exchange of this.exchanges.members()) exchange.abort()
     this.tunnels.destroy()
     this.pool.close()
+    this.offer?.close()
     this.http2?.close()
     this.service.stop()
     this.check?.stop()

@@ -53,8 +53,9 @@ const httpClientSection = section({
   http2: choice(['auto', 'on', 'off'], {
     default: 'auto',
     help:
-      'Whether requests reach the service over HTTP/2, which gRPC needs. auto: if an https ' +
-      'service supports it, and for an h2c:// address. on: also for services without TLS. ' +
+      'Whether requests reach the service over HTTP/2. auto: for an h2c:// address, and for an ' +
+      'https service if it offers no HTTP/1.1 or the request needs HTTP/2, as gRPC does. on: all ' +
+      'requests, also without TLS. ' +
       'Upgrades such as WebSocket and NTLM logins always use HTTP/1.1.',
   }),
   disableCompression: flag({

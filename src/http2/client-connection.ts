@@ -25,6 +25,11 @@ export class ClientConnection extends Connection<ConnectionHost> {
     return !this.isClosed && !this.isDraining && size < Math.min(streamsMax, config.streamsMax)
   }
 
+  /** The bytes of bodies that all streams together may still send (§6.9.1). */
+  get sendWindowBytes(): number {
+    return this.streams.line.windowBytes
+  }
+
   /** Whether a stream was ever opened. */
   get hasOpened(): boolean {
     return this.streams.lastId > 0

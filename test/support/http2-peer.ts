@@ -18,6 +18,8 @@ export class Http2Peer {
   readonly requests: Http2Request[] = []
   /** The codes of the client's RST_STREAM frames. */
   readonly resets: number[] = []
+  /** All frames of the client. */
+  readonly frames: ReceivedFrame[] = []
   private connectionCount = 0
   private acknowledged: (() => void) | undefined
   private readonly respond: (request: Http2Request) => readonly Buffer[]
@@ -62,6 +64,7 @@ export class Http2Peer {
         if (read === undefined) return
         received = read.rest
         skipped = 0
+        this.frames.push(read.frame)
         this.heard(read.frame, { connection, socket })
       }
     })
@@ -74,6 +77,8 @@ export class Http2Peer {
     if (type === FrameType.reset) this.resets.push(payload.readUInt32BE())
     if (type === FrameType.ping) this.acknowledged?.()
     if (type !== FrameType.headers) return
+    const areTrailers = this.requests.some((sent) => sent.id === id && sent.socket === from.socket)
+    if (areTrailers) return
     const request = { id, ...from }
     this.requests.push(request)
     from.socket.write(Buffer.concat(this.respond(request)))

@@ -2,11 +2,11 @@ import { once } from 'node:events'
 import { constants } from 'node:http2'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeStream } from '../../../test/support/fake-stream.ts'
-import { frames } from '../../../test/support/http2-frames.ts'
+import { frames, FrameType } from '../../../test/support/http2-frames.ts'
 import { Http2Peer, type Http2Request } from '../../../test/support/http2-peer.ts'
-import { Http2Pool } from '../../net/pool/http2-pool.ts'
 import { SocketPool } from '../../net/pool/socket-pool.ts'
 import { TurnFlush } from '../../net/loop/turn-flush.ts'
+import { Http2Pools } from './http2-pools.ts'
 import { FailureReasons } from './service-failure.ts'
 import { ServiceExchange } from './service-exchange.ts'
 import { eventually } from '../../../test/support/eventually.ts'
@@ -28,7 +28,10 @@ const WHOLE = ({ id }: Http2Request) => [
   frames.data(id, 'hi', { end: true }),
 ]
 
-async function start(respond: (request: Http2Request) => readonly Buffer[]) {
+async function start(
+  respond: (request: Http2Request) => readonly Buffer[],
+  hasCertificate = false,
+) {
   const service = await Http2Peer.start(respond)
   const options = {
     address: { host: '127.0.0.1', port: service.port },
@@ -41,7 +44,7 @@ async function start(respond: (request: Http2Request) => readonly Buffer[]) {
     headBytesMax: 65_536,
   } as const
   const pool = new SocketPool({ ...options, turn: new TurnFlush() })
-  const http2 = new Http2Pool({ ...options, http1: (socket) => pool.adopt(socket) })
+  const http2 = new Http2Pools({ ...options, http1: (socket) => pool.adopt(socket) })
   onTestFinished(() => {
     http2.close()
     pool.close()
@@ -56,16 +59,30 @@ async function start(respond: (request: Http2Request) => readonly Buffer[]) {
       basePath: '',
       timeoutMs: 10_000,
       headBytesMax: 65_536,
-      reasons: new FailureReasons(options.address, false),
+      reasons: new FailureReasons(options.address, hasCertificate),
       failed: () => {},
       tracer: { begin: () => undefined },
       connections: { add: () => {}, remove: () => {} },
       closed,
     })
     exchange.data(Buffer.from(text, 'latin1'))
-    return { stream, exchange, closed, done: eventually(() => expect(closed).toHaveBeenCalled()) }
+    return {
+      stream,
+      exchange,
+      closed,
+      get done() {
+        return eventually(() => expect(closed).toHaveBeenCalled())
+      },
+    }
   }
-  return { service, request }
+  /** Sends a request, and resolves with the connection on which it arrives. */
+  const connectionOf = async (text: string) => {
+    const count = service.requests.length
+    request(text)
+    await eventually(() => expect(service.requests.length).toBe(count + 1))
+    return service.requests[count]?.connection
+  }
+  return { service, request, connectionOf }
 }
 
 test('a response with a length keeps it', async () => {
@@ -326,8 +343,9 @@ test('an early response frees its stream although the upload is stuck', async ()
   stream.takes = true
   exchange.drain()
   await done
+  service.requests[0]?.socket.write(frames.windowUpdate(0, 65_535))
   await service.ping()
-  await request(GET).done
+  await request(LARGE_POST).done
   expect(stream.calls.at(-1)).toBe('end')
   expect(service.requests.map(({ connection }) => connection)).toEqual([0, 0])
 })
@@ -423,4 +441,130 @@ test('a service gets no credit for bytes that wait in a full tunnel', async () =
   socket.write(frames.data(id, 'beyond'))
   await done
   expect(exchange.reason).toContain('DATA beyond the window')
+})
+
+// Which requests share a connection.
+
+const SILENT = () => []
+const GRPC = 'Content-Type: application/grpc\r\n'
+const CHUNKED = 'Transfer-Encoding: chunked\r\n'
+const TRAILERS_FOLLOW = 'Connection: x-piko-takes-trailers, x-piko-trailers\r\n'
+const get = (lines: string) => `GET / HTTP/1.1\r\nHost: a\r\n${lines}\r\n`
+const post = (lines: string, body = '') => get(lines).replace('GET', 'POST') + body
+const sized = (bytes: number, lines = '') =>
+  post(`${lines}Content-Length: ${bytes}\r\n`, 'a'.repeat(bytes))
+const field = (bytes: number) => `x: ${'a'.repeat(bytes - 1)}\r\n`
+const LARGE_HEAD = get(field(4_097))
+const LATE_POST = post('Content-Length: 4\r\n', 'bo')
+
+test.each([
+  ['a field of 4 KiB', get(field(4_096)), true],
+  ['a longer field', LARGE_HEAD, false],
+  ['a long target', GET.replace('/', '/'.repeat(4_097)), false],
+  ['a head of 8 KiB', get(field(4_096) + field(3_991)), true],
+  ['a longer head', get(field(4_096) + field(3_992)), false],
+  ['64 fields', get(field(2).repeat(63)), true],
+  ['65 fields', get(field(2).repeat(64)), false],
+  ['a body of 32 KiB', sized(32_768), true],
+  ['a longer body', sized(32_769), false],
+  ['a body that is late', LATE_POST, false],
+  ['a body without a length', post(CHUNKED), false],
+  ['no trailers behind its body', `${sized(4, TRAILERS_FOLLOW)}\r\n`, true],
+  ['trailers behind its body', `${sized(4, TRAILERS_FOLLOW)}x: 1\r\n\r\n`, false],
+  ['the stream of a gRPC call', post(GRPC + CHUNKED), true],
+  ['a large head of a gRPC call', post(GRPC + CHUNKED + field(4_097)), false],
+])('whether a request with %s shares a connection', async (_, text, shares) => {
+  const { connectionOf } = await start(SILENT)
+  const connections = [await connectionOf(GET), await connectionOf(text), await connectionOf(GET)]
+  expect(connections).toEqual([0, shares ? 0 : 1, 0])
+})
+
+test('a body in the next frame of the same read shares a connection', async () => {
+  const { request, connectionOf, service } = await start(WHOLE)
+  await connectionOf(GET)
+  const { exchange, done } = request(LATE_POST)
+  exchange.data(Buffer.from('dy'))
+  await done
+  expect(service.requests[1]?.connection).toBe(0)
+})
+
+test('a connection of its own serves the next request, unless it had trailers', async () => {
+  const { request, service } = await start(WHOLE)
+  for (const text of [LARGE_HEAD, post(CHUNKED, '0\r\nx: 1\r\n\r\n'), LARGE_HEAD]) {
+    await request(text).done
+  }
+  expect(service.requests.map(({ connection }) => connection)).toEqual([0, 0, 1])
+})
+
+test('beyond 128 connections, unusual requests share one among themselves', async () => {
+  const { request, service, connectionOf } = await start(SILENT)
+  await connectionOf(GET)
+  for (let i = 0; i < 128; i++) request(LARGE_HEAD)
+  await eventually(() => expect(service.requests.length).toBe(129))
+  expect(new Set(service.requests.map(({ connection }) => connection)).size).toBe(129)
+  const connections = []
+  for (const text of [LARGE_HEAD, LARGE_HEAD, GET, LATE_POST]) {
+    connections.push(await connectionOf(text))
+  }
+  expect(connections).toEqual([129, 129, 0, 0])
+})
+
+test('a connection whose window an unread body has used up gets no other body', async () => {
+  const { connectionOf } = await start(SILENT)
+  await connectionOf(post(GRPC + CHUNKED, `fffc\r\n${'a'.repeat(0xff_fc)}\r\n`))
+  const connections = []
+  for (const text of [sized(4), GET, sized(3)]) connections.push(await connectionOf(text))
+  expect(connections).toEqual([1, 0, 0])
+})
+
+test('a shared connection carries no trailers, and joins single bytes', async () => {
+  const { request, service } = await start(SILENT)
+  request(post(GRPC + CHUNKED, `${'1\r\na\r\n'.repeat(5)}0\r\nx: 1\r\n\r\n`))
+  const lengths = () =>
+    service.frames
+      .filter(({ type }) => type === FrameType.data)
+      .map(({ payload }) => payload.length)
+  await eventually(() => expect(lengths()).toEqual([2, 2, 1, 0]))
+  expect(service.frames.filter(({ type }) => type === FrameType.headers).length).toBe(1)
+  request(post(GRPC + CHUNKED, '1\r\na\r\n'))
+  await eventually(() => expect(lengths()).toEqual([2, 2, 1, 0, 1]))
+})
+
+test.each([
+  ['may have been discarded', [], 1],
+  ['were answered in gRPC', [['content-type', 'application/grpc']], 0],
+] as const)('the connection after 6 MiB of bodies that %s', async (_, fields, connection) => {
+  const { request, service } = await start(({ id }) => [
+    frames.windowUpdate(0, 32_768),
+    frames.head(id, [OK, ...fields], { end: true }),
+  ])
+  for (let i = 0; i < 194; i++) {
+    await new Promise((resolve) => request(sized(32_768)).closed.mockImplementation(resolve))
+  }
+  expect(service.requests.slice(-2).map((sent) => sent.connection)).toEqual([0, connection])
+})
+
+test.each([
+  [constants.NGHTTP2_PROTOCOL_ERROR, 100],
+  [constants.NGHTTP2_ENHANCE_YOUR_CALM, 1],
+])(
+  'a connection is replaced when the service has reset with code %i, %i times',
+  async (code, n) => {
+    const { request, service } = await start(({ id }) => [frames.reset(id, code)])
+    await Promise.all(Array.from({ length: n - 1 }, async () => request(GET).done))
+    await request(GET).done
+    await request(GET).done
+    expect(service.requests.slice(-2).map(({ connection }) => connection)).toEqual([0, 1])
+  },
+)
+
+test('a request that requires HTTP/1.1 leaves the gRPC calls of others on HTTP/2', async () => {
+  const { request, service, connectionOf } = await start((sent) =>
+    sent.id === 1 ? [frames.reset(sent.id, NGHTTP2_HTTP_1_1_REQUIRED)] : WHOLE(sent),
+  )
+  await connectionOf(GET)
+  await service.ping()
+  const { exchange, done } = request(sized(5, GRPC))
+  await done
+  expect([exchange.response.status, service.requests[1]?.connection]).toEqual([200, 0])
 })

@@ -1,10 +1,12 @@
 import type { Fields } from '../../http/fields.ts'
+import { isGrpc } from '../../http/grpc.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { responseBodyFraming } from '../../http1/body/body-framing.ts'
 import type { ResponseHead as Http1ResponseHead } from '../../http1/head/head-parser.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import { INFORMATIONAL_MAX } from '../../http1/response-reader.ts'
 import { type Cause, passedCode } from '../../http2/cause.ts'
+import { DEFAULT_WINDOW_BYTES } from '../../http2/frame/settings.ts'
 import type { ResponseHead } from '../../http2/message.ts'
 import type { Stream, StreamHandler } from '../../http2/stream/stream.ts'
 import { Http2Error, requiresHttp1 } from '../../net/pool/http2-error.ts'
@@ -15,8 +17,14 @@ import {
   responseHead,
 } from '../../net/pool/http2-fields.ts'
 import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
+import type { Demand } from './http2-pools.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
-import type { ServiceRequest } from './service-request.ts'
+
+/**
+ * How long a single byte waits for the next ones on a shared connection. nginx takes frames of one
+ * byte for a flood, and ends the connection.
+ */
+const LONE_BYTE_MS = 100
 
 /**
  * One request on a stream of an HTTP/2 connection. Requests and responses are HTTP/1.1 in the
@@ -32,7 +40,12 @@ export class Http2Carrier implements ServiceCarrier {
   /** Whether the tunnel takes trailers behind a response with a length. */
   private readonly takesTrailers: boolean
   private readonly connection: PooledHttp2Connection
+  /** Whether the connection has the ordinary requests of other clients. */
+  private readonly isShared: boolean
   private readonly stream: Stream
+  private lone: { readonly byte: Uint8Array; readonly timer: NodeJS.Timeout } | undefined
+  /** Bytes of the request that the service may discard: those of the first window. */
+  private unreadBytes = 0
   /** Whether the request's body has yet to end. */
   private isSending: boolean
   private informationalCount = 0
@@ -46,10 +59,12 @@ export class Http2Carrier implements ServiceCarrier {
 
   constructor(
     handler: ServiceCarrierHandler,
-    { head, framing, takesTrailers, target, fields }: ServiceRequest,
+    { request, isOrdinary }: Demand,
     connection: PooledHttp2Connection,
   ) {
+    const { head, framing, takesTrailers, target, fields } = request
     this.handler = handler
+    this.isShared = isOrdinary
     this.method = head.method
     this.connection = connection
     this.takesTrailers = takesTrailers
@@ -64,13 +79,22 @@ export class Http2Carrier implements ServiceCarrier {
   }
 
   data(bytes: Uint8Array): void {
-    this.stream.write(bytes)
+    const byte = this.takeLoneByte()
+    if (byte !== undefined) return this.send(Buffer.concat([byte, bytes]))
+    if (bytes.length !== 1 || !this.isShared) return this.send(bytes)
+    const timer = setTimeout(() => this.sendLoneByte(), LONE_BYTE_MS)
+    this.lone = { byte: Uint8Array.from(bytes), timer }
   }
 
   end(trailers: Fields): void {
     if (!this.isSending) return
     this.isSending = false
-    this.stream.end(withoutHopByHop(trailers))
+    this.sendLoneByte()
+    // nginx ends the connection for trailers, and haproxy for those behind its response. A proxy
+    // may drop them (RFC 9110 §6.5.1), and gRPC has none in requests.
+    const sent = this.isShared ? [] : withoutHopByHop(trailers)
+    if (sent.length > 0) this.connection.retire()
+    this.stream.end(sent)
   }
 
   resume(): void {
@@ -90,6 +114,26 @@ export class Http2Carrier implements ServiceCarrier {
   cancel(resetCode?: number): void {
     this.isOver = true
     this.connection.cancel(this.stream, resetCode)
+  }
+
+  private send(bytes: Uint8Array): void {
+    const counted = Math.min(bytes.length, DEFAULT_WINDOW_BYTES - this.unreadBytes)
+    this.unreadBytes += counted
+    this.connection.countUnread(counted)
+    this.stream.write(bytes)
+  }
+
+  private takeLoneByte(): Uint8Array | undefined {
+    const { lone } = this
+    if (lone === undefined) return undefined
+    this.lone = undefined
+    clearTimeout(lone.timer)
+    return lone.byte
+  }
+
+  private sendLoneByte(): void {
+    const byte = this.takeLoneByte()
+    if (byte !== undefined) this.send(byte)
   }
 
   private readonly events: StreamHandler = {
@@ -116,6 +160,7 @@ export class Http2Carrier implements ServiceCarrier {
     const framed = this.framed(responseHead(head), hasBody)
     if (framed instanceof HttpViolation) return handler.refusedResponse(framed)
     const { framing } = framed
+    if (this.unreadBytes > 0 && isGrpc(head.fields)) this.connection.countUnread(-this.unreadBytes)
     if (framing.kind === 'none') this.missingBytes = 0
     if (framing.kind === 'length' && !promisesTrailers(head.fields))
       this.missingBytes = framing.bytes

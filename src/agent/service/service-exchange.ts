@@ -16,7 +16,6 @@ import {
 } from '../../net/http/error-response.ts'
 import type { HealthCheck } from '../../net/pool/health-check.ts'
 import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
-import type { Http2Pool } from '../../net/pool/http2-pool.ts'
 import { decodeLatin1 } from '../../net/http/latin1.ts'
 import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { Timed } from '../../net/loop/in-flight-set.ts'
@@ -28,6 +27,7 @@ import { peerReason, type YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Http1Carrier, type Http1CarrierOptions, needsHttp1 } from './http1-carrier.ts'
 import { Http2Carrier } from './http2-carrier.ts'
+import { type Demand, type Http2Pools, needsHttp2, sharingOf } from './http2-pools.ts'
 import { KeptBody } from './kept-body.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import { failureResponse, type FailureReasons } from './service-failure.ts'
@@ -38,7 +38,7 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   /** The HTTP/1.1 connections to the service. */
   readonly pool: Http1CarrierOptions['pool'] & Pick<SocketPool, 'hasBound'>
   /** Its HTTP/2 connections, if it may speak HTTP/2. */
-  readonly http2: Pick<Http2Pool, 'obtain'> | undefined
+  readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasOwnFor' | 'obtain'> | undefined
   /** Whether clients can end each direction of an upgraded connection separately. */
   readonly halfCloses: boolean
   /** How long the service may neither take bytes of the request nor respond; 0: without end. */
@@ -228,17 +228,30 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     const { request } = state
     const { http2, pool } = this.options
     if (http2 === undefined || needsHttp1(request, pool)) return this.useHttp1(state)
-    http2.obtain((outcome) => {
+    // Nodes that read reset codes also mark the requests of HTTP/2 clients.
+    const isNeeded = needsHttp2(request, this.stream.peerReadsResetCodes === true)
+    if (http2.prefersHttp1(request, isNeeded)) return this.useHttp1(state)
+    const obtain = (isOrdinary: boolean): void => {
       if (this.state !== state) return
-      if (outcome instanceof Error) this.lost(outcome)
-      else if (outcome === 'http/1.1') this.useHttp1(state)
-      else this.useHttp2(state, outcome)
-    })
+      const demand = { request, needsHttp2: isNeeded, isOrdinary }
+      http2.obtain(demand, (outcome) => {
+        if (this.state !== state) return
+        if (outcome instanceof Error) this.lost(outcome)
+        else if (outcome === 'http/1.1') this.useHttp1(state)
+        else this.useHttp2(state, demand, outcome)
+      })
+    }
+    const sharing = sharingOf(request)
+    if (sharing !== 'if-whole') obtain(sharing === 'always')
+    else if (hasWholeBody(state)) obtain(true)
+    // The body is usually in the next frame of the same read. One that is merely late must not join
+    // the unusual requests when these have taken all connections of their own.
+    else setImmediate(() => obtain(hasWholeBody(state) || !http2.hasOwnFor(request)))
   }
 
-  private useHttp2(state: Forwarding, connection: PooledHttp2Connection): void {
+  private useHttp2(state: Forwarding, demand: Demand, connection: PooledHttp2Connection): void {
     try {
-      this.carry(state, new Http2Carrier(this, state.request, connection))
+      this.carry(state, new Http2Carrier(this, demand, connection))
     } catch (error) {
       this.lost(toError(error))
     }
@@ -448,4 +461,11 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.state = next
     if (next.kind === 'over') this.options.closed(this)
   }
+}
+
+/** Whether all of a body with a length has arrived, and no trailers. */
+function hasWholeBody({ request: { framing }, held, trailers, isResent }: Forwarding): boolean {
+  if (isResent || framing.kind !== 'length') return trailers?.length === 0
+  const heldBytes = held.reduce((sum, { length }) => sum + length, 0)
+  return heldBytes === framing.bytes + (framing.hasTrailers === true ? '\r\n'.length : 0)
 }

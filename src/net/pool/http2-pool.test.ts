@@ -120,13 +120,15 @@ test('a connection that stays silent until a request is cancelled is not used ag
   expect((await obtain(pool)) === first).toBe(false)
 })
 
-test('after 500 cancelled requests a connection only completes those in progress', async () => {
+test('after 100 cancelled requests a connection only completes those in progress', async () => {
   const { pool, streams } = await start({}, 1_000)
   const first = await obtain(pool)
   const pending = request(first)
-  const cancelled = Array.from({ length: 500 }, () => request(first))
-  await eventually(() => expect(streams.length).toBe(501))
-  for (const stream of cancelled) stream.cancel()
+  const cancelled = Array.from({ length: 100 }, () => request(first))
+  await eventually(() => expect(streams.length).toBe(101))
+  for (const stream of cancelled.slice(1)) stream.cancel()
+  expect((await obtain(pool)) === first).toBe(true)
+  cancelled[0]?.cancel()
   expect((await obtain(pool)) === first).toBe(false)
   const { session } = streams[0] as ServerHttp2Stream
   // Behind its acknowledgement, the service would know of a GOAWAY.

@@ -12,17 +12,20 @@ import { DIAL_TIMED_OUT } from '../socket/dial-failure.ts'
 import { Http2Error, requiresHttp1 } from './http2-error.ts'
 import { Http2Socket } from './http2-socket.ts'
 
-/** The most requests that share a connection, if the service allows as many. */
-const STREAMS_MAX = 1_000
-
 const FIELDS_MAX = 2_000
 
 /**
- * Requests that may be cancelled on one connection. Services with nghttp2, such as Node programs,
- * end a connection, with all other requests on it, when 1,000 were cancelled faster than 33 per
- * second.
+ * Requests that either side may reset on one connection. Servers end a connection, with all other
+ * requests on it, when there are too many: nginx when 385 streams arrive at once, and Node after
+ * 1,000 requests that were cancelled or malformed.
  */
-const CANCELLED_MAX = 500
+const RESETS_MAX = 100
+
+/**
+ * Bytes of bodies that the service may have discarded, on one connection. nginx takes 8 MiB of them
+ * for a flood, and ends the connection.
+ */
+const UNREAD_BYTES_MAX = 6 * 1024 * 1024
 
 /** A cancelled request that waited for so long without a byte from the service is a bad sign. */
 const SILENCE_MS = 1_000
@@ -36,6 +39,8 @@ export interface Http2ConnectionOptions {
   readonly scheme: 'http' | 'https'
   /** For requests without a host. */
   readonly authority: string
+  /** The most requests at once, if the service allows as many. */
+  readonly streamsMax: number
   readonly headBytesMax: number
   /** How long it is kept without a request; 0 is no limit. */
   readonly idleTimeoutMs: number
@@ -63,7 +68,8 @@ export class PooledHttp2Connection implements ConnectionHost {
   /** Runs until the connection has room for the first time. */
   private deadline: NodeJS.Timeout | undefined
   private isLate = false
-  private cancelledCount = 0
+  private resetCount = 0
+  private unreadBytes = 0
   private usedMs = performance.now()
   /** The time of the first request behind the service's last byte. */
   private silentSinceMs: number | undefined
@@ -75,7 +81,7 @@ export class PooledHttp2Connection implements ConnectionHost {
     this.socket = new Http2Socket(socket, options.turn)
     const config = {
       ...DEFAULT_CONNECTION_CONFIG,
-      streamsMax: STREAMS_MAX,
+      streamsMax: options.streamsMax,
       headBytesMax: options.headBytesMax,
       fieldsMax: FIELDS_MAX,
       // The windows and the budget bound the memory. A slow client is no reason for a reset.
@@ -104,6 +110,14 @@ export class PooledHttp2Connection implements ConnectionHost {
     return this.core.canOpen
   }
 
+  /**
+   * Whether it has room, and credit for these bytes. Go's server returns the credit of a connection
+   * only when a handler reads, so a body that one has not read holds up all others.
+   */
+  takes(creditBytes: number): boolean {
+    return this.hasRoom && this.core.sendWindowBytes >= creditBytes
+  }
+
   /** Why the socket failed, if it did. */
   get socketError(): Error | undefined {
     return this.socket.error
@@ -125,16 +139,25 @@ export class PooledHttp2Connection implements ConnectionHost {
     const { isClosed } = stream
     stream.reset(code)
     if (isClosed) return
-    this.cancelledCount += 1
     // The service may be unreachable by now, and a dead connection must not get every request.
     const isSilent = performance.now() - (this.silentSinceMs ?? Infinity) > SILENCE_MS
-    if (isSilent || this.cancelledCount === CANCELLED_MAX) this.retire()
+    this.countReset()
+    if (isSilent) this.retire()
+  }
+
+  /** Counts bytes that the service may discard. Negative: it has read them. */
+  countUnread(byteCount: number): void {
+    this.unreadBytes += byteCount
+    if (this.unreadBytes > UNREAD_BYTES_MAX) this.retire()
   }
 
   /** Learns from the end of a stream, for the requests that follow. */
   streamClosed(cause: Cause | undefined): void {
     if (cause === undefined || cause.code === ErrorCode.none) this.hasServed = true
     else if (requiresHttp1(cause)) this.options.requiresHttp1()
+    // Node refuses requests with this code while others use up the memory of their connection.
+    else if (cause.code === ErrorCode.enhanceYourCalm) this.retire()
+    else this.countReset()
   }
 
   /** Takes no more requests, and closes when those in progress are complete. */
@@ -162,6 +185,11 @@ export class PooledHttp2Connection implements ConnectionHost {
     this.socket.close()
     if (this.isStarting && cause !== undefined && requiresHttp1(cause)) this.options.requiresHttp1()
     this.options.closed(this.isStarting ? this.startError(cause) : undefined)
+  }
+
+  private countReset(): void {
+    this.resetCount += 1
+    if (this.resetCount === RESETS_MAX) this.retire()
   }
 
   private startError(cause: Cause | undefined): Error {

@@ -1,8 +1,9 @@
 import { Socket } from 'node:net'
 import type { OnReadOpts } from 'node:net'
-import { connect as connectTls } from 'node:tls'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import type { HostPort } from '../../std/host-port.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
+import type { Http1Offer } from './http1-offer.ts'
 import { PooledSocket } from './pooled-socket.ts'
 import type { PooledSocketHandler } from './pooled-socket.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
@@ -24,6 +25,8 @@ export interface SocketPoolOptions {
   /** Interval of TCP keep-alive probes; 0 is none. */
   readonly keepAliveMs: number
   readonly turn: TurnFlush
+  /** While the service offers HTTP/1.1, each handshake checks that it still does. */
+  readonly offer?: Pick<Http1Offer, 'isOffered' | 'doubt'> | undefined
 }
 
 /**
@@ -199,13 +202,26 @@ export class SocketPool {
         stopTimer()
         return done(outcome)
       }
-      secured = connectTls({ ...tls().connectOptions(host), socket: outcome })
+      secured = this.secure({ ...tls().connectOptions(host), socket: outcome })
       done(secured.once('secureConnect', stopTimer).once('close', stopTimer))
     })
     return () => {
       stopTimer()
       cancel()
     }
+  }
+
+  private secure(options: ConnectionOptions): Socket {
+    const { offer } = this.options
+    if (offer?.isOffered !== true) return connectTls(options)
+    const socket = connectTls({ ...options, ALPNProtocols: ['http/1.1'] })
+    const verify = (): void => {
+      if (socket.alpnProtocol !== 'http/1.1') offer.doubt()
+    }
+    return socket.once('error', verify).once('secureConnect', () => {
+      socket.off('error', verify)
+      verify()
+    })
   }
 
   /** Returns a socket after a complete exchange. */

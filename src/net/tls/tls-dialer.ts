@@ -12,10 +12,13 @@ import { explainTlsFailure } from './explain-failure.ts'
 /** Opens connections like a SocketDialer, with TLS on them: the handshake is a part of the dial. */
 export class TlsDialer {
   private readonly tls: ClientTls
+  private readonly alpn: { ALPNProtocols?: string[] }
   private readonly dialer = new SocketDialer()
 
-  constructor(tls: ClientTls) {
+  /** `protocol` is named in the handshake (RFC 7301). */
+  constructor(tls: ClientTls, protocol?: string) {
     this.tls = tls
+    this.alpn = protocol === undefined ? {} : { ALPNProtocols: [protocol] }
   }
 
   /** Returns a function that cancels the dial: `done` is then not called any more. */
@@ -24,7 +27,7 @@ export class TlsDialer {
     const cancel = this.dialer.dial(target, options, (outcome) => {
       if (!(outcome instanceof Socket)) return done(outcome)
       const name = 'path' in target ? 'localhost' : target.host
-      socket = connectTls({ ...this.tls.connectOptions(name), socket: outcome })
+      socket = connectTls({ ...this.tls.connectOptions(name), ...this.alpn, socket: outcome })
       shakeHands(socket, done)
     })
     return () => {

@@ -1,0 +1,62 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import type { AddressInfo } from 'node:net'
+import { createServer } from 'node:tls'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
+import { eventually } from '../../../test/support/eventually.ts'
+import type { ClientTls } from '../tls/client-tls.ts'
+import { Http1Offer } from './http1-offer.ts'
+
+const authority = new TestAuthority()
+const certificate = readCertificate(authority.issue())
+const ca = readFileSync(authority.cert)
+const tls = { connectOptions: (host) => ({ host, ca }) } as ClientTls
+
+async function start(protocols: string[] | undefined) {
+  const server = createServer({ ...certificate, ...(protocols && { ALPNProtocols: protocols }) })
+  const dialled = vi.fn()
+  server.on('connection', dialled).on('secureConnection', (socket) => socket.on('error', () => {}))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
+  const http1 = vi.fn((socket) => socket.destroy())
+  const offer = new Http1Offer({ address, tls: () => tls, keepAliveMs: 0, http1 })
+  onTestFinished(() => {
+    offer.close()
+    server.close()
+    vi.useRealTimers()
+  })
+  const ask = async () => new Promise((resolve) => offer.ask(resolve))
+  return { server, offer, ask, dialled, http1 }
+}
+
+test.each([
+  ['prefers HTTP/2', ['h2', 'http/1.1'], true],
+  ['has only HTTP/2', ['h2'], false],
+  ['chooses nothing', undefined, false],
+])('Http1Offer: one handshake tells about a service that %s', async (_, protocols, isOffered) => {
+  const { ask, dialled, http1 } = await start(protocols)
+  const answers = [...(await Promise.all([ask(), ask()])), await ask()]
+  expect(answers).toEqual([isOffered, isOffered, isOffered])
+  expect([dialled.mock.calls.length, http1.mock.calls.length]).toEqual([1, Number(isOffered)])
+})
+
+test('Http1Offer: a service that cannot be reached is asked again at once', async () => {
+  const { server, ask } = await start(['http/1.1'])
+  const { port } = server.address() as AddressInfo
+  await once(server.close(), 'close')
+  expect(await ask()).toMatchObject({ code: 'ECONNREFUSED' })
+  await once(server.listen(port, '127.0.0.1'), 'listening')
+  expect(await ask()).toBe(true)
+})
+
+test('Http1Offer: after 10 minutes it asks again, and no request waits for that', async () => {
+  vi.useFakeTimers({ toFake: ['performance'] })
+  const { offer, ask, dialled } = await start(['h2'])
+  await ask()
+  vi.advanceTimersByTime(10 * 60_000)
+  const answered = vi.fn()
+  offer.ask(answered)
+  expect(answered).toHaveBeenCalledWith(false)
+  await eventually(() => expect(dialled).toHaveBeenCalledTimes(2))
+})
