@@ -50,6 +50,10 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     return this.service.needsDrain
   }
 
+  get isEstablished(): boolean {
+    return this.service.hasReceived
+  }
+
   data(bytes: Uint8Array): void {
     if (!this.isChunked) return this.service.write(bytes)
     for (const piece of encodeChunk(bytes)) this.service.write(piece)

@@ -568,3 +568,13 @@ test('a request that requires HTTP/1.1 leaves the gRPC calls of others on HTTP/2
   await done
   expect([exchange.response.status, service.requests[1]?.connection]).toEqual([200, 0])
 })
+
+test('a reset of an established connection is not blamed on the client certificate', async () => {
+  const { request, service } = await start(SILENT, true)
+  const { stream, done } = request(POST)
+  await eventually(() => expect(service.requests.length).toBe(1))
+  await service.ping()
+  service.requests[0]?.socket.resetAndDestroy()
+  await done
+  expect(stream.calls).toEqual([expect.stringMatching(/^HTTP\/1.1 502 /), 'end'])
+})

@@ -56,6 +56,7 @@ export class Http2Carrier implements ServiceCarrier {
   /** Set when the response is whole. It ends when no bytes are owed. */
   private trailers: Fields | undefined
   private isOver = false
+  readonly isEstablished = true
 
   constructor(
     handler: ServiceCarrierHandler,

@@ -7,6 +7,8 @@ import type { ServiceResponse } from './service-response.ts'
 export interface ServiceCarrier {
   /** Whether the service has to take bytes before more should come; `drained` follows. */
   readonly needsDrain: boolean
+  /** Whether the service has sent anything on the connection, so that it accepted the handshake. */
+  readonly isEstablished: boolean
   /** The next bytes of the request's body. */
   data(bytes: Uint8Array): void
   /** The request's body is complete. */

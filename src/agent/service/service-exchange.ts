@@ -356,7 +356,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     const { state } = this
     const mayBeProcessed = state.kind === 'forwarding' && state.mayBeProcessed
     const isUntrue = mayBeProcessed && resetCode === ErrorCode.refusedStream
-    this.fail(this.options.reasons.lost(error), isUntrue ? undefined : resetCode)
+    const failure = this.options.reasons.lost(error, this.carrier?.isEstablished)
+    this.fail(failure, isUntrue ? undefined : resetCode)
   }
 
   /** No response has begun in time. While the client is awaited, its next bytes start the time. */

@@ -29,8 +29,11 @@ export class FailureReasons {
     this.hasCertificate = hasCertificate
   }
 
-  /** The connection was lost, or never made. Without an error the service closed it. */
-  lost(error: Error | undefined): ServiceFailure {
+  /**
+   * The connection was lost, or never made. Without an error the service closed it.
+   * `wasEstablished`: the service had accepted the handshake, so it is not unreachable.
+   */
+  lost(error: Error | undefined, wasEstablished = false): ServiceFailure {
     const { address, name } = this
     if (error === undefined) {
       return failure(
@@ -41,7 +44,7 @@ export class FailureReasons {
     if (isDialFailure(error)) {
       return failure('service_unreachable', describeDialFailure(error, address))
     }
-    const tlsFailure = explainTlsFailure(error, this.hasCertificate)
+    const tlsFailure = wasEstablished ? undefined : explainTlsFailure(error, this.hasCertificate)
     return tlsFailure === undefined
       ? failure('service_failed', `read tcp ${name}: ${explainSystemError(error)}`)
       : failure('service_unreachable', `tls ${name}: ${tlsFailure}`)

@@ -46,6 +46,8 @@ export class PooledSocket implements Flushable {
   closedIdle: (() => void) | undefined
   /** The number of bytes received since the socket was taken. */
   receivedBytes = 0
+  /** Whether the service has ever sent a byte on it. */
+  hasReceived = false
   /** The id of the only client connection that this one serves, because a user logged in on it. */
   boundTo: string | undefined
   /** A user logged in on it without a known client connection, so it serves no further request. */
@@ -190,6 +192,7 @@ export class PooledSocket implements Flushable {
     this.redial = undefined
     this.socket = undefined
     this.reused = false
+    this.hasReceived = false
     this.error = undefined
     redial()
   }
@@ -220,6 +223,7 @@ export class PooledSocket implements Flushable {
   /** Processes received bytes. Returns whether the socket should read on. */
   read(chunk: Uint8Array): boolean {
     this.receivedBytes += chunk.length
+    this.hasReceived = true
     if (this.redial !== undefined) this.replace(this.redial)
     else if (this.user === undefined) this.socket?.destroy()
     else this.user.received(chunk)
