@@ -1,30 +1,36 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { ATTACKS } from '../campaigns/attack/attacks.ts'
-import { Siege } from '../campaigns/attack/siege.ts'
+import { runCell } from '../campaigns/attack/cell.ts'
+import { FLOODS } from '../campaigns/attack/rows.ts'
+import { Services, whyNoServices } from '../campaigns/attack/services.ts'
+import { Stage } from '../campaigns/attack/stage.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
 
-/** The short form of `npm run attack`: attacks do not affect other clients. */
+/** The short form of `npm run attack`: floods do not affect other clients. */
 
-let siege: Siege
+const obstacle = whyNoServices()
+skipTestsIf(obstacle)
+
+let services: Services | undefined
+let stage: Stage | undefined
 
 beforeAll(async () => {
-  siege = await Siege.begin({
-    rate: 50,
-    attackMs: 1_000,
-    quietMs: 200,
-    patienceMs: 0,
-    pinned: false,
-  })
+  if (obstacle !== undefined) return
+  services = await Services.start()
+  stage = await Stage.start(services, 'own')
+}, 180_000)
+
+afterAll(async () => {
+  await stage?.stop()
+  services?.stop()
 })
 
-afterAll(async () => siege.end())
-
 /** The floods of HTTP/2 are tried one by one in http2-floods.test.ts. */
-const attacks = ATTACKS.filter(({ name }) => !name.startsWith('HTTP/2'))
+const floods = FLOODS.filter(({ name }) => !name.startsWith('http2-'))
 
 // How quick they are is for a quiet machine to say.
-test.each(attacks)('while it withstands $name, healthy requests are answered', async (attack) => {
-  const report = await siege.withstand(attack)
+test.each(floods)('while it withstands $name, quiet clients are answered', async (row) => {
+  const report = await runCell(stage as Stage, row, 2_000)
   expect(report.requests).toBeGreaterThan(0)
-  expect(report.failures).toEqual({})
+  expect(report.failures).toEqual([])
   expect(report.rssGrowthBytes).toBeLessThan(256 * 1024 * 1024)
 })

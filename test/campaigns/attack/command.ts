@@ -1,76 +1,102 @@
+import { UsageError } from '../command.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
-import { ATTACKS } from './attacks.ts'
-import { Siege, type SiegeReport } from './siege.ts'
+import { runCell } from './cell.ts'
+import type { CellReport, Latency } from './cell.ts'
+import { ROWS } from './rows.ts'
+import type { Row } from './rows.ts'
+import { Services, whyNoServices } from './services.ts'
+import { Stage, WAYS } from './stage.ts'
+import type { Way } from './stage.ts'
 
-const RSS_GROWTH_MAX = 128 * 1024 * 1024
-const RECOVERY_MAX_MS = 5_000
-
-/** Until V8 has compiled a request's path, the quiet p99 is high enough to hide an attack. */
-const WARM_UP_REQUESTS = 12_000
+/** A quiet client's median must stay below the first, or below so many times its quiet median. */
+const MEDIAN_MAX_MS = 50
+const SLOWDOWN_MAX = 10
 
 export const ATTACK: CampaignCommand = {
   name: 'attack',
-  summary: 'Attacks a node with default limits while healthy clients use it.',
+  summary: 'Checks that no noisy client hurts the quiet clients beside it.',
   flags: {
-    attack: { value: 'names', help: 'only these, separated by commas' },
-    seconds: { value: 'n', help: 'length of each attack', default: '20' },
-    quiet: { value: 'n', help: 'seconds without an attack before each', default: '10' },
-    rate: { value: 'n', help: 'requests of healthy clients per second', default: '200' },
+    rows: { value: 'names', help: 'only these, separated by commas; http2-* chooses several' },
+    ways: { value: 'names', help: `only these of ${WAYS.join(', ')}` },
+    seconds: { value: 'n', help: 'length of the noise in each cell', default: '2' },
+    piko: { value: 'program', help: 'runs nodes and agents in place of this checkout' },
   },
+  obstacle: whyNoServices,
   run,
 }
 
 async function run(flags: Flags): Promise<boolean> {
-  const names = flags.choice(
-    'attack',
-    ATTACKS.map(({ name }) => name),
-  )
-  const siege = await Siege.begin({
-    rate: flags.number('rate'),
-    attackMs: flags.number('seconds') * 1_000,
-    quietMs: flags.number('quiet') * 1_000,
-    patienceMs: 2 * RECOVERY_MAX_MS,
-    pinned: true,
-  })
-  const warmUpSeconds = Math.ceil(WARM_UP_REQUESTS / flags.number('rate'))
-  console.log(`warming up for ${warmUpSeconds} s`)
-  await siege.listen(warmUpSeconds * 1_000)
-  console.log(row(['attack', 'requests', 'failed', 'quiet p99', 'p50', 'p99', 'RSS', 'recovery']))
-  const misses: string[] = []
-  for (const attack of ATTACKS.filter(({ name }) => names.includes(name))) {
-    const report = await siege.withstand(attack)
-    misses.push(...missedBy(report).map((miss) => `${attack.name}: ${miss}`))
-    console.log(rowOf(report))
-  }
-  await siege.end()
-  for (const miss of misses) console.log(`MISSED ${miss}`)
-  console.log(misses.length === 0 ? 'the node withstood all attacks' : `${misses.length} missed`)
-  return misses.length === 0
+  const rows = chosenRows(flags.text('rows') ?? '*')
+  const ways = flags.choice('ways', WAYS)
+  const options = { rows, ms: flags.number('seconds') * 1_000, program: flags.text('piko') }
+  const services = await Services.start()
+  console.log('Medians in ms of the quiet clients: beside the noise / without it.\n')
+  console.log(line(['row', 'way', 'requests', 'same', 'other', 'RSS', 'verdict']))
+  let missed = 0
+  for (const way of ways) missed += await runColumn(services, way, options)
+  services.stop()
+  console.log(missed === 0 ? '\nno cell missed' : `\ncells that missed: ${missed}`)
+  return missed === 0
 }
 
-function missedBy({ failures, p99Ms, quietP99Ms, rssGrowthBytes, recoveryMs }: SiegeReport) {
+interface ColumnOptions {
+  readonly rows: readonly Row[]
+  readonly ms: number
+  readonly program: string | undefined
+}
+
+/** Returns the number of cells that missed. */
+async function runColumn(services: Services, way: Way, options: ColumnOptions): Promise<number> {
+  let stage: Stage | undefined
+  let missed = 0
+  for (const row of options.rows) {
+    if (row.endpoint === 'listed' && services.names.obstacle !== undefined) {
+      console.log(`${line([row.name, way])}  skipped: ${services.names.obstacle}`)
+      continue
+    }
+    stage ??= await Stage.start(services, way, options.program)
+    const report = await runCell(stage, row, options.ms)
+    const misses = missesOf(report)
+    console.log(line([row.name, way, ...figuresOf(report), misses.length > 0 ? 'MISS' : 'ok']))
+    if (misses.length === 0) continue
+    for (const miss of misses) console.log(`    ${miss}`)
+    missed += 1
+    // A ban or a backlog would make the next cell miss, too.
+    await stage.stop()
+    stage = undefined
+  }
+  await stage?.stop()
+  return missed
+}
+
+function chosenRows(patterns: string): Row[] {
+  return patterns.split(',').flatMap((pattern) => {
+    const found = ROWS.filter(({ name }) =>
+      pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern,
+    )
+    if (found.length > 0) return found
+    throw new UsageError(`--rows takes ${ROWS.map(({ name }) => name).join(', ')}, not ${pattern}`)
+  })
+}
+
+function missesOf({ failures, same, other }: CellReport): string[] {
+  const isSlow = ({ medianMs, quietMs }: Latency) =>
+    medianMs >= Math.max(MEDIAN_MAX_MS, SLOWDOWN_MAX * quietMs)
   return [
-    ...Object.entries(failures).map(([failure, count]) => `${count} × ${failure}`),
-    ...(p99Ms <= 2 * quietP99Ms ? [] : [`p99 is ${(p99Ms / quietP99Ms).toFixed(1)} × quiet`]),
-    ...(rssGrowthBytes <= RSS_GROWTH_MAX ? [] : ['RSS']),
-    ...(recoveryMs <= RECOVERY_MAX_MS ? [] : ['recovery']),
+    ...[...new Set(failures)].map((one) => {
+      const count = failures.filter((failure) => failure === one).length
+      return count === 1 ? one : `${count} × ${one}`
+    }),
+    ...(isSlow(same) ? ['the client of the same endpoint is slow'] : []),
+    ...(isSlow(other) ? ['the client of the other endpoint is slow'] : []),
   ]
 }
 
-function rowOf(report: SiegeReport): string {
-  const failed = Object.values(report.failures).reduce((sum, count) => sum + count, 0)
-  return row([
-    report.attack,
-    `${report.requests}`,
-    `${failed}`,
-    `${report.quietP99Ms.toFixed(2)} ms`,
-    `${report.p50Ms.toFixed(2)} ms`,
-    `${report.p99Ms.toFixed(2)} ms`,
-    `${(report.rssGrowthBytes / 1e6).toFixed(0)} MB`,
-    `${(report.recoveryMs / 1_000).toFixed(1)} s`,
-  ])
+function figuresOf({ requests, same, other, rssGrowthBytes }: CellReport): string[] {
+  const both = ({ medianMs, quietMs }: Latency) => `${medianMs.toFixed(1)}/${quietMs.toFixed(1)}`
+  return [`${requests}`, both(same), both(other), `+${(rssGrowthBytes / 1e6).toFixed(0)} MB`]
 }
 
-function row([name = '', ...cells]: readonly string[]): string {
-  return name.padEnd(24) + cells.map((cell) => cell.padStart(11)).join('')
+function line([name = '', ...cells]: readonly string[]): string {
+  return name.padEnd(28) + cells.map((cell) => cell.padStart(12)).join('')
 }

@@ -1,50 +1,70 @@
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
+import { readFrame } from '../../support/http2-frames.ts'
+import type { Party } from './party.ts'
 
-/** The number of source addresses, which no other program of the campaign uses. */
-const ADDRESSES = 16
-
-/** Each attack is a process with addresses of its own: those of the last one are still banned. */
-const NETWORK = `127.${1 + ((process.pid >> 8) % 250)}.${process.pid % 256}`
+/** A node's answer is looked for in so many bytes. */
+const HEARD_MAX_BYTES = 16_384
 
 export interface StrangerOptions {
-  readonly port: number
+  /** The port of the party's requests by default. */
+  readonly port?: number
   readonly count: number
-  /** Sent first on each connection. */
-  readonly opening: Uint8Array | string
+  /** The number of addresses that they come from; one by default. */
+  readonly addresses?: number
+  /** Sent first on each connection. A function is asked each time. */
+  readonly opening: Uint8Array | string | (() => string)
   /**
    * Sent repeatedly after it, as fast as the node reads. Without it, the connection is silent. A
    * function gets the number of chunks before on this connection.
    */
-  readonly chunk?: Uint8Array | ((index: number) => Uint8Array)
-  /** Sent once per second. */
-  readonly drip?: string
-  /**
-   * Whether the chunk is sent after the first received bytes, for example the response to a
-   * handshake.
-   */
+  readonly chunk?: Uint8Array | string | ((index: number) => Uint8Array)
+  /** The pause before each chunk. */
+  readonly pauseMs?: number
+  /** Whether the first chunk waits for the answer, for example to a handshake. */
   readonly listensFirst?: boolean
+  /** Whether the bytes received so far show that the node has understood the stranger. */
+  readonly isAnswer?: (heard: Buffer) => boolean
 }
 
-/** Opens connections that reconnect when they are lost. Resolves when all were open once. */
-export async function sendStrangers(options: StrangerOptions): Promise<void> {
+/** An `isAnswer` for HTTP/1.1: a response whose status begins with these digits. */
+export function hasStatus(digits: string): (heard: Buffer) => boolean {
+  return (heard) => heard.includes(`HTTP/1.1 ${digits}`)
+}
+
+/** An `isAnswer` for HTTP/2: a frame of this type. */
+export function hasFrame(type: number): (heard: Buffer) => boolean {
+  return (heard) => {
+    let next = readFrame(heard)
+    while (next !== undefined && next.frame.type !== type) next = readFrame(next.rest)
+    return next !== undefined
+  }
+}
+
+/**
+ * Opens raw connections that reconnect when they are lost. Resolves when all were open once. The
+ * party counts their `connections`, `answers` and `chunks`.
+ */
+export async function sendStrangers(party: Party, options: StrangerOptions): Promise<void> {
   const { count } = options
   // In small groups, because the target is the node, not the kernel's accept queue.
   for (let begun = 0; begun < count; begun += 100) {
     const batch = Array.from({ length: Math.min(100, count - begun) }, (_, i) => begun + i)
-    await Promise.all(batch.map(async (index) => new Stranger(options, index).begun))
+    await Promise.all(batch.map(async (index) => new Stranger(party, options, index).begun))
   }
 }
 
 class Stranger {
   readonly begun: Promise<void>
+  private readonly party: Party
   private readonly options: StrangerOptions
-  private readonly address: string
+  private readonly index: number
   private hasBegun = (): void => {}
 
-  constructor(options: StrangerOptions, index: number) {
+  constructor(party: Party, options: StrangerOptions, index: number) {
+    this.party = party
     this.options = options
-    this.address = `${NETWORK}.${2 + (index % ADDRESSES)}`
+    this.index = index
     this.begun = new Promise((resolve) => {
       this.hasBegun = resolve
     })
@@ -52,36 +72,45 @@ class Stranger {
   }
 
   private come(): void {
-    const { port, opening, listensFirst = false } = this.options
-    const socket = connect({ port, host: '127.0.0.1', localAddress: this.address })
+    const { orders } = this.party
+    const { port = orders.port, addresses = 1, opening, listensFirst = false } = this.options
+    const localAddress = orders.address.replace(/\d+$/, `${1 + (this.index % addresses)}`)
+    const socket = connect({ port, host: '127.0.0.1', localAddress, noDelay: true })
     socket.on('error', () => {})
     socket.once('connect', () => {
-      socket.write(opening)
+      socket.write(typeof opening === 'function' ? opening() : opening)
+      this.party.count('connections')
       this.hasBegun()
-      if (!listensFirst) this.goOn(socket)
+      if (!listensFirst) this.pour(socket, 0)
     })
-    socket.once('data', () => {
-      if (listensFirst) this.goOn(socket)
-    })
-    socket.resume()
+    this.listen(socket)
     socket.once('close', () => setImmediate(() => this.come()))
   }
 
-  private goOn(socket: Socket): void {
-    const { chunk, drip } = this.options
-    if (chunk !== undefined) pour(socket, chunk)
-    if (drip === undefined) return
-    const timer = setInterval(() => socket.write(drip), 1_000)
-    socket.once('close', () => clearInterval(timer))
+  private listen(socket: Socket): void {
+    const { isAnswer, listensFirst = false } = this.options
+    let heard: Buffer | undefined = Buffer.of()
+    socket.on('data', (bytes: Buffer) => {
+      if (heard === undefined || heard.length > HEARD_MAX_BYTES) return
+      heard = Buffer.concat([heard, bytes])
+      if (isAnswer?.(heard) !== true) return
+      heard = undefined
+      this.party.count('answers')
+      if (listensFirst) this.pour(socket, 0)
+    })
   }
-}
 
-/** Writes the bytes repeatedly, as fast as the node reads. */
-function pour(socket: Socket, chunk: NonNullable<StrangerOptions['chunk']>): void {
-  const next = (index: number): void => {
-    if (socket.destroyed) return
-    const bytes = typeof chunk === 'function' ? chunk(index) : chunk
-    socket.write(bytes, () => setImmediate(next, index + 1))
+  private pour(socket: Socket, index: number): void {
+    const { chunk, pauseMs } = this.options
+    if (chunk === undefined || socket.destroyed) return
+    const write = (): void => {
+      socket.write(typeof chunk === 'function' ? chunk(index) : chunk, (error) => {
+        if (error) return
+        this.party.count('chunks')
+        this.pour(socket, index + 1)
+      })
+    }
+    if (pauseMs === undefined) setImmediate(write)
+    else void this.party.ticker.after(pauseMs).then(write)
   }
-  next(0)
 }

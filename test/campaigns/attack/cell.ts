@@ -1,0 +1,136 @@
+import { fork } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import { constants, setPriority } from 'node:os'
+import { fileURLToPath } from 'node:url'
+import { peakRssBytes, resetPeak } from '../../../lab/process-usage.ts'
+import { Ticker } from '../soak/ticker.ts'
+import { basic, Client } from './client.ts'
+import type { ClientOptions } from './client.ts'
+import { ADDRESSES, USER } from './layout.ts'
+import type { Orders, PartyReport } from './party.ts'
+import { inTime, QuietClient } from './quiet-client.ts'
+import type { Row } from './rows.ts'
+import type { Stage } from './stage.ts'
+
+const PARTY = fileURLToPath(new URL('party-process.ts', import.meta.url))
+
+/** The longest wait for an answer of the noisy party, and for the first route to an endpoint. */
+const STEP_MAX_MS = 30_000
+
+/** The number of requests that compile a path and give its quiet median. */
+const QUIET_REQUESTS = 60
+
+export interface Latency {
+  readonly medianMs: number
+  /** The median without a noisy party. */
+  readonly quietMs: number
+}
+
+export interface CellReport {
+  readonly requests: number
+  /** Failed requests, lost tunnels, bans and missing proofs, one line for each. */
+  readonly failures: readonly string[]
+  /** Of the quiet client of the same endpoint, and of that of another. */
+  readonly same: Latency
+  readonly other: Latency
+  /** The sum of what the processes of the nodes grew by, at their peaks. */
+  readonly rssGrowthBytes: number
+}
+
+/** Each cell's party has a network of its own, because earlier ones may still be banned. */
+let cells = 0
+
+/** Runs the noisy party of a row for `ms`, beside two quiet clients. */
+export async function runCell(stage: Stage, row: Row, ms: number): Promise<CellReport> {
+  const { ports } = stage.services
+  const { noisy, ...quiet } = clientsOf(row, ports[row.door ?? 'proxy'])
+  const quietMs = [await quietMedian(stage, quiet.same), await quietMedian(stage, quiet.other)]
+  const [same, other] = [new QuietClient(quiet.same), new QuietClient(quiet.other)]
+  const rssGrowthBytes = watchMemory(stage.pids())
+  const party = fork(PARTY, { execArgv: ['--import', 'tsx'] })
+  const ticker = new Ticker()
+  let failures: readonly string[]
+  try {
+    await Promise.all([answerOf(party), same.download(stage.services), stage.services.takeTally()])
+    // The quiet clients are to wait for Piko, and not for a core that the party has taken.
+    setPriority(party.pid as number, constants.priority.PRIORITY_BELOW_NORMAL)
+    same.start(['GET', 'POST'])
+    other.start(['GET'])
+    await answerOf(party, { ...noisy, row: row.name, ports } satisfies Orders)
+    await ticker.after(Math.max(ms, row.minMs ?? 0))
+    const report = (await answerOf(party, 'end')) as PartyReport
+    const tally = { ...report.tally, ...(await stage.services.takeTally()) }
+    failures = [...report.failures, ...missingProofs(row, tally)]
+  } catch (error) {
+    failures = [`the noisy party: ${(error as Error).message}`]
+  }
+  // The party stays until then: its end would release the requests that it blocks.
+  await Promise.all([same.stop(), other.stop()])
+  party.kill('SIGKILL')
+  ticker.stop()
+  return {
+    requests: same.requests + other.requests,
+    failures: [...(await stage.harmDone()), ...same.failures, ...other.failures, ...failures],
+    same: { medianMs: same.medianMs, quietMs: quietMs[0] as number },
+    other: { medianMs: other.medianMs, quietMs: quietMs[1] as number },
+    rssGrowthBytes: rssGrowthBytes(),
+  }
+}
+
+function clientsOf({ endpoint = 'go', headers }: Row, port: number) {
+  cells += 1
+  const password = endpoint === 'guarded' && basic(USER.name, USER.password)
+  return {
+    noisy: { port, endpoint, headers, address: `127.${1 + (cells >> 8)}.${cells % 256}.1` },
+    same: { port, endpoint, headers: { ...headers, ...password }, address: ADDRESSES.sameClient },
+    other: { port, endpoint: 'other', address: ADDRESSES.otherClient },
+  }
+}
+
+function missingProofs({ proof }: Row, tally: PartyReport['tally']): string[] {
+  return Object.entries(proof)
+    .filter(([what, least]) => (tally[what] ?? 0) < least)
+    .map(([what, least]) => `no proof of noise: ${tally[what] ?? 0} of ${least} ${what}`)
+}
+
+async function answerOf(party: ChildProcess, message?: string | object): Promise<unknown> {
+  if (message !== undefined) party.send(message)
+  return (await inTime(once(party, 'message'), STEP_MAX_MS))[0]
+}
+
+/** Measured once on a stage, as soon as the endpoint responds. */
+async function quietMedian(stage: Stage, options: ClientOptions): Promise<number> {
+  const key = JSON.stringify(options)
+  const known = stage.quietMs.get(key)
+  if (known !== undefined) return known
+  const client = new Client(options)
+  const durationsMs: number[] = []
+  for (const untilMs = performance.now() + STEP_MAX_MS; durationsMs.length < QUIET_REQUESTS;) {
+    const sentMs = performance.now()
+    try {
+      await inTime(client.exchange())
+      durationsMs.push(performance.now() - sentMs)
+    } catch (cause) {
+      if (sentMs > untilMs) throw new Error(`${options.endpoint} does not respond`, { cause })
+    }
+  }
+  client.close()
+  const medianMs = durationsMs.toSorted((a, b) => a - b)[QUIET_REQUESTS / 2] as number
+  stage.quietMs.set(key, medianMs)
+  return medianMs
+}
+
+/** Returns a function that tells by how much the processes have grown; NaN if one has ended. */
+function watchMemory(pids: readonly number[]): () => number {
+  const peaks = () => {
+    try {
+      return pids.reduce((sum, pid) => sum + peakRssBytes([pid]), 0)
+    } catch {
+      return Number.NaN
+    }
+  }
+  resetPeak(pids)
+  const before = peaks()
+  return () => peaks() - before
+}

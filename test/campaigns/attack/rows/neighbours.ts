@@ -1,0 +1,164 @@
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { openingOf, repeatedField } from '../../../support/http2-floods.ts'
+import { FrameType } from '../../../support/http2-frames.ts'
+import { basic } from '../client.ts'
+import { BUFFERED_MAX_BYTES, ROTATION_REQUESTS, USER } from '../layout.ts'
+import type { Party } from '../party.ts'
+import type { Row } from '../rows.ts'
+import { hasFrame, hasStatus, sendStrangers } from '../strangers.ts'
+import { handshake } from './tunnel-floods.ts'
+
+/** With this header an agent uses HTTP/2, so that strangers share a connection to the service. */
+const BY_HTTP2 = { te: 'trailers' }
+
+const WINDOW_BYTES = 256 * 1024
+const MESSAGES = 100_000
+
+const cancelledDownloads: Omit<Row, 'name'> = {
+  minMs: 4_000,
+  proof: { cancellations: 12 },
+  begin: (party) => party.repeat({}, async () => cancelDownloads(party)),
+}
+
+const oneByteChunks: Omit<Row, 'name'> = {
+  minMs: 4_000,
+  proof: { uploads: 12, 'uploaded bytes': 1_000 },
+  begin: async (party) =>
+    sendStrangers(party, {
+      count: 12,
+      opening: 'POST /sink HTTP/1.1\r\nHost: http1.b\r\nTransfer-Encoding: chunked\r\n\r\n',
+      chunk: Buffer.from('1\r\nx\r\n'.repeat(50_000)),
+    }),
+}
+
+const largeCookie: Omit<Row, 'name'> = {
+  endpoint: 'nginx',
+  proof: { refusals: 1 },
+  begin: (party) =>
+    party.repeat({ pauseMs: 500 }, async () => {
+      const headers = { cookie: `c=${'Zq7X'.repeat(5_000)}` }
+      const { statusCode = 0 } = (await party.client.open('/', { headers })).resume()
+      if ([400, 431, 502].includes(statusCode)) party.count('refusals')
+    }),
+}
+
+const unreadUpload: Omit<Row, 'name'> = {
+  proof: { 'unread uploads': 1 },
+  begin: (party) =>
+    party.repeat({}, async () => party.client.open('/unread', { body: Buffer.alloc(20e6) })),
+}
+
+/** Three connections with 50 heads per second each, below every limit of frames. */
+function namedAgain(value: string): Omit<Row, 'name'> {
+  const heads = repeatedField('go', ['cdn-loop', value], 15)
+  const strangers = { count: 3, opening: openingOf(heads), chunk: heads.next, pauseMs: 15 }
+  return {
+    proof: { answers: 3, chunks: 100 },
+    begin: async (party) =>
+      sendStrangers(party, { ...strangers, isAnswer: hasFrame(FrameType.headers) }),
+  }
+}
+
+/** Heads of HTTP/1.1 with a list of 60,000 commas, as fast as they are read. */
+function commasIn(name: string): Omit<Row, 'name'> {
+  const head = `GET / HTTP/1.1\r\nHost: go.b\r\n${name}: ${','.repeat(60_000)}\r\n\r\n`
+  const strangers = { count: 16, opening: '', chunk: Buffer.from(head) }
+  // A 5xx would come from the trusted proxy.
+  const isAnswer = (heard: Buffer) => hasStatus('2')(heard) || hasStatus('4')(heard)
+  return {
+    proof: { answers: 1, chunks: 16 },
+    begin: async (party) => sendStrangers(party, { ...strangers, isAnswer }),
+  }
+}
+
+/** Valid requests that cost much, or that a service takes badly. Most need no ill will. */
+export const NEIGHBOURS: readonly Row[] = [
+  { name: 'cancelled-downloads', ...cancelledDownloads, endpoint: 'http1' },
+  { name: 'cancelled-downloads-http2', ...cancelledDownloads, headers: BY_HTTP2 },
+  { name: 'one-byte-chunks', ...oneByteChunks, endpoint: 'http1' },
+  { name: 'large-cookie', ...largeCookie },
+  { name: 'large-cookie-http2', ...largeCookie, headers: BY_HTTP2 },
+  { name: 'unread-upload', ...unreadUpload },
+  { name: 'unread-upload-http2', ...unreadUpload, headers: BY_HTTP2 },
+  {
+    name: 'rotating-connections',
+    endpoint: 'rotating',
+    proof: { rotations: 2 },
+    begin: (party) => {
+      const body = Buffer.alloc(200_000)
+      party.repeat({ atOnce: 6 }, async () => {
+        const response = await party.client.exchange({ body }).catch(party.fail)
+        if (response?.headers['x-requests'] === `${ROTATION_REQUESTS}`) party.count('rotations')
+      })
+    },
+  },
+  { name: 'hpack-commas', ...namedAgain(','.repeat(4_000)) },
+  { name: 'hpack-letters', ...namedAgain('a'.repeat(4_000)) },
+  { name: 'connection-commas', ...commasIn('Connection') },
+  { name: 'trusted-proxy', ...commasIn('CDN-Loop'), door: 'trusted' },
+  { name: 'trusted-proxy-http2', ...commasIn('CDN-Loop'), door: 'trustedHttp2' },
+  { name: 'paused-grpc-stream', proof: { 'whole streams': 1 }, begin: pauseStream },
+  {
+    name: 'unresolved-names',
+    endpoint: 'listed',
+    proof: { connections: 6, 'unanswered names': 1 },
+    begin: async (party) => {
+      const target = () => `x-piko-target: n${randomUUID()}.test:${party.orders.ports.plain}\r\n`
+      const opening = () => handshake('/_piko/v1/tcp/network', target())
+      await sendStrangers(party, { count: 6, opening })
+    },
+  },
+  {
+    name: 'wrong-passwords',
+    endpoint: 'guarded',
+    proof: { guesses: 100, refusals: 1 },
+    begin: (party) =>
+      party.repeat({ atOnce: 100 }, async () => {
+        party.count('guesses')
+        const headers = basic(USER.name, randomUUID())
+        const { statusCode } = (await party.client.open('/', { headers })).resume()
+        if (statusCode === 401) party.count('refusals')
+      }),
+  },
+  {
+    name: 'unread-responses',
+    minMs: 4_000,
+    proof: { responses: BUFFERED_MAX_BYTES / WINDOW_BYTES },
+    begin: (party) => {
+      const session = party.http2({ initialWindowSize: 0 })
+      for (let i = 0; i < 200; i++) {
+        const stream = session.request({ ':path': '/pieces?size=65536&count=16' })
+        stream.on('error', () => {}).on('response', () => party.count('responses'))
+      }
+    },
+  },
+]
+
+/** Twelve downloads of 3 bytes at a time, which are cancelled together. */
+async function cancelDownloads(party: Party): Promise<void> {
+  const open = async () => party.client.open('/pieces?size=3&count=1000000')
+  const responses = await Promise.all(Array.from({ length: 12 }, open))
+  for (const response of responses) response.on('error', () => {}).resume()
+  await party.ticker.after(1_200)
+  for (const response of responses) {
+    if (response.statusCode === 200) party.count('cancellations')
+    response.destroy()
+  }
+}
+
+/** A call with messages of 8 bytes, of which the client reads none until the time is up. */
+async function pauseStream(party: Party): Promise<void> {
+  const path = `/pieces?size=8&count=${MESSAGES}`
+  const grpc = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', ...BY_HTTP2 }
+  const stream = party.http2().request(grpc).end()
+  await once(
+    stream.on('error', () => {}),
+    'response',
+  )
+  party.atEnd(async () => {
+    const { length } = Buffer.concat(await stream.toArray())
+    if (length !== 8 * MESSAGES) throw new Error(`${length / 8} of ${MESSAGES} messages`)
+    party.count('whole streams')
+  })
+}
