@@ -246,3 +246,14 @@ test('the leeway widens the life of a token at both ends, also in the cache', as
   clock.nowMs += 1
   expect(await outcome(token)).toBe('expired-token')
 })
+
+test.each([
+  ['an IPv6 network', (i) => `2001:db8::${i.toString(16)}`],
+  ['the ports that a proxy names', (i) => `203.0.113.9:${1_024 + i}`],
+])('a flood from %s keeps no other client out', async (_, addressOf) => {
+  const { outcome } = start()
+  const [forged, good] = await Promise.all([signToken(other, {}), signToken(signer, {})])
+  const flood = Array.from({ length: 400 }, async (_each, i) => outcome(forged + i, addressOf(i)))
+  expect(await outcome(good, '2001:db8:0:1::1')).toBe('in')
+  expect(await Promise.all(flood)).toContain('busy')
+})

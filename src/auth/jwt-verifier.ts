@@ -1,4 +1,5 @@
 import type * as Library from 'jose'
+import { clientNetwork } from '../std/client-network.ts'
 import { describeError, errorCode } from '../std/errors.ts'
 import type { Logger } from '../log/logger.ts'
 import { type Claims, type Grant, type GrantContext, readGrant } from './grant.ts'
@@ -111,7 +112,7 @@ export class JwtVerifier {
 
   /**
    * Returns synchronously for a cached token, which never waits. Other tokens wait in the queue of
-   * the client's address. Never rejects.
+   * the client's network. Never rejects.
    */
   verify(token: string, address: string): Verdict | Promise<Verdict> {
     if (token.length > TOKEN_CHARACTERS_MAX) return INVALID
@@ -124,7 +125,7 @@ export class JwtVerifier {
     if (!COMPACT.test(token)) return INVALID
     const pending = this.pending.get(hash)
     if (pending !== undefined) return pending
-    const verdict = this.checkOnce(token, hash, address)
+    const verdict = this.checkOnce(token, hash, clientNetwork(address))
     this.pending.set(hash, verdict)
     return verdict
   }

@@ -7,6 +7,8 @@ test.each([
   ['2001:db8:0:1:ffff:2:3:4', '2001:db8:0:1::/64'],
   ['2001:DB8:0:1::7', '2001:db8:0:1::/64'],
   ['2001:db8:0:2::7', '2001:db8:0:2::/64'],
+  ['203.0.113.9:50123', '203.0.113.9'],
+  ['[2001:db8::7]:50123', '2001:db8::/64'],
   ['', ''],
 ])('clientNetwork: %s is the client %s', (address, client) => {
   expect(clientNetwork(address)).toBe(client)
