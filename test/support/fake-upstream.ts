@@ -158,7 +158,7 @@ export class FakePort implements AttemptsShared {
         : ERROR_RESPONSES.noUpstream,
     pinEnded: () => {},
     isServed: () => this.served,
-    hold: (routeKey, resume, untilMs) => this.holds.add(routeKey, resume, untilMs),
+    hold: (routeKey, resume, hold) => this.holds.add(routeKey, resume, hold),
   }
 
   readonly retryAllowance = {

@@ -27,6 +27,7 @@ import { PacedUpstream } from '../upstreams/paced-upstream.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
 import { targetMismatch, type Upstream } from '../upstreams/upstream.ts'
 import type { ClientExchange, RequestObserver, Outcome } from './client-exchange.ts'
+import type { Hold } from './endpoint-holds.ts'
 import { isUnprocessed, lateResponse, lostStream } from './failure.ts'
 import type { BalancedSearch } from './listener-router.ts'
 import type { RequestTrace, RequestTracer } from './request-trace.ts'
@@ -43,11 +44,8 @@ export interface UpstreamSource {
   pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void
   /** Whether the endpoint has upstreams, whatever they can carry. */
   isServed(routeKey: RouteKey): boolean
-  /**
-   * Calls `resume` once, when the endpoint is back or at `untilMs`, which a request that has not
-   * waited yet leaves out. Returns that time; undefined when it is over, or too many wait already.
-   */
-  hold(routeKey: RouteKey, resume: () => void, untilMs?: number): number | undefined
+  /** Lets a request wait for its endpoint: see `EndpointHolds.add`. */
+  hold(routeKey: RouteKey, resume: () => void, hold: Hold): number | undefined
 }
 
 /** Limits how often requests are sent again. */
@@ -416,7 +414,9 @@ export class Attempts implements Timed {
       route.triedNodes.clear()
       if (!this.attempt(route) && !this.hold(route)) this.giveUp(route)
     }
-    const untilMs = this.options.shared.upstreams.hold(route.routeKey, resume, this.heldUntilMs)
+    const { shared, clientAddress } = this.options
+    const hold = { clientAddress, untilMs: this.heldUntilMs }
+    const untilMs = shared.upstreams.hold(route.routeKey, resume, hold)
     this.heldUntilMs ??= untilMs
     return untilMs !== undefined
   }

@@ -18,3 +18,35 @@ test('EndpointHolds: a request waits for the time of the hold, and no longer', (
 test('EndpointHolds: with a hold of 0 no request waits', () => {
   expect(new EndpointHolds(0).add(SHOP, () => {})).toBeUndefined()
 })
+
+test('EndpointHolds: requests that wait on after an appearance are resumed once by it', () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const holds = new EndpointHolds(2_000)
+  let count = 0
+  const resume = () => void (++count < 100 && holds.add(SHOP, resume))
+  holds.add(SHOP, resume)
+  holds.add(SHOP, resume)
+  holds.appeared(SHOP)
+  expect(count).toBe(2)
+})
+
+test.each([
+  ['of one endpoint', 256, () => SHOP],
+  ['of all endpoints', 4_096, (i) => asRouteKey(`e${i % 20}`)],
+])('EndpointHolds: a client with all places %s makes room for another', (_, max, endpointOf) => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const holds = new EndpointHolds(2_000)
+  const [greedy, other] = [vi.fn(), vi.fn()]
+  const added = Array.from({ length: max + 1 }, (_each, i) =>
+    holds.add(endpointOf(i), greedy, { clientAddress: `2001:db8::${i.toString(16)}` }),
+  )
+  expect(added.indexOf(undefined)).toBe(max)
+  expect(holds.add(SHOP, other, { clientAddress: '203.0.113.9' })).toBeDefined()
+  expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([1, 0])
+  holds.appeared(SHOP)
+  expect(other).toHaveBeenCalledOnce()
+  vi.runAllTimers()
+  expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([max, 1])
+})

@@ -9,7 +9,7 @@ import { SESSION_GONE } from '../balancing/listener-choice.ts'
 import { DISREGARD, type ConnectionPin } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Upstream, UpstreamSearch } from '../upstreams/upstream.ts'
-import { EndpointHolds } from './endpoint-holds.ts'
+import { EndpointHolds, type Hold } from './endpoint-holds.ts'
 import { type BalancedSearch, ListenerRouter } from './listener-router.ts'
 import { PinRouter } from './pin-router.ts'
 import type { RelayedPin, RelayPreamble } from '../relay/preamble.ts'
@@ -103,8 +103,8 @@ export class Router {
   }
 
   /** See UpstreamSource. */
-  hold(routeKey: RouteKey, resume: () => void, untilMs?: number): number | undefined {
-    return this.holds.add(routeKey, resume, untilMs)
+  hold(routeKey: RouteKey, resume: () => void, hold?: Hold): number | undefined {
+    return this.holds.add(routeKey, resume, hold)
   }
 
   /** See UpstreamSource. */
