@@ -51,9 +51,9 @@ export interface UpstreamSource {
 /** Limits how often requests are sent again. */
 export interface RetryLimit {
   /** A request came. */
-  earn(): void
+  earn(routeKey: RouteKey): void
   /** Whether a request may be sent once more. */
-  grant(): boolean
+  grant(routeKey: RouteKey): boolean
 }
 
 /** The parts that all requests of a port share. */
@@ -177,7 +177,7 @@ export class Attempts implements Timed {
     this.route = route
     const trace = tracer?.begin(this.options.request, route, this.startedMs)
     if (trace !== undefined) route.trace = trace
-    retryAllowance.earn()
+    retryAllowance.earn(route.routeKey)
     if (this.attempt(route)) return
     if (!upstreams.mayAppear(route) || !this.hold(route)) this.giveUp(route)
   }
@@ -363,7 +363,7 @@ export class Attempts implements Timed {
     const { upstreams, retryAllowance } = this.options.shared
     const upstream = upstreams.pick(route)
     if (upstream === undefined) return route.pinning?.abandon() === true
-    if (this.count > 0 && !retryAllowance.grant()) return false
+    if (this.count > 0 && !retryAllowance.grant(route.routeKey)) return false
     return this.open(route, upstream)
   }
 

@@ -1,19 +1,22 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { asRouteKey } from '../../cluster/route-key.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { RetryAllowance, SAVED_MAX } from './retry-budget.ts'
+import { ENDPOINTS_MAX, RetryAllowance, SAVED_MAX } from './retry-budget.ts'
+
+const SHOP = asRouteKey('shop')
 
 /** An allowance that has only so many of its saved retries left. */
 function allowanceWith(saved: number): RetryAllowance {
   const allowance = new RetryAllowance(new Metrics())
-  for (let i = saved; i < SAVED_MAX; i++) allowance.grant()
+  for (let i = saved; i < SAVED_MAX; i++) allowance.grant(SHOP)
   return allowance
 }
 
 test('RetryAllowance: saved retries cover a burst, and no more', () => {
   const allowance = allowanceWith(SAVED_MAX)
-  for (let i = 0; i < 100; i++) allowance.earn()
-  const granted = Array.from({ length: SAVED_MAX + 5 }, () => allowance.grant())
+  for (let i = 0; i < 100; i++) allowance.earn(SHOP)
+  const granted = Array.from({ length: SAVED_MAX + 5 }, () => allowance.grant(SHOP))
   expect(granted.filter(Boolean)).toHaveLength(SAVED_MAX)
 })
 
@@ -23,8 +26,8 @@ test('RetryAllowance: in a long outage, retries stay a share of the requests', (
       const allowance = allowanceWith(10)
       let retries = 0
       for (const fails of failures) {
-        allowance.earn()
-        if (fails && allowance.grant()) retries += 1
+        allowance.earn(SHOP)
+        if (fails && allowance.grant(SHOP)) retries += 1
       }
       expect(retries).toBeLessThanOrEqual(failures.length * 0.2 + 10)
     }),
@@ -34,8 +37,8 @@ test('RetryAllowance: in a long outage, retries stay a share of the requests', (
 test('RetryAllowance: a failure of every fifth request always gets its retry', () => {
   const allowance = allowanceWith(1)
   const granted = Array.from({ length: 1_000 }, (_, i) => {
-    allowance.earn()
-    return i % 5 !== 0 || allowance.grant()
+    allowance.earn(SHOP)
+    return i % 5 !== 0 || allowance.grant(SHOP)
   })
   expect(granted).not.toContain(false)
 })
@@ -43,11 +46,26 @@ test('RetryAllowance: a failure of every fifth request always gets its retry', (
 test('RetryAllowance: retries that were granted and denied are counted', async () => {
   const metrics = new Metrics()
   const allowance = new RetryAllowance(metrics)
-  const granted = Array.from({ length: 1_001 }, () => allowance.grant())
+  const granted = Array.from({ length: 1_001 }, () => allowance.grant(SHOP))
   expect(granted.indexOf(false)).toBe(1_000)
-  for (let i = 0; i < 5; i++) allowance.earn()
-  expect(allowance.grant()).toBe(true)
+  for (let i = 0; i < 5; i++) allowance.earn(SHOP)
+  expect(allowance.grant(SHOP)).toBe(true)
   const text = await metrics.text()
   expect(text).toContain('piko_proxy_retries_total{result="sent"} 1001')
   expect(text).toContain('piko_proxy_retries_total{result="denied"} 1')
+})
+
+test('RetryAllowance: an endpoint neither spends nor earns the retries of another', () => {
+  const allowance = allowanceWith(0)
+  const other = asRouteKey('other')
+  for (let i = 0; i < 100; i++) allowance.earn(other)
+  expect([allowance.grant(SHOP), allowance.grant(other)]).toEqual([false, true])
+})
+
+test('RetryAllowance: it remembers a bounded number of endpoints', () => {
+  const allowance = allowanceWith(0)
+  for (let i = 1; i < ENDPOINTS_MAX; i++) allowance.grant(asRouteKey(`e${i}`))
+  expect(allowance.grant(SHOP)).toBe(false)
+  allowance.grant(asRouteKey('last'))
+  expect(allowance.grant(SHOP)).toBe(true)
 })

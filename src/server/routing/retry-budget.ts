@@ -1,3 +1,4 @@
+import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 
@@ -7,15 +8,20 @@ const SHARE = 0.2
 /** The most retries that are saved up: as many as are commonly in flight to a node that dies. */
 export const SAVED_MAX = 1_000
 
+/** Beyond so many endpoints that have spent retries, the one that began first is forgotten. */
+export const ENDPOINTS_MAX = 10_000
+
 /**
  * Limits the load that retries add: each request earns a share of a retry, each retry costs one. A
  * short burst of failures is covered by the saved retries; in a long outage retries stay a fraction
- * of the requests instead of multiplying them. Needs no clock.
+ * of the requests instead of multiplying them. Each endpoint has its own account, so that one that
+ * fails cannot spend what others need. Needs no clock.
  */
 export class RetryAllowance {
   private readonly sent: Counter
   private readonly denied: Counter
-  private saved = SAVED_MAX
+  /** Only of endpoints that have less than SAVED_MAX. */
+  private readonly saved = new Map<RouteKey, number>()
 
   constructor(metrics: Metrics) {
     const total = metrics.counterFamily(
@@ -33,17 +39,25 @@ export class RetryAllowance {
   }
 
   /** A request has arrived. */
-  earn(): void {
-    this.saved = Math.min(SAVED_MAX, this.saved + SHARE)
+  earn(routeKey: RouteKey): void {
+    const saved = this.saved.size === 0 ? undefined : this.saved.get(routeKey)
+    if (saved === undefined) return
+    if (saved + SHARE >= SAVED_MAX) this.saved.delete(routeKey)
+    else this.saved.set(routeKey, saved + SHARE)
   }
 
   /** Whether a request may be sent once more. */
-  grant(): boolean {
-    if (this.saved < 1) {
+  grant(routeKey: RouteKey): boolean {
+    const saved = this.saved.get(routeKey) ?? SAVED_MAX
+    if (saved < 1) {
       this.denied.inc()
       return false
     }
-    this.saved -= 1
+    this.saved.set(routeKey, saved - 1)
+    if (this.saved.size > ENDPOINTS_MAX) {
+      const [first] = this.saved.keys()
+      this.saved.delete(first as RouteKey)
+    }
     this.sent.inc()
     return true
   }
