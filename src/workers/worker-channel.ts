@@ -84,6 +84,11 @@ export class WorkerChannel<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
     if (!this.isClosed) this.port.send({ call: '', id: ++this.lastId } satisfies Request)
   }
 
+  /** Resolves when the other process has read all that was sent before. Rejects like `ask`. */
+  async roundTrip(): Promise<void> {
+    await this.ask('' as keyof Theirs & string, undefined as never)
+  }
+
   /** Calls a method. Rejects with a WorkerError, after `withinMs` at the latest. */
   async ask<Name extends keyof Theirs & string>(
     call: Name,

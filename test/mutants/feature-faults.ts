@@ -27,6 +27,14 @@ export const FEATURE_FAULTS: readonly Fault[] = [
     tests: ['src/agent/network/name-resolver.test.ts'],
   },
   {
+    name: 'lost-connection-stops-worker',
+    file: 'src/server/workers/worker-pool.ts',
+    search: 'void this.dispatch.recover(worker.taker)',
+    replace: '',
+    why: 'A worker that once had no descriptor for a connection never gets another one.',
+    tests: ['test/system/open-files.test.ts'],
+  },
+  {
     name: 'unfinished-enrollment-ignored',
     file: 'src/server/features/agents/enrollment/ledger.ts',
     search: ' || last?.entries.some((entry) => this.isUnfinished(entry))',

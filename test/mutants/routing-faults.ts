@@ -391,8 +391,8 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   {
     name: 'workers-that-leave-get-connections',
     file: 'src/server/workers/connection-dispatch.ts',
-    search: 'if (place.isTaking || place.isLeaving) continue',
-    replace: 'if (place.isTaking) continue',
+    search: 'if (place.taking !== undefined || place.isLeaving) continue',
+    replace: 'if (place.taking !== undefined) continue',
     why: 'A worker that is replaced gets new clients until it ends, and cuts them.',
     tests: ['src/server/workers/connection-dispatch.test.ts'],
   },

@@ -10,6 +10,8 @@ class FakeWorker implements ConnectionTaker {
     this.taken.push(connection)
   }
 
+  async roundTrip(): Promise<void> {}
+
   get last(): number {
     return this.taken.at(-1)?.id ?? 0
   }
@@ -102,4 +104,24 @@ test('ConnectionDispatch: connections that still wait at the end are closed', ()
   dispatch.close()
   expect(ended).toHaveBeenCalledTimes(1)
   expect(socket.destroyed).toBe(true)
+})
+
+test('ConnectionDispatch: a connection that did not arrive goes to another worker', async () => {
+  const [full, other] = [new FakeWorker(), new FakeWorker()]
+  const dispatch = dispatchTo(full, other)
+  const { socket } = accept(dispatch)
+  await Promise.all([dispatch.recover(full), dispatch.recover(full)])
+  expect([other.taken, socket.destroyed]).toEqual([full.taken, false])
+  accept(dispatch)
+  expect(full.taken).toHaveLength(2)
+})
+
+test('ConnectionDispatch: a connection that only arrives late stays with its worker', async () => {
+  const [slow, other] = [new FakeWorker(), new FakeWorker()]
+  const dispatch = dispatchTo(slow, other)
+  accept(dispatch)
+  const recovered = dispatch.recover(slow)
+  dispatch.taken(slow, slow.last)
+  await recovered
+  expect([slow.taken.length, other.taken.length]).toEqual([1, 0])
 })

@@ -8,6 +8,8 @@ const WAITING_MAX = 16_384
 /** A worker as a place for connections. */
 export interface ConnectionTaker {
   take(connection: HandedConnection, socket: Socket): void
+  /** Resolves when the worker has reported all that it got before. Rejects if it has ended. */
+  roundTrip(): Promise<void>
 }
 
 interface Connection extends HandedConnection {
@@ -21,8 +23,8 @@ interface Place {
   readonly taker: ConnectionTaker
   readonly connections: Map<number, Connection>
   readonly counts: Record<SharedPort, number>
-  /** A connection is on its way: the next one waits until that has arrived. */
-  isTaking: boolean
+  /** The connection that is on its way: the next one waits until that has arrived. */
+  taking: Connection | undefined
   /** It gets no more connections. */
   isLeaving: boolean
 }
@@ -33,7 +35,7 @@ interface Place {
  *
  *     accepted ──▶ waiting ──▶ on its way to a worker ──taken──▶ served ──▶ ended
  *                     ▲                   │
- *                     └── the worker died ┘
+ *                     └───────────────────┘ the worker died, or had no descriptor for it
  *
  * `node:cluster` would lose the connections that are on their way to a worker that dies: their
  * clients would wait without an end.
@@ -61,7 +63,7 @@ export class ConnectionDispatch {
       taker,
       connections: new Map(),
       counts,
-      isTaking: false,
+      taking: undefined,
       isLeaving: false,
     })
     this.next()
@@ -80,7 +82,33 @@ export class ConnectionDispatch {
     if (place === undefined || connection === undefined) return
     connection.socket?.destroy()
     connection.socket = undefined
-    place.isTaking = false
+    place.taking = undefined
+    this.next()
+  }
+
+  /**
+   * Finds out whether the connection on its way to a worker was lost, and then gives it out again.
+   * Node drops a message whose socket finds no free descriptor, and tells neither process. The
+   * worker would never get another connection.
+   */
+  async recover(taker: ConnectionTaker): Promise<void> {
+    const place = this.places.get(taker)
+    const connection = place?.taking
+    if (place === undefined || connection === undefined) return
+    try {
+      await taker.roundTrip()
+    } catch {
+      // `remove` follows.
+      return
+    }
+    if (place.taking !== connection || !this.places.has(taker)) return
+    place.connections.delete(connection.id)
+    place.counts[connection.port] -= 1
+    // A copy, which an earlier call that still waits cannot take for the lost one.
+    this.waiting.add({ ...connection })
+    // Other workers get the first chance.
+    this.next()
+    place.taking = undefined
     this.next()
   }
 
@@ -143,7 +171,7 @@ export class ConnectionDispatch {
     if (socket === undefined || socket.destroyed) return ended()
     place.connections.set(id, connection)
     place.counts[port] += 1
-    place.isTaking = true
+    place.taking = connection
     // Of places with equally many, the next connection goes to another one.
     this.places.delete(place.taker)
     this.places.set(place.taker, place)
@@ -153,7 +181,7 @@ export class ConnectionDispatch {
   private placeFor(port: SharedPort): Place | undefined {
     let best: Place | undefined
     for (const place of this.places.values()) {
-      if (place.isTaking || place.isLeaving) continue
+      if (place.taking !== undefined || place.isLeaving) continue
       if (best === undefined || place.counts[port] < best.counts[port]) best = place
     }
     return best

@@ -191,6 +191,7 @@ export class WorkerPool {
     const { channel } = process
     const taker: ConnectionTaker = {
       take: (connection, socket) => channel.tell('take', connection, socket),
+      roundTrip: async () => channel.roundTrip(),
     }
     const worker: Worker = {
       id,
@@ -264,7 +265,11 @@ export class WorkerPool {
       },
       happened: (event) => void events.emit(event),
       banned: ({ port, address }) => limits.ban(port, address),
-      loaded: (load) => act((worker) => (worker.load = load)),
+      loaded: (load) =>
+        act((worker) => {
+          worker.load = load
+          void this.dispatch.recover(worker.taker)
+        }),
       tenantsUsed: (usage) =>
         act((worker) => {
           if (!worker.isRetiring) this.tellUse(id, this.use.change(id, usage))
