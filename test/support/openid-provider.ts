@@ -31,6 +31,8 @@ export class OpenIdProvider {
   readonly asked: string[] = []
   /** While it is true, every request loses its connection. */
   isDown = false
+  /** While it is true, requests to redeem a code get no response. */
+  ignoresTokenRequests = false
   issuer = ''
   provider
 
@@ -48,6 +50,7 @@ export class OpenIdProvider {
     const respond = started.provider.callback()
     server.on('request', (request, response) => {
       started.asked.push(request.url?.split('?')[0] ?? '')
+      if (started.ignoresTokenRequests && request.url === '/token') return
       if (started.isDown) request.socket.destroy()
       else if (!request.url?.startsWith('/interaction/')) respond(request, response)
       else started.interact(request, response).catch(() => response.writeHead(400).end())

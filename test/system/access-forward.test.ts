@@ -5,7 +5,7 @@ import { HttpService } from '../support/http-service.ts'
 import { ENDPOINT, startAgentOf, startServer } from '../support/piko.ts'
 
 /** A node whose rule asks `decide`. `asked` and `served` collect what the two servers got. */
-async function withForward(decide: RequestListener, rule: object = {}) {
+async function withForward(decide: RequestListener, rule: object = {}, settings: object = {}) {
   const [asked, served]: [IncomingHttpHeaders[], IncomingHttpHeaders[]] = [[], []]
   const forward = await HttpService.start((request, response) => {
     asked.push({ ...request.headers, line: `${request.method} ${request.url}` })
@@ -18,7 +18,9 @@ async function withForward(decide: RequestListener, rule: object = {}) {
   onTestFinished(async () => void (await Promise.all([forward.close(), service.close()])))
   const url = `http://127.0.0.1:${forward.port}/check?a=b`
   const access = [{ endpoint: ENDPOINT, allow: ['forward'], forward_url: url, ...rule }]
-  const yaml = JSON.stringify({ proxy: { access, public_url: 'https://*.piko.example.com' } })
+  const yaml = JSON.stringify({
+    proxy: { access, public_url: 'https://*.piko.example.com', ...settings },
+  })
   const node = await startServer([], yaml)
   await startAgentOf(node.addresses.upstream, service, { endpointIds: [ENDPOINT, 'other'] })
   await expect.poll(() => node.log.fieldsOf('upstream connected')).toHaveLength(2)
@@ -103,4 +105,21 @@ test.each<[string, RequestListener | undefined]>([
   expect([status, String(body)]).toEqual([503, '{"error":"the forward server failed"}'])
   expect(served).toEqual([])
   expect((await send(proxy, { headers: { 'x-piko-endpoint': 'other' } })).status).toBe(200)
+})
+
+test('behind a trusted proxy, the slow questions of one client keep no other out', async () => {
+  const held = []
+  const { proxy } = await withForward(
+    ({ headers }, response) => (headers.cookie === 'slow' ? held.push(response) : response.end()),
+    {},
+    { trusted_proxies: ['127.0.0.1'] },
+  )
+  const status = async (client, cookie) =>
+    (await send(proxy, { headers: { 'x-forwarded-for': client, cookie } })).status
+  const slow = Array.from({ length: 257 }, async (_, i) => status(`2001:db8::${i + 1}`, 'slow'))
+  expect(await Promise.race(slow)).toBe(503)
+  expect(await status('2001:db8:0:1::1', 'quick')).toBe(200)
+  await expect.poll(() => held).toHaveLength(256)
+  for (const response of held) response.end()
+  await Promise.all(slow)
 })

@@ -259,6 +259,22 @@ test('login: with the provider down, only new logins fail, and not for good', as
   await expect.poll(async () => (await stranger.ask(wiki)).status, polled).toBe(302)
 })
 
+test.skipIf(WORKERS > 1)('login: the codes of one client keep no other out', async () => {
+  const { scene, visitor } = await start({ flags: ['--proxy.trusted-proxies=127.0.0.1'] })
+  const wiki = scene.url('wiki')
+  const own = await visitor.callbackUrl(wiki, 'alice')
+  const forged = new URL(own)
+  forged.searchParams.set('code', 'forged')
+  const from = async (client, url) => (await visitor.ask(url, { 'x-forwarded-for': client })).status
+  scene.provider.ignoresTokenRequests = true
+  const flood = Array.from({ length: 120 }, async (_, i) => from(`2001:db8::${i + 1}`, forged))
+  expect(await Promise.race(flood)).toBe(503)
+  await expect.poll(() => scene.provider.asked.filter((path) => path === '/token')).toHaveLength(50)
+  scene.provider.ignoresTokenRequests = false
+  expect(await from('203.0.113.9', own)).toBe(302)
+  await Promise.all(flood)
+})
+
 test('login: the words of the provider remain text, and a wrong secret is named', async () => {
   const { scene, node, visitor } = await start({ login: { client_secret: 'not the right one' } })
   const denied = await visitor.ask(await visitor.callbackUrl(scene.url('wiki'), '<b>eve</b>'))

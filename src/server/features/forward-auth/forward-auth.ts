@@ -3,7 +3,9 @@ import { DENIALS } from '../../../auth/denial.ts'
 import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
 import { keptConnections, readBytes, sendRequest } from '../../../net/outbound/http-request.ts'
 import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
+import { clientNetwork } from '../../../std/client-network.ts'
 import { describeError, errorCode } from '../../../std/errors.ts'
+import { FairShares } from '../../../std/fair-shares.ts'
 import type { AccessMethod, Identification } from '../../policy/access-method.ts'
 import type { AccessRule } from '../../policy/access-settings.ts'
 import type { FilteredRequest } from '../../policy/request-filter.ts'
@@ -12,7 +14,7 @@ import { decisionOf, type ForwardResponse, questionFields } from './forward-exch
 
 const TIMEOUT_MS = 5_000
 /** For each server, so that one that hangs does not close the endpoints of others. */
-const IN_FLIGHT_MAX = 256
+const IN_FLIGHT_MAX = 512
 const IDLE_MAX = 32
 /** A page for signing in. */
 const BODY_BYTES_MAX = 256 * 1024
@@ -23,8 +25,8 @@ class ForwardAuth implements AccessMethod {
   private readonly node: NodeServices
   private readonly dialer = new SocketDialer()
   private readonly connections = keptConnections(IDLE_MAX)
-  /** By URL; none is 0. */
-  private readonly inFlight = new Map<string, number>()
+  /** By URL; none is unused. */
+  private readonly inFlight = new Map<string, FairShares>()
 
   constructor(node: NodeServices) {
     this.node = node
@@ -37,15 +39,19 @@ class ForwardAuth implements AccessMethod {
       error: 'the forward server failed',
       detail: `${url.host}: ${reason}`,
     })
+    const client = clientNetwork(asked.clientAddress)
+    const shares = this.inFlight.get(forwardUrl) ?? new FairShares(IN_FLIGHT_MAX)
+    if (!shares.take(client)) return failed('too many requests wait for it')
+    this.inFlight.set(forwardUrl, shares)
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     try {
-      if (this.count(forwardUrl, 1) > IN_FLIGHT_MAX) return failed('too many requests wait for it')
       const response = await this.ask(url, asked, signal)
       return decisionOf(response) ?? failed(`status ${response.status}`)
     } catch (error) {
       return failed(signal.aborted ? 'no response in time' : describeError(error))
     } finally {
-      this.count(forwardUrl, -1)
+      shares.release(client)
+      if (shares.isUnused) this.inFlight.delete(forwardUrl)
     }
   }
 
@@ -77,13 +83,6 @@ class ForwardAuth implements AccessMethod {
     const { publicOrigins } = this.node
     const origin = publicOrigins.of(host, routeKey) ?? publicOrigins.usualOf(routeKey)
     return origin === undefined ? encodeURIComponent(endpointId) : new URL(origin).host
-  }
-
-  private count(url: string, change: number): number {
-    const count = (this.inFlight.get(url) ?? 0) + change
-    if (count === 0) this.inFlight.delete(url)
-    else this.inFlight.set(url, count)
-    return count
   }
 }
 

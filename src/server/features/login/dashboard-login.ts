@@ -2,6 +2,7 @@ import type { AdminScope, Grant } from '../../../auth/grant.ts'
 import type { LocalRequest } from '../../../net/edge/local-request.ts'
 import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
 import { PAGES_PATH } from '../../../net/http/static-pages.ts'
+import { peerAddress } from '../../../net/socket/peer-address.ts'
 import type { AdminLogin, LoggedIn, LoginDocument } from '../../admin/admin-login.ts'
 import { claimsOf } from '../../policy/access-settings.ts'
 import type { AdminLoginConfig } from '../../policy/login-settings.ts'
@@ -37,7 +38,7 @@ export class DashboardLogin implements AdminLogin {
   }
 
   ownPath(
-    { rawHeaders }: LocalRequest,
+    { rawHeaders, socket }: LocalRequest,
     { pathname, searchParams }: URL,
   ): ErrorResponse | Promise<ErrorResponse> | undefined {
     const { flow, site } = this
@@ -45,7 +46,7 @@ export class DashboardLogin implements AdminLogin {
       case LOGIN_PATH:
         return flow.begin(site, `${PAGES_PATH}#${searchParams.get('page') ?? ''}`, rawHeaders)
       case CALLBACK_PATH:
-        return flow.callback(searchParams)
+        return flow.callback({ query: searchParams, clientAddress: peerAddress(socket) })
       case HAND_OFF_PATH:
         return flow.handOff(site, searchParams, rawHeaders)
       case LOGOUT_PATH:

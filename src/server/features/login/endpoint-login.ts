@@ -57,13 +57,16 @@ export class EndpointLogin implements AccessMethod {
   }
 
   /** No service responds at the callback host: its service worker could read the codes. */
-  readonly ownHost = ({ request }: HostRequest): Verdict | Promise<ErrorResponse> => {
+  readonly ownHost = ({
+    request,
+    clientAddress,
+  }: HostRequest): Verdict | Promise<ErrorResponse> => {
     const { host, target, method } = request
     const { callbackHost } = this
     if (!isField(host.slice(0, callbackHost.length), callbackHost)) return undefined
     if (hostNameOf(host) !== callbackHost) return undefined
     const isCallback = method === 'GET' && withoutQuery(target) === CALLBACK_PATH
-    return isCallback ? this.flow.callback(queryOf(target)) : ONLY_LOGINS
+    return isCallback ? this.flow.callback({ query: queryOf(target), clientAddress }) : ONLY_LOGINS
   }
 
   identify(asked: FilteredRequest, rule: AccessRule): Identification {

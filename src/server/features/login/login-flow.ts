@@ -8,7 +8,7 @@ import { localReply, type ErrorResponse } from '../../../net/http/error-response
 import type { LoginConfig } from '../../policy/login-settings.ts'
 import { Cookie } from './cookies.ts'
 import { isOfOtherOrigin } from './other-origins.ts'
-import { Provider, type ProviderFailure } from './provider.ts'
+import { type Callback, Provider, type ProviderFailure } from './provider.ts'
 import { Seal } from './seal.ts'
 import { Sessions, type Session } from './sessions.ts'
 import type { Demands } from './user.ts'
@@ -111,13 +111,13 @@ export class LoginFlow {
     return redirect(url.href, [this.nonce.set(nonce, ATTEMPT_MS + HAND_OFF_MS)])
   }
 
-  async callback(query: URLSearchParams): Promise<ErrorResponse> {
-    const attempt = this.attempts.open(query.get('state') ?? '', '')
+  async callback(callback: Callback): Promise<ErrorResponse> {
+    const attempt = this.attempts.open(callback.query.get('state') ?? '', '')
     if (attempt === undefined) return browserPage(NO_ATTEMPT)
     const { site, path, browser, verifier } = attempt
     if (Date.now() > attempt.untilMs) return this.expiredPage(site.url + path)
     const demands = this.options.demandsOf(site)
-    const provided = await this.provider.redeem(query, verifier, demands.areMissingIn)
+    const provided = await this.provider.redeem(callback, verifier, demands.areMissingIn)
     if ('failure' in provided) return this.failurePage(provided, site.url + path)
     const nowMs = Date.now()
     const session = { ...demands.userOf(provided), issuedAtMs: nowMs }

@@ -3,7 +3,9 @@ import type * as OpenId from 'openid-client'
 import type { Logger } from '../../../log/logger.ts'
 import { readBytes, sendRequest } from '../../../net/outbound/http-request.ts'
 import { ClientTlsFiles } from '../../../net/tls/client-tls-files.ts'
+import { clientNetwork } from '../../../std/client-network.ts'
 import { describeError } from '../../../std/errors.ts'
+import { FairShares } from '../../../std/fair-shares.ts'
 import { RepeatFilter } from '../../../std/repeat-filter.ts'
 import { isSecureUrl, type LoginConfig } from '../../policy/login-settings.ts'
 
@@ -22,6 +24,12 @@ export interface ProviderFailure {
   readonly failure: 'unavailable' | 'denied' | 'refused'
   /** With `denied` and `refused`, the provider's words: anyone can choose them. */
   readonly reason: string
+}
+
+/** The request with which a browser returns from the provider. */
+export interface Callback {
+  readonly query: URLSearchParams
+  readonly clientAddress: string
 }
 
 const TIMEOUT_S = 5
@@ -47,7 +55,7 @@ export class Provider {
   private readonly warnings = new RepeatFilter(SAME_WARNING_MS)
   private discovery: Promise<Client> | undefined
   private discoveredUntilMs = 0
-  private redeeming = 0
+  private readonly redeeming = new FairShares(REDEEMING_MAX)
 
   /** `place` names the settings: `proxy: login`. Throws a TlsError. */
   constructor(config: LoginConfig, redirectUri: string, place: string, logger: Logger) {
@@ -81,12 +89,12 @@ export class Provider {
 
   /** Redeems the code in a callback's query. Userinfo is asked if the ID token `lacks` claims. */
   async redeem(
-    query: URLSearchParams,
+    { query, clientAddress }: Callback,
     verifier: string,
     lacks: (claims: Claims) => boolean,
   ): Promise<ProvidedClaims | ProviderFailure> {
-    if (this.redeeming >= REDEEMING_MAX) return this.failed(new Error('too many logins at once'))
-    this.redeeming += 1
+    const network = clientNetwork(clientAddress)
+    if (!this.redeeming.take(network)) return this.failed(new Error('too many logins at once'))
     try {
       const { library, configuration } = await this.client()
       const url = new URL(`${this.redirectUri}?${query.toString()}`)
@@ -104,7 +112,7 @@ export class Provider {
     } catch (error) {
       return this.failed(error)
     } finally {
-      this.redeeming -= 1
+      this.redeeming.release(network)
     }
   }
 

@@ -1,0 +1,13 @@
+import { expect, test } from 'vitest'
+import { FairShares } from './fair-shares.ts'
+
+test('FairShares: each client gets half of what is free, until nothing is', () => {
+  const shares = new FairShares(8)
+  const takeAll = (client) => Array.from({ length: 9 }, () => shares.take(client)).filter(Boolean)
+  expect(['a', 'b', 'c', 'd', 'e'].map((client) => takeAll(client).length)).toEqual([4, 2, 1, 1, 0])
+  shares.release('a')
+  expect([shares.take('a'), shares.take('e')]).toEqual([false, true])
+  for (const client of 'aaabbcde') shares.release(client)
+  expect(shares.isUnused).toBe(true)
+  expect(takeAll('a')).toHaveLength(4)
+})
