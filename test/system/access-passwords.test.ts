@@ -6,7 +6,7 @@ import { startNodeProcess } from '../support/cluster.ts'
 import { basic, HTPASSWD } from '../support/htpasswd.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
-import { startAgent } from '../support/piko.ts'
+import { startAgent, startServer } from '../support/piko.ts'
 
 test('the built program admits the users of a file, and follows its changes', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-users-'))
@@ -38,4 +38,23 @@ test('the built program admits the users of a file, and follows its changes', as
   expect(await status('ann', 'pass:wört')).toBe(401)
   rmSync(users)
   await expect.poll(async () => status('bob', 'secret')).toBe(503)
+})
+
+test('behind a trusted proxy, only the client that guesses is refused', async () => {
+  const users = join(mkdtempSync(join(tmpdir(), 'piko-users-')), 'htpasswd')
+  // The first hash has a cost of 12, and no known password.
+  writeFileSync(users, `slow:$2y$12$${'.'.repeat(53)}\n${HTPASSWD.bob}\n`)
+  const access = [{ endpoint: '*', allow: ['basic'], users_file: users }]
+  const node = await startServer(
+    [],
+    JSON.stringify({ proxy: { access, trusted_proxies: ['127.0.0.1'] } }),
+  )
+  const status = async (client, user, password) => {
+    const headers = { ...basic(user, password), 'x-forwarded-for': client }
+    return (await send(node.addresses.proxy, { headers })).status
+  }
+  const guess = async (_, i) => status(`2001:db8::${i + 1}`, 'slow', `guess ${i}`)
+  expect(new Set(await Promise.all(Array.from({ length: 60 }, guess)))).toEqual(new Set([401, 429]))
+  // Admitted: the endpoint has no agent.
+  expect(await status('2001:db8:0:1::1', 'bob', 'secret')).toBe(502)
 })

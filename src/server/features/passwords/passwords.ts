@@ -20,6 +20,14 @@ const CHALLENGE = { 'WWW-Authenticate': 'Basic realm="piko", charset="UTF-8"' } 
 /** It counts towards a ban, like a bad token. */
 const WRONG = { ...DENIALS['invalid-token'], error: 'wrong user or password', fields: CHALLENGE }
 const BUSY = { ...DENIALS.busy, error: 'too many passwords to verify' } as const
+/** It counts towards a ban too: a guess is still compared with the password last accepted. */
+const LIMITED = {
+  ...DENIALS['invalid-token'],
+  status: 429,
+  error: 'too many wrong passwords',
+  fields: { 'Retry-After': '5' },
+}
+const REFUSALS = { different: WRONG, busy: BUSY, limited: LIMITED } as const
 const NO_USERS = { ...DENIALS.unavailable, error: 'the users file cannot be read' } as const
 
 /** bcrypt reads 72 bytes of a password, and htpasswd takes 255 for it and for the name. */
@@ -54,7 +62,7 @@ class Passwords implements AccessMethod {
     const users = this.lists.get(rule.usersFile)
     if (users === undefined) return NO_USERS
     return whenKnown(users.check(user, password, asked.clientAddress), (comparison) => {
-      if (comparison !== 'same') return comparison === 'busy' ? BUSY : WRONG
+      if (comparison !== 'same') return REFUSALS[comparison]
       return { caller: { subject: user }, fields: withoutField(fields, 'authorization') }
     })
   }

@@ -24,9 +24,13 @@ test('a password is checked once, also when many requests bring it together', as
   expect(users.check('bob', 'secret', 'a')).toBe('same')
 })
 
-test('an address that guesses fills the queue, and keeps no other out', async () => {
+test.each([
+  ['an address', () => '203.0.113.9'],
+  ['an IPv6 network', (i) => `2001:db8::${i.toString(16)}`],
+  ['a client whose proxy names its ports', (i) => `203.0.113.10:${1_024 + i}`],
+])('%s that guesses fills the queue, and keeps no other out', async (_name, addressOf) => {
   const users = new UserList(hashes, thread)
-  const guess = async (_: unknown, i: number) => users.check('bob', `guess ${i}`, 'guesser')
+  const guess = async (_: unknown, i: number) => users.check('bob', `guess ${i}`, addressOf(i))
   const guesses = Promise.all(Array.from({ length: 2 * WAITING_MAX }, guess))
   expect(await users.check('bob', 'secret', 'bob')).toBe('same')
   expect((await guesses).filter((outcome) => outcome === 'busy')).toHaveLength(WAITING_MAX)

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest'
+import { CLIENTS_MAX, GuessBudget, SAVED_MS } from './guess-budget.ts'
+
+test.each([5, 100, 400])('GuessBudget: guesses of %i ms get a tenth of the time', (checkMs) => {
+  const budget = new GuessBudget()
+  let checkedMs = 0
+  for (let nowMs = 0; nowMs < 600_000; nowMs += checkMs) {
+    if (budget.isSpent('a', nowMs)) continue
+    budget.charge('a', checkMs, nowMs + checkMs)
+    checkedMs += checkMs
+    expect(budget.isSpent('b', nowMs)).toBe(false)
+  }
+  expect(checkedMs).toBeGreaterThanOrEqual(60_000)
+  expect(checkedMs).toBeLessThanOrEqual(60_000 + SAVED_MS + checkMs)
+})
+
+test('GuessBudget: a user may mistype twice, however slow the hash is', () => {
+  const budget = new GuessBudget()
+  const spent = [1, 2, 3].map(() => {
+    budget.charge('a', 20_000, 0)
+    return budget.isSpent('a', 0)
+  })
+  expect(spent).toEqual([false, false, true])
+})
+
+test('GuessBudget: beyond its size it forgets the client that guessed longest ago', () => {
+  const budget = new GuessBudget()
+  for (let i = 0; i < 3; i++) budget.charge('first', SAVED_MS, 0)
+  for (let i = 1; i < CLIENTS_MAX; i++) budget.charge(`c${i}`, 1, 0)
+  expect(budget.isSpent('first', 0)).toBe(true)
+  budget.charge('last', 1, 0)
+  expect(budget.isSpent('first', 0)).toBe(false)
+})
