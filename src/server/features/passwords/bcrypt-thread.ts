@@ -2,7 +2,6 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
 import { FairQueue } from '../../../auth/fair-queue.ts'
-import { clientNetwork } from '../../../std/client-network.ts'
 import { GuessBudget } from './guess-budget.ts'
 
 /** The source of bcryptjs. Constant of a bundle (scripts/bundle-program.ts), which has no files. */
@@ -19,10 +18,16 @@ export const WAITING_MAX = 64
 /** `busy`: too many wait, or the thread failed. `limited`: the client's GuessBudget is spent. */
 export type Comparison = 'same' | 'different' | 'busy' | 'limited'
 
-interface Check {
+export interface Question {
+  /** As `clientNetwork` names it. */
   readonly client: string
   readonly password: string
   readonly hash: string
+  /** Asked when the client has its turn: whether the password is right without a check. */
+  readonly isKnown: () => boolean
+}
+
+interface Check extends Question {
   readonly done: (comparison: Comparison) => void
 }
 
@@ -42,11 +47,11 @@ export class BcryptThread {
     this.failed = failed
   }
 
-  async compare(password: string, hash: string, address: string): Promise<Comparison> {
-    const client = clientNetwork(address)
+  async compare(question: Question): Promise<Comparison> {
+    const { client } = question
     if (this.guesses.isSpent(client, performance.now())) return 'limited'
     return new Promise((done) => {
-      this.waiting.add(client, { client, password, hash, done })?.done('busy')
+      this.waiting.add(client, { ...question, done })?.done('busy')
       this.runNext()
     })
   }
@@ -54,15 +59,21 @@ export class BcryptThread {
   private runNext(): void {
     if (this.running !== undefined) return
     this.runningSinceMs = performance.now()
-    this.running = this.waiting.next()
-    while (this.running && this.guesses.isSpent(this.running.client, this.runningSinceMs)) {
-      this.running.done('limited')
-      this.running = this.waiting.next()
-    }
+    this.running = this.nextToHash(this.runningSinceMs)
     if (this.running === undefined) return this.thread?.unref()
     this.thread ??= this.started()
     this.thread.ref()
     this.thread.postMessage([this.running.password, this.running.hash], [])
+  }
+
+  /** Answers the checks that need no thread, up to the first that does. */
+  private nextToHash(nowMs: number): Check | undefined {
+    for (let check = this.waiting.next(); check !== undefined; check = this.waiting.next()) {
+      if (this.guesses.isSpent(check.client, nowMs)) check.done('limited')
+      else if (check.isKnown()) check.done('same')
+      else return check
+    }
+    return undefined
   }
 
   private finish(comparison: Comparison): void {

@@ -20,7 +20,7 @@ const CHALLENGE = { 'WWW-Authenticate': 'Basic realm="piko", charset="UTF-8"' } 
 /** It counts towards a ban, like a bad token. */
 const WRONG = { ...DENIALS['invalid-token'], error: 'wrong user or password', fields: CHALLENGE }
 const BUSY = { ...DENIALS.busy, error: 'too many passwords to verify' } as const
-/** It counts towards a ban too: a guess is still compared with the password last accepted. */
+/** It counts towards a ban too: refusals come at once, so a flood of them fills the event loop. */
 const LIMITED = {
   ...DENIALS['invalid-token'],
   status: 429,

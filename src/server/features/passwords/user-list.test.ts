@@ -1,8 +1,9 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { HTPASSWD } from '../../../../test/support/htpasswd.ts'
 import { parseUsers } from '../../../auth/users-file.ts'
 import { BcryptThread, WAITING_MAX } from './bcrypt-thread.ts'
-import { UserList } from './user-list.ts'
+import { SAVED_MS } from './guess-budget.ts'
+import { MISSES_MAX, USER_CLIENTS_MAX, UserList } from './user-list.ts'
 
 const thread = new BcryptThread((error) => expect.fail(error.message))
 const hashes = parseUsers(`${HTPASSWD.bob}\n${HTPASSWD.ann}`).hashes ?? new Map()
@@ -19,7 +20,7 @@ test('only the password of that user is the same', async () => {
 test('a password is checked once, also when many requests bring it together', async () => {
   const users = new UserList(hashes, thread)
   const first = users.check('bob', 'secret', 'a')
-  expect(users.check('bob', 'secret', 'b')).toBe(first)
+  expect(users.check('bob', 'secret', 'a')).toBe(first)
   expect(await first).toBe('same')
   expect(users.check('bob', 'secret', 'a')).toBe('same')
 })
@@ -34,4 +35,65 @@ test.each([
   const guesses = Promise.all(Array.from({ length: 2 * WAITING_MAX }, guess))
   expect(await users.check('bob', 'secret', 'bob')).toBe('same')
   expect((await guesses).filter((outcome) => outcome === 'busy')).toHaveLength(WAITING_MAX)
+})
+
+/** A list on a thread of its own, which remembers the password of bob from the address `nat`. */
+async function remembering() {
+  const own = new BcryptThread((error) => expect.fail(error.message))
+  const users = new UserList(hashes, own)
+  await users.check('bob', 'secret', 'nat')
+  const limit = (client) => {
+    for (let i = 0; i < 100; i++) own.guesses.charge(client, SAVED_MS, performance.now())
+  }
+  const guess = async (user, address, count) => {
+    const one = async (_, i) => users.check(user, `guess ${i}`, address)
+    return Promise.all(Array.from({ length: count }, one))
+  }
+  return { own, users, limit, guess }
+}
+
+test('a limited client cannot tell a remembered password from a wrong one', async () => {
+  const { users, limit } = await remembering()
+  limit('stranger')
+  expect(await users.check('bob', 'secret', 'stranger')).toBe('limited')
+})
+
+test('a client that meets a full queue cannot tell a remembered password either', async () => {
+  const { users, guess } = await remembering()
+  const guesses = guess('bob', 'stranger', WAITING_MAX + 1)
+  expect(await users.check('bob', 'secret', 'stranger')).toBe('busy')
+  await guesses
+})
+
+test.each(['stranger', 'nat'])('guesses from %s do not find a check that waits', async (from) => {
+  const { users, limit, guess } = await remembering()
+  const login = users.check('ann', 'pass:wört', 'nat')
+  limit(from)
+  const guesses = guess('ann', from, 1)
+  expect(await users.check('ann', 'pass:wört', from)).toBe('limited')
+  expect([await login, await guesses]).toEqual(['same', ['limited']])
+})
+
+test('a user stays admitted at a limited address until it guesses for that user', async () => {
+  const { users, limit, guess } = await remembering()
+  await users.check('bob', 'secret', 'home')
+  limit('nat')
+  await guess('ann', 'nat', 100)
+  await guess('bob', 'stranger', 10)
+  // The same wrong passwords again are no further guesses.
+  for (let i = 0; i < 10; i++) await guess('bob', 'nat', MISSES_MAX)
+  expect(users.check('bob', 'secret', 'nat')).toBe('same')
+  await users.check('bob', 'one more', 'nat')
+  expect(await users.check('bob', 'secret', 'nat')).toBe('limited')
+  expect(users.check('bob', 'secret', 'home')).toBe('same')
+})
+
+test('further clients of a user need no hash, and the first is forgotten at last', async () => {
+  const { own, users } = await remembering()
+  const posted = vi.spyOn(own.thread, 'postMessage')
+  for (let i = 1; i < USER_CLIENTS_MAX; i++) await users.check('bob', 'secret', `c${i}`)
+  expect(users.check('bob', 'secret', 'nat')).toBe('same')
+  expect(await users.check('bob', 'secret', 'last')).toBe('same')
+  await expect(users.check('bob', 'secret', 'nat')).resolves.toBe('same')
+  expect(posted).not.toHaveBeenCalled()
 })
