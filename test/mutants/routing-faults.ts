@@ -215,7 +215,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   {
     name: 'declining-tunnel-not-suspended',
     file: 'src/server/upstreams/registry.ts',
-    search: 'this.ejections.failed(upstream.listenerId, performance.now())',
+    search: 'this.ejections.failed(this.keyOf(upstream), performance.now())',
     replace: '',
     why: 'Every second request goes to an agent whose service is down.',
     tests: [REGISTRY],

@@ -175,3 +175,15 @@ test('ListenerRouter: a request for listeners that do not exist goes to others',
   expect(new Set(relayed)).toEqual(new Set([`n1/${A}`]))
   expect(router.pick(search(COOKIE, '', () => false))).toBeDefined()
 })
+
+test('ListenerRouter: a listener is not passed over for its id at another endpoint', () => {
+  const { router, table, relayed, unreachable, tell } = world()
+  const routeKey = asRouteKey('other')
+  table.upserted('n2', listenerKey({ routeKey, listenerId: A }), 'weight=100', 0)
+  tell('n1', A)
+  tell('n1', B, 'priority=2')
+  router.pick({ ...search(NO_AFFINITY), routeKey })
+  unreachable[0]?.(false)
+  router.pick(search(NO_AFFINITY))
+  expect(relayed).toEqual([`n2/${A}`, `n1/${A}`])
+})

@@ -1,7 +1,7 @@
 import { chooseListener } from '../../cluster/listener-choice.ts'
 import type { EndpointListeners, ListenerTarget } from '../../cluster/listener-table.ts'
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import type { ClusterNode } from '../../cluster/node.ts'
+import { type ClusterNode, listenerKey } from '../../cluster/node.ts'
 import { OutlierEjection } from '../../cluster/outlier-ejection.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
@@ -43,6 +43,7 @@ type Decision = 'kept' | 'chosen' | 'moved' | 'lost'
 /** Finds an upstream for requests that may not go to any listener of their endpoint. */
 export class ListenerRouter {
   private readonly options: ListenerRouterOptions
+  /** By endpoint and listener: an agent chooses its id, and may choose that of another. */
   private readonly ejections = new OutlierEjection<string>(EJECTED)
   private readonly decisions: Family<Counter>
   /** The members of `decisions` by mode, so that a request joins no labels. */
@@ -64,7 +65,8 @@ export class ListenerRouter {
   ): Upstream | undefined {
     if (!choice.hasSession) return this.choose({ search, choice, listeners }, 'chosen')
     const bound = choice.sessionListener(listeners)
-    const isFit = !search.healthyOnly || (bound !== undefined && this.isEligible(bound, choice))
+    const isFit =
+      !search.healthyOnly || (bound !== undefined && this.isEligible({ search, choice }, bound))
     const isKept = bound !== undefined && isFit && !leadsElsewhere(choice, bound, listeners)
     const upstream = isKept ? this.reach({ search, choice }, bound) : undefined
     if (upstream !== undefined) this.decided(choice, 'kept')
@@ -83,7 +85,7 @@ export class ListenerRouter {
    */
   private choose(request: Choosing, decision: Decision): Upstream | undefined {
     const { choice, listeners, search } = request
-    const isEligible = (target: ListenerTarget): boolean => this.isEligible(target, choice)
+    const isEligible = (target: ListenerTarget): boolean => this.isEligible(request, target)
     const isBest = (target: ListenerTarget): boolean => choice.isMeant(target) && isEligible(target)
     const upstream =
       (listeners.isUniform && choice.keyHash === undefined
@@ -114,13 +116,16 @@ export class ListenerRouter {
   }
 
   /** Whether the listener's service is not known to fail, and sessions can be bound to it. */
-  private isEligible({ id, nodes }: ListenerTarget, { mode }: ListenerChoice): boolean {
+  private isEligible(
+    { search: { routeKey }, choice: { mode } }: Pick<Choosing, 'search' | 'choice'>,
+    { id, nodes }: ListenerTarget,
+  ): boolean {
     const { table, registry } = this.options
     if (id === '' && (mode.kind === 'cookie' || mode.kind === 'mcp')) return false
-    if (registry.isEjected(id)) return false
+    if (registry.isEjected(routeKey, id)) return false
     if (this.ejections.isEmpty && table.ejections.isEmpty) return true
     const nowMs = performance.now()
-    if (this.ejections.isEjected(id, nowMs)) return false
+    if (this.ejections.isEjected(listenerKey({ routeKey, listenerId: id }), nowMs)) return false
     return table.ejections.isEmpty || nodes.some((node) => !this.isNodeEjected(node, nowMs))
   }
 
@@ -150,7 +155,7 @@ export class ListenerRouter {
 
   private relayTo(search: UpstreamSearch, { id, nodes }: ListenerTarget): Upstream | undefined {
     const { table, relay } = this.options
-    const { triedNodes } = search
+    const { routeKey, triedNodes } = search
     const untried = nodes.filter(
       (node) => node !== table.localNode && !triedNodes.has(wayTo(node, id)),
     )
@@ -159,7 +164,8 @@ export class ListenerRouter {
     const node = this.leastBusy(sound.length > 0 ? sound : untried)
     if (node === undefined) return undefined
     triedNodes.add(wayTo(node, id))
-    const unreachable = (): void => this.ejections.failed(id, performance.now())
+    const unreachable = (): void =>
+      this.ejections.failed(listenerKey({ routeKey, listenerId: id }), performance.now())
     return relay(node, search, { id, unreachable })
   }
 

@@ -96,3 +96,16 @@ test('EndpointRegistry: __proto__ is an endpoint like any other', () => {
   expect(registry.pick(asRouteKey('__proto__'))).toBe(member)
   expect(registry.pick(asRouteKey('constructor'))).toBeUndefined()
 })
+
+test('EndpointRegistry: the same listener id at another endpoint neither ejects nor clears', () => {
+  const registry = new EndpointRegistry()
+  const own = upstream()
+  const copy = { ...upstream(), listenerId: own.listenerId }
+  registry.add(asRouteKey('a'), own)
+  const removeCopy = registry.add(asRouteKey('b'), copy)
+  registry.serviceUnreachable(copy)
+  expect([registry.pick(asRouteKey('a')), registry.pick(asRouteKey('b'))]).toEqual([own, undefined])
+  registry.serviceUnreachable(own)
+  removeCopy()
+  expect(registry.pick(asRouteKey('a'))).toBeUndefined()
+})

@@ -1,6 +1,7 @@
 import type { Metrics } from '../../metrics/metrics.ts'
 import { assert } from '../../std/assert.ts'
 import { OutlierEjection } from '../../cluster/outlier-ejection.ts'
+import { listenerKey } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { LocalUpstream } from './upstream.ts'
 
@@ -50,7 +51,10 @@ const ANY = (): boolean => true
 export class EndpointRegistry {
   private readonly groups = new Map<RouteKey, Group>()
   private readonly watchers: EndpointHandler[] = []
+  /** By endpoint and listener: an agent chooses its id, and may choose that of another. */
   private readonly ejections = new OutlierEjection<string>(SUSPENDED)
+  /** The key of each upstream in `ejections`. */
+  private readonly keys = new WeakMap<LocalUpstream, string>()
   private total = 0
 
   /** A registry with metrics. */
@@ -103,6 +107,7 @@ export class EndpointRegistry {
       this.groups.set(routeKey, group)
     }
     group.members.push(upstream)
+    this.keys.set(upstream, listenerKey({ routeKey, listenerId: upstream.listenerId }))
     this.total += 1
     this.changed(routeKey, group)
     let present = true
@@ -147,17 +152,24 @@ export class EndpointRegistry {
 
   /** An upstream cannot reach its service: `pick` leaves it out for a while. */
   serviceUnreachable(upstream: LocalUpstream): void {
-    this.ejections.failed(upstream.listenerId, performance.now())
+    this.ejections.failed(this.keyOf(upstream), performance.now())
   }
 
   /** Whether the service of a listener was out of reach just now. */
-  isEjected(listenerId: string): boolean {
+  isEjected(routeKey: RouteKey, listenerId: string): boolean {
     if (this.ejections.isEmpty) return false
-    return this.ejections.isEjected(listenerId, performance.now())
+    return this.ejections.isEjected(listenerKey({ routeKey, listenerId }), performance.now())
   }
 
-  private readonly isSound = ({ listenerId }: LocalUpstream): boolean => {
-    return !this.isEjected(listenerId)
+  private readonly isSound = (upstream: LocalUpstream): boolean => {
+    const { ejections } = this
+    return ejections.isEmpty || !ejections.isEjected(this.keyOf(upstream), performance.now())
+  }
+
+  private keyOf(upstream: LocalUpstream): string {
+    const key = this.keys.get(upstream)
+    assert(key !== undefined, 'the upstream was added')
+    return key
   }
 
   private remove(routeKey: RouteKey, upstream: LocalUpstream): void {
@@ -165,7 +177,7 @@ export class EndpointRegistry {
     const index = group?.members.indexOf(upstream) ?? -1
     assert(group !== undefined && index >= 0, 'a removed upstream was there')
     group.members.splice(index, 1)
-    this.ejections.recovered(upstream.listenerId)
+    this.ejections.recovered(this.keyOf(upstream))
     this.total -= 1
     if (group.members.length === 0) this.groups.delete(routeKey)
     this.changed(routeKey, group)

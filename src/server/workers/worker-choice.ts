@@ -38,7 +38,7 @@ export class WorkerChoice {
       const keeper = keeperOf(connectionId, [...others, ...local])
       return keeper === table.localNode ? undefined : keeper
     }
-    if (upstreams.some((one) => one.canOpen && !registry.isEjected(one.listenerId))) {
+    if (upstreams.some((one) => one.canOpen && !registry.isEjected(routeKey, one.listenerId))) {
       return undefined
     }
     const chosen = table.choose(routeKey, performance.now())
