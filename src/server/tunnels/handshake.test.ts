@@ -6,6 +6,7 @@ import { RecordingLogger } from '../../log/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
+import { clientNetwork } from '../../std/client-network.ts'
 import { blockFilter } from '../features/blocks/block-filter.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
 import { TenantDirectory } from '../tenants/tenant-directory.ts'
@@ -45,6 +46,8 @@ class World {
   readonly refused: RefusalReason[] = []
   /** Limits that were exceeded. */
   readonly exceeded: string[] = []
+  /** The clients in whose lines tokens waited. */
+  readonly lines: string[] = []
   readonly limits: TunnelLimits
   readonly handshake: Handshake
 
@@ -78,7 +81,10 @@ class World {
 
   private gate(outcome: Identity | { readonly refused: RefusalReason }): PortGate {
     const gate = {
-      admit: () => outcome,
+      admit: ({ address }) => {
+        this.lines.push(clientNetwork(address))
+        return outcome
+      },
       refuse: (denied: { refused: RefusalReason }) => {
         this.refused.push(denied.refused)
         return denied
@@ -208,6 +214,16 @@ test('Handshake: the next token of a tunnel is refused for a block or another te
   expect(next({})).toMatchObject({ grant: GRANT, expiresAtMs: 1_000 })
   expect(next({ routeKey: 'blocked' })).toMatchObject({ error: 'endpoint is blocked' })
   expect(next({ tenantId: 'acme' })).toMatchObject({ error: 'unknown tenant' })
+})
+
+test('Handshake: renewed tokens wait in a line for each client, apart from dials', async () => {
+  const world = new World({ identity: { grant: GRANT } })
+  const registration = await world.register('/piko/v1/upstream/shop')
+  for (const clientIp of [registration.clientIp, '2001:db8::1', '2001:db8::2']) {
+    await world.handshake.reauthorize({ ...registration, clientIp }, 'Bearer x')
+  }
+  expect(new Set(world.lines).size).toBe(3)
+  expect(world.lines[2]).toBe(world.lines[3])
 })
 
 test('Handshake: a listener that announces nothing waits for the end of its tunnel', async () => {

@@ -11,6 +11,7 @@ import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
+import { clientNetwork } from '../../std/client-network.ts'
 import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
@@ -118,7 +119,9 @@ export class Handshake {
     { endpointId, hosts, routeKey, tenantId, clientIp }: Registration,
     authorization: string,
   ): AdmittedToken | UpstreamError | Promise<AdmittedToken | UpstreamError> {
-    const credentials = { ...findCredentials(['authorization', authorization], clientIp), tenantId }
+    // A line of its own: bad tokens that others dial with from this address must not end a tunnel.
+    const line = `tunnels of ${clientNetwork(clientIp)}`
+    const credentials = { ...findCredentials(['authorization', authorization], line), tenantId }
     return whenKnown(this.admit(credentials, endpointId, hosts), (authorized) => {
       if ('error' in authorized) return authorized
       if (authorized.identity.tenantId !== tenantId) return DENIALS['unknown-tenant']
