@@ -8,6 +8,7 @@ import type { RequestCounters } from '../metrics/request-metrics.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CLIENT_CLOSED } from '../net/http/error-response.ts'
 import { HeadRewrite, type HeadRewriteSettings, ownHost } from '../net/http/head-rewrite.ts'
+import { HandshakeQueue } from '../net/pool/handshake-queue.ts'
 import { HealthCheck } from '../net/pool/health-check.ts'
 import { Http1Offer } from '../net/pool/http1-offer.ts'
 import { askOverHttp2 } from '../net/pool/http2-status.ts'
@@ -94,6 +95,7 @@ export class HttpListener implements TunnelGroupHandler {
     const connections = {
       address: service,
       tls: service.tls ? serviceTls : undefined,
+      handshakes: service.tls ? new HandshakeQueue() : undefined,
       ...options.pool,
     }
     const http1 = (socket: Socket): void => this.pool.adopt(socket)

@@ -6,7 +6,12 @@ import { decodeLatin1 } from '../../net/http/latin1.ts'
 import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-socket.ts'
 import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
-import { formatServiceHead, isSentInChunks, type ServiceRequest } from './service-request.ts'
+import {
+  clientOf,
+  formatServiceHead,
+  isSentInChunks,
+  type ServiceRequest,
+} from './service-request.ts'
 
 export interface Http1CarrierOptions {
   readonly pool: Pick<
@@ -44,6 +49,10 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     this.service = this.takeSocket()
     this.reader = this.responseReader()
     this.sendHead()
+  }
+
+  get client(): string {
+    return clientOf(this.request)
   }
 
   get needsDrain(): boolean {

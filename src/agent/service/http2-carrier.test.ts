@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { FakeStream } from '../../../test/support/fake-stream.ts'
 import { frames, FrameType } from '../../../test/support/http2-frames.ts'
 import { Http2Peer, type Http2Request } from '../../../test/support/http2-peer.ts'
+import type { HandshakeQueue, StartDial } from '../../net/pool/handshake-queue.ts'
 import { SocketPool } from '../../net/pool/socket-pool.ts'
 import { TurnFlush } from '../../net/loop/turn-flush.ts'
 import { Http2Pools } from './http2-pools.ts'
@@ -31,6 +32,7 @@ const WHOLE = ({ id }: Http2Request) => [
 async function start(
   respond: (request: Http2Request) => readonly Buffer[],
   hasCertificate = false,
+  handshakes?: Pick<HandshakeQueue, 'add'>,
 ) {
   const service = await Http2Peer.start(respond)
   const options = {
@@ -44,7 +46,7 @@ async function start(
     headBytesMax: 65_536,
   } as const
   const pool = new SocketPool({ ...options, turn: new TurnFlush() })
-  const http2 = new Http2Pools({ ...options, http1: (socket) => pool.adopt(socket) })
+  const http2 = new Http2Pools({ ...options, handshakes, http1: (socket) => pool.adopt(socket) })
   onTestFinished(() => {
     http2.close()
     pool.close()
@@ -515,6 +517,23 @@ test('a connection whose window an unread body has used up gets no other body', 
   const connections = []
   for (const text of [sized(4), GET, sized(3)]) connections.push(await connectionOf(text))
   expect(connections).toEqual([1, 0, 0])
+})
+
+test('own connections are dialled in turns, and not for a request that has ended', async () => {
+  const turns: StartDial[] = []
+  const add = vi.fn((_, startDial) => turns.push(startDial))
+  const { request, service, connectionOf } = await start(SILENT, false, { add })
+  const from = (addresses: string) => get(`${field(4_097)}X-Forwarded-For: ${addresses}\r\n`)
+  request(from('192.0.2.9, 192.0.2.1')).exchange.reset()
+  request(from('2001:db8::1'))
+  expect(add.mock.calls.map(([client]) => client)).toEqual(['192.0.2.1', '2001:db8::/64'])
+  const over = vi.fn()
+  turns[0](over)
+  expect(over).toHaveBeenCalledOnce()
+  expect(await connectionOf(GET)).toBe(0)
+  turns[1](over)
+  await eventually(() => expect(service.requests.length).toBe(2))
+  expect([service.requests[1]?.connection, over.mock.calls.length]).toEqual([1, 2])
 })
 
 test('a shared connection carries no trailers, and joins single bytes', async () => {

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import { fieldValue } from '../../http/fields.ts'
 import { isGrpc } from '../../http/grpc.ts'
 import { GrowthBudget } from '../../net/pool/growth-budget.ts'
+import type { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
 import type { Http1Offer } from '../../net/pool/http1-offer.ts'
 import {
   GROWTH_BYTES_MAX,
@@ -9,7 +10,7 @@ import {
   Http2Pool,
   type Http2PoolOptions,
 } from '../../net/pool/http2-pool.ts'
-import type { ServiceRequest } from './service-request.ts'
+import { clientOf, type ServiceRequest } from './service-request.ts'
 
 export interface Http2PoolsOptions extends Omit<
   Http2PoolOptions,
@@ -17,6 +18,8 @@ export interface Http2PoolsOptions extends Omit<
 > {
   /** Set if requests that do not need HTTP/2 prefer HTTP/1.1. */
   readonly offer?: Pick<Http1Offer, 'isOffered' | 'ask'> | undefined
+  /** For a TLS service: requests that need a new connection of their own wait here. */
+  readonly handshakes?: Pick<HandshakeQueue, 'add'> | undefined
 }
 
 /** What a request needs of a connection. */
@@ -25,6 +28,8 @@ export interface Demand {
   readonly needsHttp2: boolean
   /** Whether it cannot hurt other requests of its connection. */
   readonly isOrdinary: boolean
+  /** False once the request has ended. */
+  readonly isWanted: () => boolean
 }
 
 /** The most connections that carry one request at a time. */
@@ -60,15 +65,19 @@ const HTTP1_MEMORY_MS = 10 * 60_000
  */
 export class Http2Pools {
   private readonly offer: Http2PoolsOptions['offer']
+  private readonly handshakes: Http2PoolsOptions['handshakes']
   private readonly shared: Http2Pool
   private readonly own: Http2Pool
   private readonly overflow: Http2Pool
+  /** Requests that wait for their turn to dial. They count towards OWN_CONNECTIONS_MAX. */
+  private queuedCount = 0
   /** The service has chosen HTTP/1.1 in a handshake that named both versions. */
   private lacksHttp2UntilMs = 0
   /** The service has refused a request with HTTP_1_1_REQUIRED. */
   private requiresHttp1UntilMs = 0
 
-  constructor({ offer, ...options }: Http2PoolsOptions) {
+  constructor({ offer, handshakes, ...options }: Http2PoolsOptions) {
+    this.handshakes = handshakes
     this.offer = offer
     const common = {
       ...options,
@@ -111,14 +120,33 @@ export class Http2Pools {
 
   /** Whether the request would get a connection of its own now. */
   hasOwnFor(request: ServiceRequest): boolean {
-    const { own } = this
-    return own.size < OWN_CONNECTIONS_MAX || own.withRoom(creditBytes(request)) !== undefined
+    return this.own.size + this.queuedCount < OWN_CONNECTIONS_MAX || this.hasIdleOwnFor(request)
   }
 
-  private obtainHttp2({ request, isOrdinary }: Demand, obtained: Http2Obtained): void {
-    let pool = this.shared
-    if (!isOrdinary) pool = this.hasOwnFor(request) ? this.own : this.overflow
-    pool.obtain(obtained, creditBytes(request))
+  private hasIdleOwnFor(request: ServiceRequest): boolean {
+    return this.own.withRoom(creditBytes(request)) !== undefined
+  }
+
+  private obtainHttp2(demand: Demand, obtained: Http2Obtained): void {
+    const { request, isOrdinary } = demand
+    if (isOrdinary) this.shared.obtain(obtained, creditBytes(request))
+    else if (this.hasOwnFor(request)) this.obtainOwn(demand, obtained)
+    else this.overflow.obtain(obtained, creditBytes(request))
+  }
+
+  private obtainOwn({ request, isWanted }: Demand, obtained: Http2Obtained): void {
+    const { handshakes, own } = this
+    const bytes = creditBytes(request)
+    if (handshakes === undefined || this.hasIdleOwnFor(request)) return own.obtain(obtained, bytes)
+    this.queuedCount += 1
+    handshakes.add(clientOf(request), (over) => {
+      this.queuedCount -= 1
+      if (!isWanted()) return over()
+      own.obtain((outcome) => {
+        over()
+        obtained(outcome)
+      }, bytes)
+    })
   }
 }
 

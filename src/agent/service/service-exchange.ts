@@ -233,7 +233,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     if (http2.prefersHttp1(request, isNeeded)) return this.useHttp1(state)
     const obtain = (isOrdinary: boolean): void => {
       if (this.state !== state) return
-      const demand = { request, needsHttp2: isNeeded, isOrdinary }
+      const isWanted = (): boolean => this.state === state
+      const demand = { request, needsHttp2: isNeeded, isOrdinary, isWanted }
       http2.obtain(demand, (outcome) => {
         if (this.state !== state) return
         if (outcome instanceof Error) this.lost(outcome)

@@ -2,13 +2,14 @@ import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../announcement/h
 import { takeLateTrailers } from '../../announcement/late-trailers.ts'
 import { requestBodyFraming, type BodyFraming } from '../../http1/body/body-framing.ts'
 import { bringsBoundAuth, isConnectionId } from '../../http/connection-bound.ts'
-import { type Fields, fieldValue, withoutField } from '../../http/fields.ts'
+import { type Fields, fieldValue, isField, withoutField } from '../../http/fields.ts'
 import { parseRequestHead, type RequestHead } from '../../http1/head/head-parser.ts'
 import { formatRequestHead } from '../../http1/head/head-writer.ts'
 import { withoutHopByHop, wantsUpgrade } from '../../http/hop-by-hop.ts'
 import { isIdempotent } from '../../http/idempotent.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import type { HeadRewrite } from '../../net/http/head-rewrite.ts'
+import { clientNetwork } from '../../std/client-network.ts'
 import type { ServiceTrace, ServiceTracer } from './service-trace.ts'
 
 /** A request of a tunnel's stream, with the head that the service receives. */
@@ -87,6 +88,15 @@ function takeConnectionId(head: RequestHead): string | undefined {
   head.fields = withoutField(head.fields, CONNECTION_ID_FIELD)
   // A node of an earlier build passes on a field that a client sent.
   return isConnectionId(id) ? id : undefined
+}
+
+/** Who sent the request: the last address of X-Forwarded-For, which the node itself adds. */
+export function clientOf({ head: { fields } }: ServiceRequest): string {
+  let last = ''
+  for (let i = 0; i < fields.length; i += 2) {
+    if (isField(fields[i] as string, 'x-forwarded-for')) last = fields[i + 1] as string
+  }
+  return clientNetwork(last.slice(last.lastIndexOf(',') + 1).trim())
 }
 
 /** HTTP/1.1 has a length or trailers. The length stays, unless the client announces trailers. */

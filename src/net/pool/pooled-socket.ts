@@ -4,6 +4,8 @@ import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
 
 /** The current user of a pooled socket. */
 export interface PooledSocketHandler {
+  /** Whose turn a new TLS connection waits for. Users without a client share one turn. */
+  readonly client?: string
   /** Received bytes. They change after this returns. */
   received(chunk: Uint8Array): void
   /** The peer's FIN. */
@@ -156,6 +158,20 @@ export class PooledSocket implements Flushable {
     socket.on('error', this.onError)
     socket.on('close', this.onClose)
     this.sendWaiting(socket)
+  }
+
+  /** Continues on the connection of an idle socket, instead of the one that it has yet to dial. */
+  inherit(idle: PooledSocket): void {
+    this.cancelDial?.()
+    this.cancelDial = undefined
+    this.reused = true
+    this.hasReceived = idle.hasReceived
+    this.idleSinceMs = idle.idleSinceMs
+    this.retireAtMs = idle.retireAtMs
+    idle.flushTurn()
+    const socket = idle.detach()
+    idle.socket = undefined
+    this.connect(socket.resume())
   }
 
   private sendWaiting(socket: Socket): void {

@@ -3,6 +3,7 @@ import type { OnReadOpts } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import type { HostPort } from '../../std/host-port.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
+import type { HandshakeQueue } from './handshake-queue.ts'
 import type { Http1Offer } from './http1-offer.ts'
 import { PooledSocket } from './pooled-socket.ts'
 import type { PooledSocketHandler } from './pooled-socket.ts'
@@ -27,6 +28,8 @@ export interface SocketPoolOptions {
   readonly turn: TurnFlush
   /** While the service offers HTTP/1.1, each handshake checks that it still does. */
   readonly offer?: Pick<Http1Offer, 'isOffered' | 'doubt'> | undefined
+  /** For a TLS service: new connections wait here. */
+  readonly handshakes?: HandshakeQueue | undefined
 }
 
 /**
@@ -35,6 +38,8 @@ export interface SocketPoolOptions {
  *
  *     idle    [ a  b  c ]◀──release──   any request takes c
  *     bound   { 1f… → d }◀──release──   only requests of the client connection 1f… take d
+ *     heirs   { 10.0.0.1 → e f }        e and f wait for a handshake; e takes the next socket that
+ *                                       10.0.0.1 releases, if that comes sooner
  */
 export class SocketPool {
   private readonly options: SocketPoolOptions
@@ -42,6 +47,11 @@ export class SocketPool {
   private readonly idle: PooledSocket[] = []
   /** Idle sockets that serve one client connection only, by its id, the oldest first. */
   private readonly bound = new Map<string, PooledSocket>()
+  /**
+   * By client, the oldest first: sockets that wait for their turn to dial and may take a used
+   * connection instead, each with whether its request may be sent twice. No line is empty.
+   */
+  private readonly heirs = new Map<string, Map<PooledSocket, boolean>>()
   /**
    * All sockets read into this buffer. Received bytes are processed or copied before the next read.
    */
@@ -108,14 +118,46 @@ export class SocketPool {
   obtain(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
     const { reuse } = this.options
     if (reuse === 'none' || (reuse === 'idempotent' && !isReplayable)) return this.dial(user)
-    if (isReplayable) return this.take(user, Number.POSITIVE_INFINITY) ?? this.dial(user)
-    const pooled = this.take(user, this.freshMs())
-    if (pooled === undefined) return this.dial(user)
+    // A client in the middle of a burst would take every connection that the others release.
+    const isInLine = this.heirs.size > 0 && this.heirs.has(user.client ?? '')
+    const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.freshMs()
+    const pooled = isInLine ? undefined : this.take(user, idleMaxMs)
+    if (pooled === undefined) return this.dialOrInherit(user, isReplayable)
+    if (!isReplayable) this.lookBeforeWriting(pooled)
+    return pooled
+  }
+
+  private lookBeforeWriting(pooled: PooledSocket): void {
     pooled.lookBeforeWriting(() => {
       this.closedIdle(pooled)
       this.connect(pooled, this.onreadOf(pooled))
     })
+  }
+
+  private dialOrInherit(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
+    const hasToWait = this.options.handshakes?.isFull === true
+    const pooled = this.dial(user)
+    if (!hasToWait) return pooled
+    const client = user.client ?? ''
+    const line = this.heirs.get(client) ?? new Map<PooledSocket, boolean>()
+    this.heirs.set(client, line.set(pooled, isReplayable))
     return pooled
+  }
+
+  private removeHeir(client: string, pooled: PooledSocket): void {
+    const line = this.heirs.get(client)
+    if (line?.delete(pooled) === true && line.size === 0) this.heirs.delete(client)
+  }
+
+  /** Gives the connection of `released` to the first heir of the client, if it is still idle. */
+  private bequeath(client: string, released: PooledSocket): void {
+    const [first] = this.heirs.get(client) ?? []
+    const at = this.idle.lastIndexOf(released)
+    if (first === undefined || at < 0 || !released.isUsable) return
+    this.idle.splice(at, 1)
+    const [heir, isReplayable] = first
+    if (!isReplayable) this.lookBeforeWriting(heir)
+    heir.inherit(released)
   }
 
   /** Opens a new connection. Bytes that are written before it exists are queued. */
@@ -182,7 +224,35 @@ export class SocketPool {
       // A TLS socket has its own buffers.
       ...(onread !== undefined && tls === undefined && { onread }),
     }
-    pooled.dial((done) => this.open(options, done))
+    pooled.dial((done) => this.openInTurn(pooled, options, done))
+  }
+
+  /**
+   * The wait does not count towards DIAL_TIMEOUT_MS. Otherwise the burst of one client would make
+   * the service count as unreachable for all.
+   */
+  private openInTurn(pooled: PooledSocket, options: SocketOptions, done: Dialled): () => void {
+    const { handshakes } = this.options
+    if (handshakes === undefined) return this.open(options, done)
+    const client = pooled.user?.client ?? ''
+    let cancel: (() => void) | undefined
+    const withdraw = handshakes.add(client, (over) => {
+      this.removeHeir(client, pooled)
+      const cancelDial = this.open(options, (outcome) => {
+        if (outcome instanceof Socket) outcome.once('secureConnect', over).once('close', over)
+        else over()
+        done(outcome)
+      })
+      cancel = () => {
+        cancelDial()
+        over()
+      }
+    })
+    return () => {
+      this.removeHeir(client, pooled)
+      withdraw()
+      cancel?.()
+    }
   }
 
   /** Dials within DIAL_TIMEOUT_MS. Returns a function that cancels the dial. */
@@ -233,6 +303,11 @@ export class SocketPool {
     if (this.closed || isFull || isOld || pooled.isSpent || !pooled.isUsable) {
       pooled.destroy()
       return
+    }
+    if (this.heirs.size > 0) {
+      const client = pooled.user?.client ?? ''
+      // Not at once: the user closes the socket if it finds bytes behind the response.
+      setImmediate(() => this.bequeath(client, pooled))
     }
     pooled.user = undefined
     pooled.reused = true

@@ -20,6 +20,7 @@ export const HTTP_FLOODS: readonly Row[] = [
   },
   {
     name: 'slow-bodies',
+    minMs: 4_000,
     proof: { connections: 1_000, uploads: 100 },
     begin: async (party) =>
       sendStrangers(party, { ...SLOW, count: 1_000, opening: UPLOAD, chunk: 'x' }),

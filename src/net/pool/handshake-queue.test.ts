@@ -1,0 +1,62 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { HandshakeQueue, HANDSHAKES_MAX, PLACE_MS } from './handshake-queue.ts'
+
+const nextTurn = async () => new Promise((resolve) => setImmediate(resolve))
+
+/** A queue whose places are all taken. */
+function fullQueue() {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const queue = new HandshakeQueue()
+  const started: string[] = []
+  const running: (() => void)[] = []
+  const add = (client: string) =>
+    queue.add(client, (over) => {
+      started.push(client)
+      running.push(over)
+    })
+  for (let i = 0; i < HANDSHAKES_MAX; i++) add('first')
+  expect(started.splice(0).length).toBe(HANDSHAKES_MAX)
+  const finish = async (count: number) => {
+    for (let i = 0; i < count; i++) {
+      running.shift()?.()
+      await nextTurn()
+    }
+  }
+  return { queue, add, started, running, finish }
+}
+
+test('HandshakeQueue: a further dial waits until a handshake is over', async () => {
+  const { queue, add, started, finish } = fullQueue()
+  add('a')
+  await nextTurn()
+  expect(started).toEqual([])
+  await finish(1)
+  expect([started, queue.isFull]).toEqual([['a'], true])
+  await finish(1)
+  expect(queue.isFull).toBe(false)
+})
+
+test('HandshakeQueue: the shortest line and the next one get places in turn', async () => {
+  const { add, started, finish } = fullQueue()
+  for (const client of 'aaaaabbbbbcccccqqq') add(client)
+  await finish(6)
+  expect(started.join('')).toBe('qaqbqc')
+})
+
+test('HandshakeQueue: a handshake that hangs gives up its place, once', async () => {
+  const { add, started, finish } = fullQueue()
+  for (let i = 0; i < 3 * HANDSHAKES_MAX; i++) add('a')
+  vi.advanceTimersByTime(PLACE_MS)
+  await nextTurn()
+  expect(started.length).toBe(HANDSHAKES_MAX)
+  await finish(HANDSHAKES_MAX)
+  expect(started.length).toBe(HANDSHAKES_MAX)
+})
+
+test('HandshakeQueue: dials that are cancelled together start none of each other', async () => {
+  const { queue, add, started, running } = fullQueue()
+  for (const cancel of [...running, add('a'), add('a'), add('b')]) cancel()
+  await nextTurn()
+  expect([started, queue.isFull]).toEqual([[], false])
+})

@@ -1,0 +1,96 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:tls'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
+import { TurnFlush } from '../loop/turn-flush.ts'
+import { HandshakeQueue, HANDSHAKES_MAX } from './handshake-queue.ts'
+import { SocketPool } from './socket-pool.ts'
+
+const nextTurn = async () => new Promise((resolve) => setImmediate(resolve))
+
+const authority = new TestAuthority()
+const certificate = readCertificate(authority.issue())
+const ca = readFileSync(authority.cert)
+
+/** A pool of an echo service. A quiet client uses one connection, and all places are taken. */
+async function start(reuse = 'all') {
+  const server = createServer(certificate, (socket) => socket.on('error', () => {}).pipe(socket))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  const handshakes = new HandshakeQueue()
+  const tls = vi.fn(() => ({ connectOptions: (host) => ({ host, ca }) }))
+  const address = { host: '127.0.0.1', port: server.address().port }
+  const options = { address, tls, handshakes, reuse, idleMax: 10, ageMaxMs: 0, keepAliveMs: 0 }
+  const pool = new SocketPool({ ...options, idleTimeoutMs: 600_000, turn: new TurnFlush() })
+  onTestFinished(() => {
+    vi.useRealTimers()
+    pool.close()
+    server.close()
+  })
+  const ask = (client: string, isReplayable = true) => {
+    let received
+    const echoed = new Promise((resolve) => {
+      received = (bytes) => resolve(String(bytes))
+    })
+    const pooled = pool.obtain({ client, received, lost() {}, ended() {} }, isReplayable)
+    pooled.write(client)
+    onTestFinished(() => pooled.destroy())
+    return { pooled, echoed }
+  }
+  const { pooled: used, echoed } = ask('quiet')
+  await echoed
+  await nextTurn()
+  const places: (() => void)[] = []
+  for (let i = 0; i < HANDSHAKES_MAX; i++) handshakes.add('', (over) => places.push(over))
+  expect(places.length).toBe(HANDSHAKES_MAX)
+  return { pool, ask, used, tls, freePlace: () => places.pop()?.() }
+}
+
+test('SocketPool: a dial waits for its turn, and one that was cancelled is left out', async () => {
+  const { ask, tls, freePlace } = await start()
+  ask('noisy').pooled.destroy()
+  const waiting = [ask('noisy'), ask('noisy')]
+  freePlace()
+  for (const { echoed } of waiting) expect(await echoed).toBe('noisy')
+  expect(tls).toHaveBeenCalledTimes(3)
+})
+
+test.each([true, false])(
+  'SocketPool: a waiting request takes the connection that its client releases (replayable: %s)',
+  async (isReplayable) => {
+    const { pool, ask, used } = await start()
+    const { socket } = used
+    ask('noisy')
+    const { pooled, echoed } = ask('quiet', isReplayable)
+    pool.release(used)
+    expect(await echoed).toBe('quiet')
+    expect([pooled.socket === socket, pooled.reused]).toEqual([true, true])
+  },
+)
+
+test('SocketPool: a client whose requests wait leaves idle connections to the others', async () => {
+  const { pool, ask, used } = await start()
+  ask('noisy')
+  pool.release(used)
+  await nextTurn()
+  expect(ask('noisy').pooled.socket).toBeUndefined()
+  expect(ask('quiet').pooled).toBe(used)
+})
+
+test('SocketPool: a connection that is closed right after its release has no heir', async () => {
+  const { pool, ask, used } = await start()
+  const { pooled } = ask('quiet')
+  pool.release(used)
+  used.destroy()
+  await nextTurn()
+  expect(pooled.socket).toBeUndefined()
+})
+
+test('SocketPool: a request that may not reuse a connection inherits none', async () => {
+  const { pool, ask, used } = await start('idempotent')
+  const { pooled } = ask('quiet', false)
+  pool.release(used)
+  await nextTurn()
+  expect(pooled.socket).toBeUndefined()
+})
