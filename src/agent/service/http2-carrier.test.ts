@@ -450,6 +450,7 @@ test('a service gets no credit for bytes that wait in a full tunnel', async () =
 const SILENT = () => []
 const GRPC = 'Content-Type: application/grpc\r\n'
 const CHUNKED = 'Transfer-Encoding: chunked\r\n'
+const ANNOUNCED = 'Trailer: x\r\n'
 const TRAILERS_FOLLOW = 'Connection: x-piko-takes-trailers, x-piko-trailers\r\n'
 const get = (lines: string) => `GET / HTTP/1.1\r\nHost: a\r\n${lines}\r\n`
 const post = (lines: string, body = '') => get(lines).replace('GET', 'POST') + body
@@ -474,6 +475,7 @@ test.each([
   ['no trailers behind its body', `${sized(4, TRAILERS_FOLLOW)}\r\n`, true],
   ['trailers behind its body', `${sized(4, TRAILERS_FOLLOW)}x: 1\r\n\r\n`, false],
   ['the stream of a gRPC call', post(GRPC + CHUNKED), true],
+  ['announced trailers in a gRPC call', post(GRPC + CHUNKED + ANNOUNCED), false],
   ['a large head of a gRPC call', post(GRPC + CHUNKED + field(4_097)), false],
 ])('whether a request with %s shares a connection', async (_, text, shares) => {
   const { connectionOf } = await start(SILENT)
@@ -517,6 +519,13 @@ test('a connection whose window an unread body has used up gets no other body', 
   const connections = []
   for (const text of [sized(4), GET, sized(3)]) connections.push(await connectionOf(text))
   expect(connections).toEqual([1, 0, 0])
+})
+
+test('a gRPC call keeps the trailers that it announces', async () => {
+  const { request, service } = await start(SILENT)
+  request(post(GRPC + CHUNKED + ANNOUNCED, '2\r\nab\r\n0\r\nx: 1\r\n\r\n'))
+  const heads = () => service.frames.filter(({ type }) => type === FrameType.headers)
+  await eventually(() => expect(heads().length).toBe(2))
 })
 
 test('own connections are dialled in turns, and not for a request that has ended', async () => {

@@ -164,17 +164,16 @@ export function needsHttp2(request: ServiceRequest, isVersionTold: boolean): boo
 /**
  * Whether a request can share a connection. A short body must have arrived whole and without
  * trailers, so that it leaves at once and can be sent again. Calls of gRPC stream theirs, and have
- * to share all the same: there may be thousands.
+ * to share all the same unless they announce trailers: there may be thousands.
  */
 export function sharingOf(request: ServiceRequest): 'always' | 'if-whole' | 'never' {
   if (!hasOrdinaryHead(request)) return 'never'
   const { framing, fields } = request
   if (framing.kind === 'none') return 'always'
   if (framing.kind === 'length' && framing.bytes > ORDINARY_BODY_BYTES_MAX) return 'never'
+  if (fieldValue(fields, 'trailer') !== undefined) return 'never'
   if (isGrpc(fields)) return 'always'
-  return framing.kind === 'length' && fieldValue(fields, 'trailer') === undefined
-    ? 'if-whole'
-    : 'never'
+  return framing.kind === 'length' ? 'if-whole' : 'never'
 }
 
 function hasOrdinaryHead({ head, target, fields }: ServiceRequest): boolean {
