@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { HEADER_BYTES, writeHeader } from '../yamux/frame.ts'
+import { Flag, HEADER_BYTES, writeHeader } from '../yamux/frame.ts'
 import { FrameBatch } from './frame-batch.ts'
 import { SlabPool } from './slab-pool.ts'
 import { HEADROOM_BYTES } from './transport.ts'
@@ -119,4 +119,25 @@ test('FrameBatch: a flush without frames sends nothing', () => {
   const sink = new Sink(false)
   new FrameBatch(sink, new SlabPool()).flush()
   expect(sink.messages).toEqual([])
+})
+
+test('FrameBatch: small pieces of a stream in a row become one frame', () => {
+  const sink = new Sink(true)
+  const batch = new FrameBatch(sink, new SlabPool())
+  const written = [
+    [Flag.syn, 1, 'a'],
+    [0, 1, 'b'],
+    [0, 3, 'c'],
+    [0, 1, 'd'],
+    [0, 1, 'e'],
+    [Flag.rst, 1, 'f'],
+    [0, 1, 'g'],
+  ]
+  for (const [flags, id, text] of written) batch.data(flags, id, Buffer.from(text))
+  batch.flush()
+  batch.data(0, 1, Buffer.from('h'))
+  batch.flush()
+  const sent = [[Flag.syn, 1, 'ab'], written[2], [0, 1, 'de'], ...written.slice(-2), [0, 1, 'h']]
+  const frames = sent.map(([flags, id, text]) => frame(flags, id, Buffer.from(text)))
+  expect(Buffer.concat(sink.messages)).toEqual(Buffer.concat(frames))
 })

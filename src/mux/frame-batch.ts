@@ -1,10 +1,13 @@
-import { HEADER_BYTES, writeHeader } from '../yamux/frame.ts'
+import { Flag, HEADER_BYTES, readUint32, writeHeader } from '../yamux/frame.ts'
 import type { SlabPool } from './slab-pool.ts'
 import { HEADROOM_BYTES } from './transport.ts'
 import type { Transport } from './transport.ts'
 
 /** Payloads from this size on are passed by reference: copying costs more than a second iovec. */
 const BY_REFERENCE_BYTES = 16 * 1024
+
+/** A smaller payload is added to the frame before it, if that has data of the same stream. */
+const JOINED_BYTES = 256
 
 /** A batch of this size is sent before the end of the turn, so that the peer can start on it. */
 const BATCH_BYTES_MAX = 256 * 1024
@@ -24,6 +27,9 @@ const BATCH_BYTES_MAX = 256 * 1024
  * transport overwrites them. The headroom is for the transport's own framing. If the operating
  * system accepts all bytes at once, which is usual, the slabs return to the pool. Otherwise the
  * pending write keeps them, and they are not reused.
+ *
+ * The small pieces that a stream writes in a row become one frame. Nodes and agents up to 0.3.0
+ * count frames, and take many small ones for a flood.
  */
 export class FrameBatch {
   private readonly transport: Transport
@@ -32,6 +38,8 @@ export class FrameBatch {
   /** The start and end of the slab's current run. Earlier runs are among the pieces. */
   private runStart = 0
   private runEnd = 0
+  /** Where the last frame begins, if it lies whole in the slab and more data may join it; or -1. */
+  private joinableAt = -1
   /** The slabs of this batch before the current one. */
   private fullSlabs: Buffer[] = []
   private pieces: Uint8Array[] = []
@@ -48,6 +56,7 @@ export class FrameBatch {
   /** Appends a frame without a payload. `value` is its length field. */
   control(typeAndFlags: number, streamId: number, value: number): void {
     const slab = this.slabWithRoom(HEADER_BYTES)
+    this.joinableAt = -1
     writeHeader(slab, this.runEnd, typeAndFlags, streamId, value)
     this.runEnd += HEADER_BYTES
     this.byteLength += HEADER_BYTES
@@ -55,9 +64,14 @@ export class FrameBatch {
 
   /** Appends a frame with a payload. */
   data(typeAndFlags: number, streamId: number, payload: Uint8Array): void {
+    if (typeAndFlags === 0 && payload.length < JOINED_BYTES && this.join(streamId, payload)) return
     this.control(typeAndFlags, streamId, payload.length)
     if (payload.length >= BY_REFERENCE_BYTES && !this.transport.overwrites) this.reference(payload)
-    else this.copy(payload)
+    else {
+      // The payload of an RST is its reason.
+      if ((typeAndFlags & Flag.rst) === 0) this.joinableAt = this.runEnd - HEADER_BYTES
+      this.copy(payload)
+    }
     if (this.byteLength >= BATCH_BYTES_MAX) this.flush()
   }
 
@@ -71,10 +85,21 @@ export class FrameBatch {
     this.byteLength = 0
     this.sentBytes += byteLength
     this.slab = undefined
+    this.joinableAt = -1
     this.transport.send(pieces, byteLength)
     if (this.transport.bufferedBytes > 0) return
     for (const full of fullSlabs) this.slabs.release(full)
     this.slabs.release(slab)
+  }
+
+  /** Makes the last frame longer. Returns false if that one cannot take the payload. */
+  private join(streamId: number, payload: Uint8Array): boolean {
+    const { slab, joinableAt: at } = this
+    if (slab === undefined || at === -1 || this.runEnd + payload.length > slab.length) return false
+    if (readUint32(slab, at + 4) !== streamId) return false
+    writeHeader(slab, at, readUint32(slab, at), streamId, readUint32(slab, at + 8) + payload.length)
+    this.copy(payload)
+    return true
   }
 
   private reference(payload: Uint8Array): void {
@@ -112,6 +137,7 @@ export class FrameBatch {
 
   /** The batch goes on in another slab, unless it is large enough. */
   private setAside(slab: Buffer): void {
+    this.joinableAt = -1
     if (this.byteLength >= BATCH_BYTES_MAX) return this.flush()
     this.closeRun()
     this.fullSlabs.push(slab)

@@ -40,3 +40,11 @@ test('clear leaves an empty queue that can be used again', () => {
   queue.push(Uint8Array.of(9))
   expect([...queue.shift(5)]).toEqual([9])
 })
+
+test('small chunks in a row leave together, and a large one is not copied', () => {
+  const queue = new ByteQueue()
+  const large = new Uint8Array(256)
+  for (const chunk of [Uint8Array.of(1), Uint8Array.of(2, 3), large]) queue.push(chunk)
+  expect([...queue.shift(1_000)]).toEqual([1, 2, 3])
+  expect(queue.shift(1_000).buffer).toBe(large.buffer)
+})

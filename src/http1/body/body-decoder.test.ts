@@ -293,3 +293,31 @@ test.each([
   expect(decode(framing, text, [1, 1, 1])).toMatchObject(whole)
   expect(decode(framing, text.slice(0, -1))).toMatchObject({ body, ending: 'truncated' })
 })
+
+test('BodyDecoder: joins a long run of small chunks, and keeps their order', () => {
+  const texts = Array.from({ length: 5_000 }, (_, i) => `${i % 10}`.repeat(i === 999 ? 300 : 1))
+  const chunks = texts.map((text) => chunkLead(text.length) + text + CHUNK_TAIL).join('')
+  const pieces = []
+  const sink = { data: (bytes) => pieces.push(Buffer.from(bytes)), end: () => pieces.push('end') }
+  const decoder = new BodyDecoder(CHUNKED, sink, { decodeLatin1, trailerBytesMax: 0 })
+  decoder.push(Buffer.from(chunks))
+  expect(pieces.join('')).toBe(texts.join(''))
+  decoder.push(Buffer.from(chunks + lastChunk([])))
+  expect(pieces.join('')).toBe(`${texts.join('').repeat(2)}end`)
+  expect(pieces.length).toBeLessThan(200)
+})
+
+test('BodyDecoder: chunks behind a long run mean the same as when they come byte by byte', () => {
+  const run = '1\r\nx\r\n'.repeat(70)
+  const whole = fc
+    .tuple(fc.string({ minLength: 1, maxLength: 300, size: 'max' }), fc.constantFrom('', '0'))
+    .map(([text, zero]) => zero + chunkLead(text.length).toUpperCase() + text + CHUNK_TAIL)
+  const scrap = fc.constantFrom('1', 'a', 'g', '0', ' ', ';x', '\r', '\n', '\r\n', '\x11', '1\r\nx')
+  fc.assert(
+    fc.property(fc.array(fc.oneof(whole, scrap)), (parts) => {
+      const text = run + parts.join('') + lastChunk([])
+      const { body, ending, code } = decode(CHUNKED, text, Array(text.length).fill(1))
+      expect(decode(CHUNKED, text)).toMatchObject({ body, ending, code })
+    }),
+  )
+})

@@ -4,11 +4,12 @@ import { CHUNK_LINE_BYTES_MAX, parseChunkSize, withoutPadding } from './chunk-si
 import type { Fields } from '../../http/fields.ts'
 import type { DecodeLatin1 } from '../head/head-reader.ts'
 import { LineReader } from './line-reader.ts'
+import { joinSmallChunks } from './small-chunks.ts'
 import { parseTrailers } from './trailers.ts'
 import { HttpViolation, type HttpViolationCode } from '../head/violation.ts'
 
 export interface BodyHandler {
-  /** The next bytes of the body: never empty, and a view into the chunk that was pushed. */
+  /** The next bytes of the body: never empty, and mostly a view into the chunk that was pushed. */
   data(bytes: Uint8Array): void
   /** The body is complete. Called at most once, and never for a truncated or refused body. */
   end(trailers: Fields): void
@@ -24,12 +25,15 @@ export interface BodyDecoderOptions {
 
 const NO_TRAILERS: Fields = []
 
+/** So many chunks of one push keep their borders, on which some clients rely. */
+const SINGLE_CHUNKS_MAX = 64
+
 type State = 'empty' | 'bytes' | 'until-close' | ChunkedState | 'done'
 type ChunkedState = 'chunk-size' | 'chunk-data' | 'chunk-end' | 'trailers'
 
 /**
  * Extracts a message body from a byte stream, checks its framing, and passes its bytes on without
- * copying them.
+ * copying them. Only a long run of small chunks is joined.
  *
  *     none, length 0   empty ───────── first push or finish ─────────▶ done
  *     length           bytes ───────── the last byte ────────────────▶ done
@@ -57,6 +61,8 @@ export class BodyDecoder {
   private state: State
   /** Bytes of the body, or of the current chunk, that have not arrived yet. */
   private remaining: number
+  /** The chunks of the present push so far. */
+  private chunkCount = 0
   private trailerText = ''
   private refused: HttpViolation | undefined
 
@@ -84,6 +90,7 @@ export class BodyDecoder {
   push(chunk: Uint8Array): number {
     if (this.state === 'empty') this.complete(NO_TRAILERS)
     let at = 0
+    this.chunkCount = 0
     while (at < chunk.length && this.state !== 'done' && this.refused === undefined) {
       at = this.step(chunk, at)
     }
@@ -109,7 +116,7 @@ export class BodyDecoder {
         this.sink.data(at === 0 ? chunk : chunk.subarray(at))
         return chunk.length
       case 'chunk-size':
-        return this.takeLine(chunk, at, CHUNK_LINE_BYTES_MAX)
+        return this.takeChunks(chunk, at)
       case 'chunk-end':
         return this.takeLine(chunk, at, 0)
       case 'trailers':
@@ -131,6 +138,13 @@ export class BodyDecoder {
     else if (this.hasTrailers) this.state = 'trailers'
     else this.complete(NO_TRAILERS)
     return end
+  }
+
+  private takeChunks(chunk: Uint8Array, at: number): number {
+    const joined = ++this.chunkCount > SINGLE_CHUNKS_MAX ? joinSmallChunks(chunk, at) : undefined
+    if (joined === undefined) return this.takeLine(chunk, at, CHUNK_LINE_BYTES_MAX)
+    this.sink.data(joined.data)
+    return joined.end
   }
 
   private takeLine(chunk: Uint8Array, at: number, bytesMax: number): number {

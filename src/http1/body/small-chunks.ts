@@ -1,0 +1,58 @@
+import { CR, LF } from '../../http/characters.ts'
+
+const CRLF_BYTES = 2
+const DIGITS_MAX = 2
+
+/** The data of some chunks as one piece, and the index behind the last of them. */
+export interface JoinedChunks {
+  readonly data: Uint8Array
+  readonly end: number
+}
+
+/**
+ * Joins the whole chunks of up to 255 bytes that follow each other from `start`, where a size line
+ * begins. A read may have ten thousand, and each would be a frame or a write on every later hop.
+ * Anything else ends the run and is left to the decoder, which also finds the violations.
+ */
+export function joinSmallChunks(bytes: Uint8Array, start: number): JoinedChunks | undefined {
+  let end = start
+  let length = 0
+  for (let size = sizeAt(bytes, end); size > 0; size = sizeAt(bytes, end)) {
+    length += size
+    end = dataStart(bytes, end) + size + CRLF_BYTES
+  }
+  if (length === 0) return undefined
+  const data = new Uint8Array(length)
+  for (let at = start, to = 0; at < end; at += CRLF_BYTES) {
+    const until = to + sizeAt(bytes, at)
+    at = dataStart(bytes, at)
+    while (to < until) data[to++] = bytes[at++] as number
+  }
+  return { data, end }
+}
+
+/** The size of the whole small chunk at `start`; 0 if there is none. */
+function sizeAt(bytes: Uint8Array, start: number): number {
+  let size = 0
+  let at = start
+  for (; at < start + DIGITS_MAX && bytes[at] !== CR; at++) {
+    const digit = hexValue(bytes[at] ?? 0)
+    if (digit === -1) return 0
+    size = 16 * size + digit
+  }
+  return isLineEnd(bytes, at) && isLineEnd(bytes, at + CRLF_BYTES + size) ? size : 0
+}
+
+function dataStart(bytes: Uint8Array, start: number): number {
+  return start + (bytes[start + 1] === CR ? 1 : DIGITS_MAX) + CRLF_BYTES
+}
+
+function isLineEnd(bytes: Uint8Array, at: number): boolean {
+  return bytes[at] === CR && bytes[at + 1] === LF
+}
+
+function hexValue(code: number): number {
+  if (code >= 0x30 && code <= 0x39) return code - 0x30
+  const lower = code | 0x20
+  return lower >= 0x61 && lower <= 0x66 ? lower - 0x61 + 10 : -1
+}
