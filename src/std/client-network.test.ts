@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { clientNetwork } from './client-network.ts'
 
@@ -12,4 +13,12 @@ test.each([
   ['', ''],
 ])('clientNetwork: %s is the client %s', (address, client) => {
   expect(clientNetwork(address)).toBe(client)
+})
+
+test('every spelling of an IPv6 address has the same network', () => {
+  fc.assert(
+    fc.property(fc.ipV6(), (address) => {
+      expect(clientNetwork(address)).toBe(clientNetwork(`[${address}]:80`))
+    }),
+  )
 })
