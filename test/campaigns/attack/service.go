@@ -9,8 +9,10 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"runtime"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -64,6 +66,9 @@ var routes = map[string]http.HandlerFunc{
 	// So many pieces of a size, each in a write of its own. The pause behind the head lets
 	// responses that were asked for together begin together.
 	"/pieces": func(w http.ResponseWriter, r *http.Request) {
+		// A dozen of these would fill the machine, and the table would measure Go's scheduler.
+		runtime.LockOSThread()
+		syscall.Setpriority(syscall.PRIO_PROCESS, 0, 10)
 		size, _ := strconv.Atoi(r.URL.Query().Get("size"))
 		left, _ := strconv.Atoi(r.URL.Query().Get("count"))
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
@@ -109,6 +114,8 @@ var routes = map[string]http.HandlerFunc{
 }
 
 func main() {
+	// Handlers that never wait must leave threads for the others.
+	runtime.GOMAXPROCS(32)
 	for path, route := range routes {
 		http.HandleFunc(path, route)
 	}
