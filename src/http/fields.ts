@@ -1,4 +1,4 @@
-import { skipBlanks, trimBlanks } from './characters.ts'
+import { COMMA, isBlank, skipBlanks, trimBlanks } from './characters.ts'
 
 /**
  * Header fields in the form of Node's `rawHeaders`: name, value, name, value, … in the order and
@@ -68,17 +68,29 @@ export function withoutField(fields: Readonly<Fields>, lowerName: string): Field
   return kept
 }
 
-/** The members of a comma-separated field in all its lines, in lower case, without empty ones. */
+/**
+ * The members of a comma-separated field in all its lines, in lower case. Empty ones are skipped
+ * at no more cost than other bytes: a value may consist of commas (RFC 9110 §5.6.1.2).
+ */
 export function listMembers(fields: Readonly<Fields>, lowerName: string): string[] {
-  if (fieldValue(fields, lowerName) === undefined) return []
-  return fieldValues(fields, lowerName)
-    .flatMap((value) => value.toLowerCase().split(','))
-    .map((member) => withoutBlanks(member))
-    .filter((member) => member !== '')
+  const members: string[] = []
+  for (let i = 0; i < fields.length; i += 2) {
+    if (!isField(fields[i] as string, lowerName)) continue
+    const value = fields[i + 1] as string
+    for (let start = 0; start < value.length; start++) {
+      const code = value.charCodeAt(start)
+      if (code === COMMA || isBlank(code)) continue
+      const comma = value.indexOf(',', start)
+      const end = comma === -1 ? value.length : comma
+      members.push(value.slice(start, trimBlanks(value, start, end)).toLowerCase())
+      start = end
+    }
+  }
+  return members
 }
 
 /** String.trim would also remove 0xa0, which is text here, not a blank (RFC 9110 §5.6.3). */
-function withoutBlanks(text: string): string {
+export function withoutBlanks(text: string): string {
   const start = skipBlanks(text, 0)
   return text.slice(start, trimBlanks(text, start, text.length))
 }

@@ -12,7 +12,7 @@ export type CauseKind =
   | 'head-too-large'
   /** The peer sent far more cheap frames than programs do. Only this kind suggests an attack. */
   | 'flood'
-  /** The stream exceeded `heldBytesMax` or the budget. */
+  /** The stream was evicted for `heldBytesMax` or the budget. */
   | 'held-too-much'
   /** `writeStallTimeoutMs` has passed. */
   | 'stalled'
@@ -29,7 +29,7 @@ export interface Cause {
   readonly kind: CauseKind
   /** The code of the RST_STREAM or GOAWAY, as sent or received; CANCEL if there was none. */
   readonly code: number
-  /** A few words for logs. They quote no text of the peer. */
+  /** A few words for logs. Of the peer's text they quote at most the name of a field. */
   readonly detail: string
   /** Set if the connection ended, and the stream with it. */
   readonly isOfConnection?: true

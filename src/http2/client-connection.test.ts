@@ -47,6 +47,12 @@ test.each([
   expect(client.heard().at(-1)).toBe('1 closed malformed 1')
 })
 
+test('a response keeps a value with blanks at its ends, without them', () => {
+  const client = new ScriptedClient().open().clear()
+  client.send(head(1, '200', true, ['link', ' <a> ']))
+  expect(client.heard()[0]).toMatch(/^1 .*200 link <a>$/)
+})
+
 test('a head beyond the limit ends only its stream', () => {
   const client = new ScriptedClient({ headBytesMax: 100 }).open()
   client.send(head(1, '200', true, ['a', 'b'.repeat(100)]))

@@ -13,7 +13,8 @@ const ASSUMED_STREAMS_MAX = 100
 /** The client's end of a connection. It writes the preface and its SETTINGS at once. */
 export class ClientConnection extends Connection<ConnectionHost> {
   constructor(config: ConnectionConfig, host: ConnectionHost, nowMs: number) {
-    super(config, host, false)
+    // A service sends what its clients ask for.
+    super({ ...config, isShared: true }, host, false)
     host.write(PREFACE)
     this.begin([[Setting.enablePush, 0]], nowMs)
   }

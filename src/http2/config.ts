@@ -1,13 +1,4 @@
-/** A limit on received bytes that several connections share, with tunnels too. */
-export interface HeldBudget {
-  /**
-   * Counts bytes that were received (or, if negative, consumed) on a stream that then holds
-   * `streamBytes`. Returns false if that stream must be reset.
-   */
-  hold(byteCount: number, streamBytes: number): boolean
-  /** Counts the growth of a window, or its return if negative. Returns false to refuse it. */
-  grow(byteCount: number): boolean
-}
+import type { HeldBudget } from '../std/held-budget.ts'
 
 /** The configuration of a connection. It has no timers but the two that are named here. */
 export interface ConnectionConfig {
@@ -21,9 +12,14 @@ export interface ConnectionConfig {
   readonly windowBytes: number
   /** The size up to which that window grows. */
   readonly windowBytesMax: number
-  /** The most received, unconsumed bytes of all streams. The stream that exceeds it is reset. */
+  /** The most received, unconsumed bytes of all streams. Beyond it, streams are evicted. */
   readonly heldBytesMax: number
   readonly budget?: HeldBudget | undefined
+  /**
+   * Whether the streams belong to clients that do not know each other: the peer is a proxy, or a
+   * service. What one of them can make the peer send is then no flood, which would end them all.
+   */
+  readonly isShared: boolean
   /** Streams per second that a client may cancel, or have reset by its errors. */
   readonly resetsMax: number
   /** Whether a server takes CONNECT with `:protocol` (RFC 8441). */
@@ -41,6 +37,7 @@ export const DEFAULT_CONNECTION_CONFIG: ConnectionConfig = {
   windowBytes: 256 * 1024,
   windowBytesMax: 16 * 1024 * 1024,
   heldBytesMax: 128 * 1024 * 1024,
+  isShared: false,
   resetsMax: 500,
   takesExtendedConnect: false,
   writeStallTimeoutMs: 0,

@@ -60,6 +60,9 @@ const EXPANSION_FREE_BYTES = 2 * TABLE_BYTES
 /** The prefix of a message of gRPC. */
 const TINY_DATA_BYTES = 5
 
+/** Checking so many bytes of a decoded head is about as much work as a frame. */
+const HEAD_BYTES_PER_FRAME = 512
+
 /** Replies that a peer may ask for while the transport stays full. */
 const UNREAD_REPLIES_MAX = 10_000
 
@@ -94,6 +97,8 @@ export abstract class Connection<Host extends ConnectionHost> {
   private unreadReplies = 0
   /** The writer's `controlBytes` when the transport became full. */
   private congestedAtBytes = 0
+  /** The work of the present `receive` so far, in frames. */
+  private work = 0
   private isReceiving = false
   private isOver = false
 
@@ -108,6 +113,11 @@ export abstract class Connection<Host extends ConnectionHost> {
 
   get streamCount(): number {
     return this.streams.size
+  }
+
+  /** The received bytes of all streams that were not consumed. */
+  get heldBytes(): number {
+    return this.streams.heldBytes
   }
 
   get isClosed(): boolean {
@@ -126,7 +136,8 @@ export abstract class Connection<Host extends ConnectionHost> {
 
   /**
    * Processes the next bytes of the peer, split anywhere. Handlers get views of them, so they must
-   * not change later. Returns the bytes behind `framesMax` frames, which must come next.
+   * not change later. Returns the bytes behind `framesMax` frames, which must come next. A
+   * large head counts as many frames, however few bytes HPACK needed for it.
    */
   receive(bytes: Uint8Array, nowMs: number, framesMax = Number.POSITIVE_INFINITY): Uint8Array {
     if (this.isOver) return NO_BYTES
@@ -134,7 +145,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.reader.push(bytes)
-    for (let count = 0; count < framesMax && !this.isOver; count++) {
+    for (this.work = 0; this.work < framesMax && !this.isOver; this.work++) {
       const frame = this.reader.next()
       if (frame === undefined) break
       if (frame instanceof Violation) this.violated(frame.code, frame.rule)
@@ -276,7 +287,11 @@ export abstract class Connection<Host extends ConnectionHost> {
   private data(frame: Frame): void {
     const isEnd = (frame.flags & Flag.endStream) !== 0
     const endsStream = isEnd && this.streams.get(frame.streamId) !== undefined
-    if (frame.payload.length < TINY_DATA_BYTES && !endsStream && !this.count('tinyData')) return
+    if (frame.payload.length < TINY_DATA_BYTES && !endsStream) {
+      // A client can make a proxy or a service send single bytes, but not frames without any.
+      const isIdle = frame.payload.length === 0 && this.streams.config.isShared && !isEnd
+      if (!this.count(isIdle ? 'noop' : 'tinyData')) return
+    }
     this.owedBytes += frame.length
     if (this.owedBytes >= CONNECTION_WINDOW_BYTES / 2) {
       this.streams.writer.windowUpdate(0, this.owedBytes)
@@ -318,7 +333,9 @@ export abstract class Connection<Host extends ConnectionHost> {
     const decoded = this.decoder.decode(block, { listBytesMax: headBytesMax, fieldsMax })
     if (decoded.kind === 'broken') return this.violated(ErrorCode.compression, decoded.reason)
     const list = decoded.kind === 'fields' ? decoded.fields : undefined
-    const excessBytes = list === undefined ? 0 : expansionBytes(list, block)
+    const listBytes = list === undefined ? 0 : textBytes(list)
+    this.work += Math.floor(listBytes / HEAD_BYTES_PER_FRAME)
+    const excessBytes = listBytes - EXPANSION_FREE_BYTES - EXPANSION_FACTOR * block.length
     if (excessBytes > 0 && !this.count('expansion', excessBytes)) return
     if (this.streams.stateOf(id) === 'idle') return this.peerOpened(id, list, isLast)
     const stream = this.streamFor('headers', id)
@@ -334,7 +351,7 @@ export abstract class Connection<Host extends ConnectionHost> {
   /** §6.4 */
   private reset({ streamId, payload }: Frame): void {
     const stream = this.streamFor('reset', streamId)
-    if (stream !== undefined && this.countReset()) stream.peerReset(readUint32(payload, 0))
+    if (stream !== undefined && this.count('reset')) stream.peerReset(readUint32(payload, 0))
   }
 
   /** §6.5. The acknowledgement measures the round trip, so that windows need no PING to grow. */
@@ -417,12 +434,7 @@ export abstract class Connection<Host extends ConnectionHost> {
 
   /** §5.4.2. A reset that the peer provokes costs as much as one that it sends. */
   private streamError(stream: Http2Stream, cause: Cause | undefined): void {
-    if (cause !== undefined && this.countReset() && this.mayReply()) stream.abort(cause)
-  }
-
-  /** A server can reset only streams that this side chose to open, which is no flood. */
-  private countReset(): boolean {
-    return !this.streams.isServer || this.count('reset')
+    if (cause !== undefined && this.count('reset') && this.mayReply()) stream.abort(cause)
   }
 
   private mayReply(): boolean {
@@ -449,12 +461,13 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.streams.writer.stop()
     const ofStreams: Cause | undefined = cause && { ...cause, isOfConnection: true }
     for (const stream of this.streams.members()) stream.close('aborted', ofStreams)
+    this.streams.config.budget?.leave?.(this.streams)
     this.host.closed(cause)
   }
 }
 
-function expansionBytes(list: Fields, block: Uint8Array): number {
-  let bytes = -EXPANSION_FREE_BYTES - EXPANSION_FACTOR * block.length
+function textBytes(list: Fields): number {
+  let bytes = 0
   for (const text of list) bytes += text.length
   return bytes
 }

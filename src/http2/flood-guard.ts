@@ -1,4 +1,5 @@
 import { WindowCounter } from '../std/window-counter.ts'
+import type { ConnectionConfig } from './config.ts'
 
 /** Things that cost the peer almost nothing, and how many it may send per second (§10.5). */
 export const FLOOD_LIMITS = {
@@ -19,6 +20,15 @@ export const FLOOD_LIMITS = {
 /** The limit of `reset` is configured. */
 export type FloodKind = keyof typeof FLOOD_LIMITS | 'reset'
 
+/** The kinds that a client can cause through a proxy or a service; see `isShared`. */
+const OF_CLIENTS: ReadonlySet<FloodKind> = new Set([
+  'ping',
+  'refusal',
+  'tinyData',
+  'expansion',
+  'reset',
+])
+
 /** A frame of DATA earns a WINDOW_UPDATE for its stream and one for the connection. */
 const UPDATES_PER_FRAME = 2
 const EARNED_UPDATES_MAX = 100_000
@@ -27,14 +37,17 @@ const EARNED_UPDATES_MAX = 100_000
 export class FloodGuard {
   private readonly counters: Partial<Record<FloodKind, WindowCounter>> = {}
   private readonly resetsMax: number
+  private readonly isShared: boolean
   private earnedUpdates = 0
 
-  constructor(resetsMax: number) {
+  constructor({ resetsMax, isShared }: Pick<ConnectionConfig, 'resetsMax' | 'isShared'>) {
     this.resetsMax = resetsMax
+    this.isShared = isShared
   }
 
   /** Counts events. Returns false if they exceed the limit. */
   admits(kind: FloodKind, nowMs: number, events: number): boolean {
+    if (this.isShared && OF_CLIENTS.has(kind)) return true
     const counter = (this.counters[kind] ??= new WindowCounter())
     return counter.add(nowMs, events) <= (kind === 'reset' ? this.resetsMax : FLOOD_LIMITS[kind])
   }

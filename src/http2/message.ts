@@ -1,5 +1,5 @@
 import { isAllOfClass, isBlank, isToken, TARGET, TEXT, COLON } from '../http/characters.ts'
-import { fieldCount, fieldValues, type Fields } from '../http/fields.ts'
+import { fieldCount, fieldValues, type Fields, withoutBlanks } from '../http/fields.ts'
 import { CONNECTION_FIELDS } from '../http/hop-by-hop.ts'
 
 /** The head of a request (RFC 9113 §8.3.1). A CONNECT without `protocol` has no scheme or path. */
@@ -22,12 +22,24 @@ export interface ResponseHead {
 
 /** The rule that a message breaks (§8.1.1). */
 export class Malformed {
+  /** One of a few fixed texts, so that it can be the label of a metric. */
   readonly rule: string
+  /** The name of the field that breaks it, if the rule does not say. It is text of the peer. */
+  readonly name: string | undefined
 
-  constructor(rule: string) {
+  constructor(rule: string, name?: string) {
     this.rule = rule
+    this.name = name
+  }
+
+  /** The rule with the field, in printable ASCII. */
+  get text(): string {
+    if (this.name === undefined) return this.rule
+    return `${this.rule}: ${this.name.slice(0, SHOWN_NAME_MAX).replaceAll(/[^ -~]/g, '?')}`
   }
 }
+
+const SHOWN_NAME_MAX = 64
 
 const REQUEST_PSEUDO = [':method', ':scheme', ':authority', ':path', ':protocol']
 const RESPONSE_PSEUDO = [':status']
@@ -94,7 +106,12 @@ export function withFields(list: Fields, fields: Readonly<Fields>): Fields {
   return list
 }
 
-/** Checks each field, and returns the values of the pseudo-fields in the order of `names`. */
+/**
+ * Checks each field, and returns the values of the pseudo-fields in the order of `names`.
+ *
+ * §8.2.1 forbids blanks at the ends of a value, but Go sends them. In HTTP/1.1 they are no part of
+ * the value (RFC 9110 §5.5), and so they are removed here: a message means the same in both.
+ */
 function partsOf(
   list: Fields,
   names: readonly string[],
@@ -104,17 +121,19 @@ function partsOf(
   for (let i = 0; i < list.length; i += 2) {
     const name = list[i] as string
     const value = list[i + 1] as string
-    if (!isValue(value)) return new Malformed('invalid field value')
+    if (!isAllOfClass(value, TEXT)) return new Malformed('invalid field value', name)
     if (name.charCodeAt(0) === COLON) {
       const index = names.indexOf(name)
-      if (index === -1) return new Malformed('unknown pseudo-field')
+      if (index === -1) return new Malformed('unknown pseudo-field', name)
       if (fields.length > 0) return new Malformed(`${name} behind a regular field`)
       if (pseudo[index] !== undefined) return new Malformed(`more than one ${name}`)
+      if (hasOuterBlank(value)) return new Malformed('invalid field value', name)
       pseudo[index] = value
     } else {
-      if (!isToken(name) || UPPER_CASE.test(name)) return new Malformed('invalid field name')
-      if (isOfConnection(name, value)) return new Malformed(`${name} is not allowed in HTTP/2`)
-      fields.push(name, value)
+      if (!isToken(name) || UPPER_CASE.test(name)) return new Malformed('invalid field name', name)
+      const trimmed = hasOuterBlank(value) ? withoutBlanks(value) : value
+      if (isOfConnection(name, trimmed)) return new Malformed(`${name} is not allowed in HTTP/2`)
+      fields.push(name, trimmed)
     }
   }
   return { pseudo, fields }
@@ -141,11 +160,8 @@ function authorityError({ authority, fields }: RequestHead): string | undefined 
   return authority !== '' && isAllOfClass(authority, TARGET) ? undefined : 'invalid :authority'
 }
 
-/** §8.2.1, with the characters of RFC 9110 §5.5. */
-function isValue(text: string): boolean {
-  if (text === '') return true
-  const hasOuterBlank = isBlank(text.charCodeAt(0)) || isBlank(text.charCodeAt(text.length - 1))
-  return !hasOuterBlank && isAllOfClass(text, TEXT)
+function hasOuterBlank(text: string): boolean {
+  return text !== '' && (isBlank(text.charCodeAt(0)) || isBlank(text.charCodeAt(text.length - 1)))
 }
 
 /** §8.2.2 */

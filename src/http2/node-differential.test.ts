@@ -49,7 +49,7 @@ function link<End extends Connection<ConnectionHost>>(create: (host: ConnectionH
 function nodeClient(request: ServerHost['request']) {
   const linked = link((host) => {
     const headTooLarge = (stream: Stream) => stream.respond({ status: 431, fields: [] }, true)
-    const malformed = (rule: string) => expect.fail(rule)
+    const malformed = (_stream, { text }) => expect.fail(text)
     return new ServerConnection(CONFIG, { ...host, request, headTooLarge, malformed }, 0)
   })
   const session = connect('http://a', { createConnection: () => linked.socket })

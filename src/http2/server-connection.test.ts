@@ -41,7 +41,7 @@ const withField = (name: string, value: string) => requestFields('GET', [name, v
 const withPath = (path: string): Http2Field[] => [...requestFields().slice(0, 2), [':path', path]]
 
 test.each<[string, Http2Field[]]>([
-  ...['a\rb', 'a\nb', 'a\0b', ' a', 'a\t'].map((value): [string, Http2Field[]] => [
+  ...['a\rb', 'a\nb', 'a\0b', ' \n'].map((value): [string, Http2Field[]] => [
     'invalid field value',
     withField('if-match', value),
   ]),
@@ -54,6 +54,7 @@ test.each<[string, Http2Field[]]>([
   ['unknown pseudo-field', withField(':status', '200')],
   ['more than one :path', withField(':path', '/')],
   [':authority behind a regular field', [...withField('a', 'b'), [':authority', 'a']]],
+  ['invalid field value', withPath('/a ')],
   ['invalid :method', requestFields('G T')],
   ['invalid :method', requestFields().slice(1)],
   ['invalid :scheme', requestFields().toSpliced(1, 1)],
@@ -70,7 +71,26 @@ test.each<[string, Http2Field[]]>([
 ])('a malformed request is refused, and the next one is served: %s (%#)', (rule, fields) => {
   const server = new ScriptedServer().send(frames.head(1, fields, LAST), get(3))
   expect(server.heard()).toEqual([`malformed: ${rule}`, '3 GET'])
-  expect(server.sent()).toEqual(['RST 1 1'])
+  expect(server.sent()).toEqual(['HEADERS 1 :status 400 END', 'RST 1 1'])
+})
+
+test('a malformed upload is stopped without an error, so that its client keeps the 400', () => {
+  const server = new ScriptedServer().send(post(1, ['a', '\0']), frames.data(1, 'late'), get(3))
+  expect(server.heard()).toEqual(['malformed: invalid field value', '3 GET'])
+  expect(server.sent()).toEqual(['HEADERS 1 :status 400 END', 'RST 1 0'])
+})
+
+test('blanks at the ends of a value are no part of it, as in HTTP/1.1', () => {
+  const server = new ScriptedServer().send(
+    post(1, ['a', ' \t1 2 '], ['b', ' '], ['te', 'trailers '], ['content-length', ' 2']),
+    frames.data(1, 'hi'),
+    frames.head(1, [['sum', '7\xa0 ']], LAST),
+  )
+  expect(server.heard()).toEqual([
+    '1 POST a 1 2 b  te trailers content-length 2 …',
+    '1 data hi',
+    '1 end sum 7\xa0',
+  ])
 })
 
 test.each([
@@ -136,7 +156,6 @@ test.each<[string, Buffer[], number]>([
   ['DATA on an idle stream', [frames.data(3, 'a')], ErrorCode.protocol],
   ['a reset of an idle stream', [frames.reset(3, 8)], ErrorCode.protocol],
   ['an even id', [get(2)], ErrorCode.protocol],
-  ['a skipped id', [get(5, ['A', '']), get(3)], ErrorCode.protocol],
   ['a push', [rawFrame(5, 4, 1, [0, 0, 0, 2])], ErrorCode.protocol],
   ['a lone CONTINUATION', [frames.continuation(1, [])], ErrorCode.protocol],
   ['a frame within a block', [rawFrame(1, 0, 3), frames.ping()], ErrorCode.protocol],
@@ -153,6 +172,10 @@ test.each<[string, Buffer[], number]>([
   const server = new ScriptedServer().send(post(1), ...sent, get(9))
   expect(server.sent().at(-1)).toBe(`GOAWAY 1 ${code}`)
   expect(server.heard().slice(-2)).toEqual([`1 closed protocol ${code}`, `closed protocol ${code}`])
+})
+
+test('a skipped id ends the connection', () => {
+  expect(new ScriptedServer().send(get(5), get(3)).sent()).toEqual(['GOAWAY 5 1'])
 })
 
 test.each([Buffer.from('GET / HTTP/1.1'), Buffer.concat([PREFACE, frames.ping()])])(

@@ -16,8 +16,11 @@ export interface ServerHost extends ConnectionHost {
   request(stream: Stream, head: RequestHead, hasBody: boolean): void
   /** A head exceeds `headBytesMax` or `fieldsMax`: respond with 431. The stream is finished. */
   headTooLarge(stream: Stream): void
-  /** A request broke this rule, and was reset (RFC 9113 §8.1.1). */
-  malformed(rule: string): void
+  /**
+   * A request is malformed: respond with 400 at once. The stream is reset behind this call (RFC
+   * 9113 §8.1.1). Go clients take a reset alone for a reason to send the request again and again.
+   */
+  malformed(stream: Stream, mistake: Malformed, list: Readonly<Fields>): void
 }
 
 /** New requests are refused while heads and resets of this size wait behind a full transport. */
@@ -25,6 +28,8 @@ const UNREAD_CONTROL_BYTES_MAX = 1024 * 1024
 
 /** The payload of the PING between the two GOAWAY frames. */
 const LEAVING_PING = 0x62_79_65
+
+const MISSING_BODY = new Malformed('less DATA than content-length')
 
 type Leaving =
   | { readonly step: 'staying' }
@@ -100,10 +105,10 @@ export class ServerConnection extends Connection<ServerHost> {
 
   private request(id: number, list: Fields, isLast: boolean): void {
     const head = readRequest(list, this.streams.config.takesExtendedConnect)
-    if (head instanceof Malformed) return this.malformed(id, head.rule)
+    if (head instanceof Malformed) return this.malformed(id, head, list, isLast)
     const length = contentLength(head.fields)
-    if (length instanceof Malformed) return this.malformed(id, length.rule)
-    if (isLast && (length ?? 0) > 0) return this.malformed(id, 'less DATA than content-length')
+    if (length instanceof Malformed) return this.malformed(id, length, list, isLast)
+    if (isLast && (length ?? 0) > 0) return this.malformed(id, MISSING_BODY, list, isLast)
     // The DATA of a CONNECT is no content (§8.5).
     const stream = this.take(id, head.method, head.method === 'CONNECT' ? undefined : length)
     // The state comes first: a response within the call must not reset a request that is whole.
@@ -117,10 +122,13 @@ export class ServerConnection extends Connection<ServerHost> {
     return this.streams.add(id, method, expectedBytes)
   }
 
-  /** It never reaches the owner as a stream, so it costs no more than a refusal. */
-  private malformed(id: number, rule: string): void {
+  /** It is routed nowhere, so it counts as a refusal. */
+  private malformed(id: number, mistake: Malformed, list: Fields, isLast: boolean): void {
     if (!this.count('refusal')) return
-    this.refuse(id, ErrorCode.protocol)
-    if (!this.isClosed) this.host.malformed(rule)
+    const stream = this.take(id, '', undefined)
+    this.host.malformed(stream, mistake, list)
+    // curl drops the response if an error ends its upload, so that is only told to stop (§8.1).
+    if (isLast) stream.abort({ kind: 'malformed', code: ErrorCode.protocol, detail: mistake.rule })
+    else stream.finish()
   }
 }

@@ -1,14 +1,57 @@
-import { expect, test } from 'vitest'
-import { BufferBudget } from './buffer-budget.ts'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { World, zeros } from '../../test/support/yamux-world.ts'
+import { BufferBudget, CENSUS_MS } from './buffer-budget.ts'
 
-const KIB = 1_024
+/** A budget of 1,000 bytes on a clock that the test moves, and the names that it has evicted. */
+function budgeted() {
+  vi.useFakeTimers({ toFake: ['performance'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const budget = new BufferBudget(1_000)
+  const evicted = []
+  const keep = (name, client, heldBytes) => {
+    const evict = () => {
+      evicted.push(name)
+      release()
+    }
+    const release = budget.keep({ client, heldBytes, movedMs: performance.now(), evict })
+    vi.advanceTimersByTime(CENSUS_MS)
+    return release
+  }
+  return { budget, evicted, keep }
+}
 
-test('BufferBudget: above three quarters, refuses bytes only for streams that hold many', () => {
-  const budget = new BufferBudget(1_000 * KIB)
-  expect(budget.hold(750 * KIB, 256 * KIB)).toBe(true)
-  expect(budget.hold(KIB, 64 * KIB + 1)).toBe(false)
-  expect(budget.hold(KIB, 64 * KIB)).toBe(true)
-  expect(budget.hold(249 * KIB, KIB)).toBe(false)
-  expect(budget.hold(-700 * KIB, 0)).toBe(true)
-  expect(budget.heldBytes).toBe(301 * KIB)
+test('BufferBudget: evicts from the client that holds most, what has waited longest', () => {
+  const { budget, evicted, keep } = budgeted()
+  keep('paused', '192.0.2.1', 300)
+  for (const name of ['1', '2', '3']) keep(name, `2001:db8::${name}`, 200)
+  keep('at the limit', '192.0.2.2', 100)
+  expect(evicted).toEqual([])
+  keep('beyond it', '192.0.2.3', 1)
+  expect([evicted, budget.heldBytes]).toEqual([['1'], 801])
+})
+
+test('BufferBudget: above one half, a client with more than a quarter waits', () => {
+  const { budget, keep } = budgeted()
+  const crowding = () => ['a', 'b', 'c'].filter((client) => budget.isCrowding(client))
+  keep('', 'a', 251)
+  keep('', 'b', 249)
+  expect(crowding()).toEqual([])
+  const release = keep('', 'b', 1)
+  expect(crowding()).toEqual(['a'])
+  release()
+  expect(crowding()).toEqual([])
+})
+
+test('BufferBudget: evicts a stream of any session, and gets all bytes back', () => {
+  const budget = new BufferBudget(1_000)
+  const [one, other] = [new World({ budget }), new World({ budget })]
+  const [[first, firstEvents], [second]] = [one.openAcked(), other.openAcked()]
+  first.client = 'a'
+  one.peer(zeros(2, 700))
+  other.peer(zeros(2, 301))
+  expect([firstEvents.at(-1), second.isClosed]).toEqual(['budget-spent', false])
+  second.consumed(1)
+  expect(budget.heldBytes).toBe(300)
+  second.reset()
+  expect(budget.heldBytes).toBe(0)
 })

@@ -1,24 +1,36 @@
-import { GROWN_SHARE } from '../yamux/config.ts'
-import type { HeldBudget } from '../yamux/config.ts'
+import { clientNetwork } from '../std/client-network.ts'
+import {
+  evictions,
+  GROWN_SHARE,
+  type HeldBudget,
+  type Holder,
+  type HolderSet,
+  holdingsByClient,
+} from '../std/held-budget.ts'
 
-/** Above this share of the budget, streams that hold more than FAIR_BYTES are reset. */
-const PRESSURE = 0.75
+/** Above TIGHT_SHARE of the budget, a client that holds more than CLIENT_SHARE waits. */
+const TIGHT_SHARE = 1 / 2
+const CLIENT_SHARE = 1 / 4
 
-/** The bytes that a stream may hold then. A stream whose consumer keeps up holds less. */
-const FAIR_BYTES = 64 * 1024
+/** Finding those clients visits every stream, so the result is kept for so long. */
+export const CENSUS_MS = 100
 
 /**
- * A shared limit on received bytes that the consumers of all sessions have not processed:
+ * A node's limit on received bytes that their readers have not taken:
  *
- *     0 ──────────── ¾ ──────────────── bytesMax
- *       all streams  │ up to FAIR_BYTES │ no stream
+ *     0 ─────────────── ½ ─────────────────────────── bytesMax
+ *       all go on       │ a client that holds ¼ waits │ the client that holds most loses streams
  *
- * So streams with a stuck consumer are reset first, and the others continue.
+ * The budget only says who has to wait. The edge then holds back that client's next requests, or
+ * stops reading its uploads.
  */
-export class BufferBudget implements HeldBudget {
+export class BufferBudget implements HeldBudget, HolderSet {
   private readonly bytesMax: number
+  private readonly sets = new Set<HolderSet>()
   private held = 0
   private grown = 0
+  private crowding = new Set<string>()
+  private countedMs = Number.NEGATIVE_INFINITY
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
@@ -28,10 +40,30 @@ export class BufferBudget implements HeldBudget {
     return this.held
   }
 
-  hold(byteCount: number, streamBytes: number): boolean {
+  join(set: HolderSet): void {
+    this.sets.add(set)
+  }
+
+  leave(set: HolderSet): void {
+    this.sets.delete(set)
+  }
+
+  hold(byteCount: number, nowMs: number): void {
     this.held += byteCount
-    if (this.held <= this.bytesMax * PRESSURE) return true
-    return this.held <= this.bytesMax && streamBytes <= FAIR_BYTES
+    if (byteCount <= 0 || this.held <= this.bytesMax) return
+    for (const holder of evictions(this, this.bytesMax, nowMs)) holder.evict('budget')
+  }
+
+  /** Counts a holder that belongs to no session. The returned call, made once, ends that. */
+  keep(holder: Holder): () => void {
+    const { heldBytes, movedMs } = holder
+    const set = { heldBytes, holders: () => [holder] }
+    this.join(set)
+    this.hold(heldBytes, movedMs)
+    return () => {
+      this.leave(set)
+      this.hold(-heldBytes, movedMs)
+    }
   }
 
   grow(byteCount: number): boolean {
@@ -39,5 +71,23 @@ export class BufferBudget implements HeldBudget {
     if (byteCount > 0 && !isAfforded) return false
     this.grown += byteCount
     return true
+  }
+
+  /** Whether the client holds so much that it has to wait before it may add more. */
+  isCrowding(client: string): boolean {
+    if (this.held <= this.bytesMax * TIGHT_SHARE) return false
+    const nowMs = performance.now()
+    if (nowMs - this.countedMs >= CENSUS_MS) {
+      this.countedMs = nowMs
+      this.crowding = new Set()
+      for (const [name, { heldBytes }] of holdingsByClient(this.holders())) {
+        if (heldBytes > this.bytesMax * CLIENT_SHARE) this.crowding.add(name)
+      }
+    }
+    return this.crowding.has(clientNetwork(client))
+  }
+
+  *holders(): Generator<Holder> {
+    for (const set of this.sets) if (set.heldBytes > 0) yield* set.holders()
   }
 }

@@ -110,6 +110,12 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     this.flush()
   }
 
+  /** Asks the peer to open no more streams, but accepts those that are on their way. */
+  retire(): void {
+    this.session.retire()
+    this.flush()
+  }
+
   /** Informs the peer, ends every stream, and closes the transport once all bytes are sent. */
   close(code: GoAwayCode, error: YamuxError): void {
     this.session.close(code, error)

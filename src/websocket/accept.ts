@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { errorResponseBytes, type ErrorResponse } from '../net/http/error-response.ts'
+import { TurnShare } from '../net/loop/turn-share.ts'
 import { closeGently } from '../net/socket/close-gently.ts'
 import { assert } from '../std/assert.ts'
 import type { MessageTransport } from './message-transport.ts'
@@ -19,7 +20,12 @@ export interface UpgradedSocket {
   readonly fields?: HandshakeFields
   /** Limits the messages of the client. */
   readonly messageBytesMax?: number
+  /** The client's share of the event loop; by default that of a tunnel. */
+  readonly share?: TurnShare
 }
+
+/** The time that a tunnel gets in a turn of the event loop. It works for many clients. */
+const TUNNEL_TURN_MS = 5
 
 /** The parts of an upgrade request that the handshake reads. */
 export type HandshakeRequest = Pick<IncomingMessage, 'method' | 'httpVersion' | 'headers'>
@@ -30,7 +36,7 @@ export type HandshakeRequest = Pick<IncomingMessage, 'method' | 'httpVersion' | 
  */
 export function acceptWebSocket(
   request: HandshakeRequest,
-  { socket, head, fields = {}, messageBytesMax = MESSAGE_BYTES_MAX }: UpgradedSocket,
+  { socket, head, fields = {}, messageBytesMax = MESSAGE_BYTES_MAX, share }: UpgradedSocket,
   opened: (transport: MessageTransport) => void,
 ): void {
   assert(socket instanceof Socket, 'a WebSocket runs on a socket')
@@ -47,7 +53,8 @@ export function acceptWebSocket(
     'HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n' +
       `Sec-WebSocket-Accept: ${acceptValue(key)}\r\n${linesOf(fields)}\r\n`,
   )
-  opened(new WebSocketTransport(socket, head, 'server', messageBytesMax))
+  const turns = share ?? new TurnShare(TUNNEL_TURN_MS)
+  opened(new WebSocketTransport(socket, head, 'server', { messageBytesMax, share: turns }))
 }
 
 function linesOf(fields: HandshakeFields): string {

@@ -41,6 +41,7 @@ export interface WebSocketStreamOptions {
  */
 export class WebSocketStream implements Stream, TransportHandler {
   readonly id = 0
+  client = ''
   private readonly transport: MessageTransport
   private readonly halfCloses: boolean
   private readonly flooded: (() => void) | undefined

@@ -69,14 +69,6 @@ const FLOODS: readonly Flood[] = [
     first: { opcode: OP.binary, payload: pattern(1), fin: false },
     frames: [{ opcode: OP.continuation, payload: NONE, fin: false }],
   },
-  {
-    name: 'messages that end with an empty frame',
-    kind: 'shortRead',
-    frames: [
-      { opcode: OP.binary, payload: pattern(20), fin: false },
-      { opcode: OP.continuation, payload: NONE },
-    ],
-  },
 ]
 
 describe.each(['server', 'client'] as const)('WebSocketTransport of a %s', (role) => {
@@ -93,6 +85,16 @@ describe.each(['server', 'client'] as const)('WebSocketTransport of a %s', (role
     receive(frames)
     expect(ends()).toEqual([expect.stringMatching(/^closed: too many .* within a second$/)])
     expect(socket.destroyed).toBe(true)
+  })
+
+  test('accepts any number of messages that end with an empty frame', () => {
+    const { receive, ends } = start(role)
+    const message = [
+      { opcode: OP.binary, payload: pattern(20), fin: false },
+      { opcode: OP.continuation, payload: NONE },
+    ]
+    receive(message, 2 * FLOOD_LIMITS.shortRead)
+    expect(ends()).toEqual([])
   })
 
   test('delivers nothing after a flood', () => {

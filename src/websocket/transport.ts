@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { inTurns, type TurnShare } from '../net/loop/turn-share.ts'
 import { peerAddress } from '../net/socket/peer-address.ts'
 import type { FloodKind } from '../yamux/flood-guard.ts'
 import { CheapFrames } from './cheap-frames.ts'
@@ -22,6 +23,12 @@ const PONGS_MAX = 16
 /** The time without progress after which a closing connection is dropped. */
 export const LINGER_MS = 2_000
 
+export interface PeerLimits {
+  readonly messageBytesMax?: number
+  /** The peer's share of the event loop. Only a server has other peers to mind. */
+  readonly share?: TurnShare
+}
+
 /**
  * The transport of a tunnel over a WebSocket. It writes directly to the socket: only headers and
  * masks are added to the frames of the session.
@@ -43,6 +50,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   readonly overwrites: boolean
   private readonly socket: Socket
   private readonly decoder: WebSocketDecoder
+  private readonly share: TurnShare | undefined
   private readonly masks: MaskKeys | undefined
   /** Undefined after it was called with the end. */
   private handler: TransportHandler | undefined
@@ -61,8 +69,9 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     socket: Socket,
     head: Uint8Array,
     role: WebSocketRole,
-    messageBytesMax: number = MESSAGE_BYTES_MAX,
+    { messageBytesMax = MESSAGE_BYTES_MAX, share }: PeerLimits = {},
   ) {
+    this.share = share
     this.socket = socket
     this.overwrites = role === 'client'
     this.masks = role === 'client' ? new MaskKeys() : undefined
@@ -90,7 +99,8 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
 
   start(handler: TransportHandler): void {
     this.handler = handler
-    this.socket.on('data', this.onData)
+    const { socket, share, onData } = this
+    socket.on('data', share === undefined ? onData : inTurns(socket, share, onData))
     this.socket.once('end', this.onEnd)
     // A socket that closed after the handshake emits no further event.
     if (this.socket.closed) process.nextTick(this.onClose)
@@ -134,8 +144,9 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     if (this.state === 'open') this.handler?.emptyMessage?.()
   }
 
+  /** Some peers end each message with an empty frame, as often as their clients make them send. */
   emptyFragment(isLast: boolean): void {
-    this.takes(isLast ? 'shortRead' : 'idleShortRead', 'empty frames')
+    if (!isLast) this.takes('idleShortRead', 'empty frames')
   }
 
   ping(payload: Uint8Array): void {

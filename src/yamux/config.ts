@@ -1,22 +1,6 @@
+import type { HeldBudget } from '../std/held-budget.ts'
 import type { Strain } from './strain.ts'
 import { INITIAL_FLIGHT_BYTES } from './flight-limit.ts'
-
-/**
- * Windows grow only while their growth and the held bytes take less than this share of a limit, so
- * that readers that stop at a large window cannot use it up.
- */
-export const GROWN_SHARE = 1 / 4
-
-/** A limit on received bytes that several sessions share. */
-export interface HeldBudget {
-  /**
-   * Counts bytes that were received (or, if negative, consumed) on a stream that then holds
-   * `streamBytes`. Returns false if that stream must be reset.
-   */
-  hold(byteCount: number, streamBytes: number): boolean
-  /** Counts the growth of a window, or its return if negative. Returns false to refuse it. */
-  grow(byteCount: number): boolean
-}
 
 /** The configuration of a session. */
 export interface SessionConfig {
@@ -27,6 +11,11 @@ export interface SessionConfig {
   readonly role: 'client' | 'server'
   /** Whether the peer may open streams. If not, each of its SYNs gets RST. */
   readonly acceptStreams: boolean
+  /**
+   * Whether the peer opens and resets its streams because clients do, as a node does. However many
+   * it cancels or has refused, that is no flood of its own.
+   */
+  readonly peerOpensForClients?: boolean
   /** The size up to which the window of a stream grows: INITIAL_WINDOW_BYTES or more. */
   readonly windowBytesMax: number
   /** The bytes that may be in flight until the link is measured; Infinity for no limit at all. */
@@ -38,10 +27,10 @@ export interface SessionConfig {
    * 2^32 − 2. Half of them last for days at thousands of streams per second.
    */
   readonly streamIdMax: number
-  /**
-   * The maximum of received, unconsumed bytes of all streams. The stream that exceeds it is reset.
-   */
+  /** The maximum of received, unconsumed bytes of all streams. Beyond it, streams are evicted. */
   readonly heldBytesMax: number
+  /** How the logs of both ends name that limit. */
+  readonly heldBytesName: string
   /** A limit of received, unconsumed bytes for all sessions that share the budget. */
   readonly budget?: HeldBudget | undefined
   /**
@@ -88,6 +77,7 @@ export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams
   streamsMax: 10_000,
   streamIdMax: 0x7f_ff_ff_ff,
   heldBytesMax: 256 * 1024 * 1024,
+  heldBytesName: 'the 256 MiB of a listener',
   unackedMax: 256,
   keepAliveIntervalMs: 30_000,
   keepAliveTimeoutMs: 10_000,

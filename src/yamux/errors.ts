@@ -47,6 +47,7 @@ export type YamuxErrorCode = keyof typeof YAMUX_ERRORS
 
 interface YamuxErrorOptions extends ErrorOptions {
   readonly resetCode?: number | undefined
+  readonly client?: string
 }
 
 /** The abnormal end of a stream or a session. Callers distinguish errors by `code`. */
@@ -54,11 +55,14 @@ export class YamuxError extends CodedError<YamuxErrorCode> {
   override readonly name = 'YamuxError'
   /** With `reset`: the code of the HTTP/2 reset that caused it; see `Stream.reset`. */
   readonly resetCode: number | undefined
+  /** With `held-too-much` and `budget-spent`: the client that the bytes counted for, or ''. */
+  readonly client: string
 
   /** The default message is the text of the code. */
   constructor(code: YamuxErrorCode, message?: string, options?: YamuxErrorOptions) {
     super(code, message ?? YAMUX_ERRORS[code].text, options)
     this.resetCode = options?.resetCode
+    this.client = options?.client ?? ''
   }
 }
 

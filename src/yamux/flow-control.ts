@@ -62,6 +62,11 @@ export class ReceiveWindow {
     return this.sizeBytes - INITIAL_WINDOW_BYTES
   }
 
+  /** The bytes that the peer may still send. */
+  get leftBytes(): number {
+    return this.left
+  }
+
   /** Bytes that were delivered and not consumed. */
   get heldBytes(): number {
     return this.held
@@ -107,16 +112,4 @@ export class ReceiveWindow {
     const growth = windowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs })
     return growth !== 0 && host.growWindow(growth) ? growth : 0
   }
-}
-
-/** Views of a chunk this many times as large are copied when they have to be kept. */
-const MERE_VIEW_FACTOR = 4
-const TINY_BYTES_KEPT = 1_024
-
-/**
- * Whether keeping these bytes would keep much more: they are a small part of what was received. A
- * consumer that is behind would pile up whole chunks, which no window accounts for.
- */
-export function isMereView(bytes: Uint8Array): boolean {
-  return bytes.buffer.byteLength > MERE_VIEW_FACTOR * bytes.length + TINY_BYTES_KEPT
 }

@@ -1,8 +1,11 @@
 import { assert } from '../std/assert.ts'
+import type { Holder } from '../std/held-budget.ts'
+import { SmallPieces } from '../std/small-pieces.ts'
 import type { SessionConfig } from './config.ts'
 import { YamuxError } from './errors.ts'
-import { isMereView, ReceiveWindow } from './flow-control.ts'
+import { ReceiveWindow } from './flow-control.ts'
 import type { WindowHost } from './flow-control.ts'
+import type { LateFrames } from './flood-guard.ts'
 import { Flag, RESET_CODE_BASE, TypeAndFlags, ResetReason } from './frame.ts'
 import type { FrameWriter } from './frame.ts'
 import type { Opener, AckBacklog } from './ack-backlog.ts'
@@ -13,9 +16,6 @@ import type { StreamEvent, StreamState } from './stream-state.ts'
 import { StreamSender } from './stream-sender.ts'
 import type { SenderStream } from './stream-sender.ts'
 import type { Stream, StreamHandler } from './stream.ts'
-
-/** The limit that received bytes exceeded. */
-export type HoldRefusal = 'held-too-much' | 'budget-spent'
 
 /** Writes the frames of a stream, and reports streams that this side reset. */
 export interface StreamWriter extends FrameWriter {
@@ -33,36 +33,44 @@ export interface StreamHost extends WindowHost {
   readonly writer: StreamWriter
   readonly gate: AckBacklog
   readonly line: SendScheduler
+  readonly late: LateFrames
   /** The time of the last call from the host, in milliseconds. */
   readonly nowMs: number
-  /** Counts unconsumed bytes. `streamBytes` is the total of this stream. */
-  hold(byteCount: number, streamBytes: number): HoldRefusal | undefined
+  /** Counts unconsumed bytes. More of them may evict any stream, also the caller. */
+  hold(byteCount: number): void
   /** Reports that a stream is finished: it only waits for its peer. */
   finished(): void
   /** Forgets a stream that was closed or reset. */
   forget(streamId: number, wasFinished: boolean): void
 }
 
-/** Keeping a frame below this size costs more memory than its payload. */
+/**
+ * Keeping a frame below this size costs far more memory than its payload. A user that is behind
+ * gets so many of them one by one. Further ones are joined, and wait until they fill a piece, the
+ * user has caught up, or the next tick comes: the user may be waiting for more bytes.
+ */
 const TINY_BYTES = 16
+const TINY_FRAMES_MAX = 1_024
 
-/** The maximum of such frames per stream: a full window would take a hundred times its size. */
-const TINY_FRAMES_MAX = 8_192
+/** ACK, confirmation, FIN and RST may all cross the frame with which this side ends a stream. */
+const LATE_CONTROL_FRAMES = 4
 
 /**
  * A stream inside its session. Calls of its user and frames of the peer both go through the table
  * in stream-state.ts. The sender handles outgoing bytes.
  */
-export class MuxStream implements Stream, Opener, SenderStream {
+export class MuxStream implements Stream, Opener, SenderStream, Holder {
   readonly id: number
+  client = ''
+  movedMs = 0
   private readonly host: StreamHost
   private readonly sender: StreamSender
   private readonly receiveWindow: ReceiveWindow
   private handler: StreamHandler | undefined
   private state: StreamState
   private received = 0
-  /** Tiny frames since all received bytes were consumed last. */
-  private tinyFrames = 0
+  /** Created when the user falls behind. */
+  private pieces: SmallPieces | undefined
   private hasSlot = false
   private hasConfirmed = false
   /** FIN follows the written bytes, and received bytes are dropped. */
@@ -103,6 +111,10 @@ export class MuxStream implements Stream, Opener, SenderStream {
 
   get queuedBytes(): number {
     return this.sender.queuedBytes
+  }
+
+  get heldBytes(): number {
+    return this.isClosed ? 0 : this.receiveWindow.heldBytes
   }
 
   /** Whether the peer does not know the stream yet, and its frames are for an unknown one. */
@@ -161,12 +173,13 @@ export class MuxStream implements Stream, Opener, SenderStream {
   consumed(byteCount: number): void {
     if (this.isClosed) return
     const credit = this.receiveWindow.consume(byteCount)
-    this.host.hold(-byteCount, this.receiveWindow.heldBytes)
-    if (this.receiveWindow.heldBytes === 0) this.tinyFrames = 0
+    this.host.hold(-byteCount)
     this.renewHalfClose()
     if (credit > 0 && this.state !== 'peerEnded') {
       this.host.writer.control(TypeAndFlags.windowUpdate, this.id, credit)
     }
+    if (byteCount > 0 && this.heldBytes > 0) this.movedMs = this.host.nowMs
+    if (this.receiveWindow.heldBytes === this.pieces?.gatheredBytes) this.passGathered()
   }
 
   // Frames of the peer.
@@ -183,7 +196,6 @@ export class MuxStream implements Stream, Opener, SenderStream {
 
   /** A data frame begins. Returns false if it exceeds the window. */
   reserve(byteCount: number): boolean {
-    if (byteCount < TINY_BYTES) this.tinyFrames += 1
     return this.receiveWindow.reserve(byteCount)
   }
 
@@ -194,12 +206,17 @@ export class MuxStream implements Stream, Opener, SenderStream {
   deliver(bytes: Uint8Array): void {
     if (this.isClosed || this.peerEnded || this.isFinishing) return
     const isBehind = this.receiveWindow.heldBytes > 0
+    if (!isBehind) this.movedMs = this.host.nowMs
     this.receiveWindow.deliver(bytes.length)
     this.received += bytes.length
     this.renewHalfClose()
-    const refusal = this.hold(bytes.length)
-    if (refusal !== undefined) this.fail(new YamuxError(refusal))
-    else this.handler?.data(isBehind && isMereView(bytes) ? new Uint8Array(bytes) : bytes)
+    this.host.hold(bytes.length)
+    if (this.isClosed) return
+    if (isBehind) this.pieces ??= new SmallPieces(TINY_BYTES, TINY_FRAMES_MAX)
+    const { pieces } = this
+    const piece = pieces === undefined ? bytes : pieces.add(bytes, isBehind)
+    if (piece !== undefined || pieces?.isFull === true) this.passGathered()
+    if (piece !== undefined && !this.isClosed) this.handler?.data(piece)
   }
 
   /** A window update without credit. Returns false if it is not the first one. */
@@ -218,6 +235,8 @@ export class MuxStream implements Stream, Opener, SenderStream {
 
   /** The peer's FIN, after its data. Returns false for a second one. */
   peerFin(): boolean {
+    this.passGathered()
+    if (this.isClosed) return true
     const next = TRANSITIONS[this.state].peerFin
     if (next === 'violation') return false
     if (next === 'closed') this.leave('peerFin')
@@ -234,6 +253,8 @@ export class MuxStream implements Stream, Opener, SenderStream {
 
   /** `hasAnswered`: the peer accepted the stream, with this frame at the latest. */
   peerRst(hasAnswered: boolean, reason: number, text?: string): void {
+    this.passGathered()
+    if (this.isClosed) return
     const isTaken = hasAnswered || !this.hasSlot
     const code = isTaken ? this.meaningOf(reason) : 'refused'
     const hasCode = code === 'reset' && reason >= RESET_CODE_BASE && reason < 2 * RESET_CODE_BASE
@@ -255,9 +276,15 @@ export class MuxStream implements Stream, Opener, SenderStream {
   /** Resets the stream for a reason of this side, and reports it to the user. */
   fail(error: YamuxError): void {
     if (this.isClosed) return
-    this.sendRst()
+    this.sendRst(ResetReason.none, error.message)
     this.host.writer.gaveUp?.(error)
     this.lose(error)
+  }
+
+  evict(limit: 'own' | 'budget'): void {
+    const code = limit === 'own' ? 'held-too-much' : 'budget-spent'
+    const name = limit === 'own' ? this.host.config.heldBytesName : 'limits.max_buffered_bytes'
+    this.fail(new YamuxError(code, `unread bytes exceed ${name}`, { client: this.client }))
   }
 
   /** Ends the stream without a frame to the peer. */
@@ -268,6 +295,7 @@ export class MuxStream implements Stream, Opener, SenderStream {
   }
 
   tick(nowMs: number): void {
+    this.passGathered()
     if (nowMs < this.deadlineMs) return
     const isEnding = this.state === 'localEnded' || this.isFinishing
     this.fail(new YamuxError(isEnding ? 'half-close-timeout' : 'open-timeout'))
@@ -324,9 +352,11 @@ export class MuxStream implements Stream, Opener, SenderStream {
     return !this.isClosed && !this.isFinishing
   }
 
-  private hold(byteCount: number): HoldRefusal | undefined {
-    const refusal = this.host.hold(byteCount, this.receiveWindow.heldBytes)
-    return this.tinyFrames > TINY_FRAMES_MAX ? 'held-too-much' : refusal
+  private passGathered(): void {
+    const { pieces } = this
+    if (pieces === undefined || pieces.gatheredBytes === 0 || this.isClosed) return
+    const bytes = pieces.flush()
+    this.handler?.data(bytes)
   }
 
   private sendSyn(): void {
@@ -393,9 +423,11 @@ export class MuxStream implements Stream, Opener, SenderStream {
 
   /** Closes the stream. The slot is released last, because that opens other streams. */
   private leave(event: StreamEvent): void {
+    const lateBytes = event === 'aborted' && !this.peerEnded ? this.receiveWindow.leftBytes : 0
+    this.host.late.expect(lateBytes + LATE_CONTROL_FRAMES, this.host.nowMs)
     this.advance(event)
     this.sender.abandon()
-    this.host.hold(-this.receiveWindow.heldBytes, 0)
+    this.host.hold(-this.receiveWindow.heldBytes)
     if (this.receiveWindow.grownBytes > 0) this.host.growWindow(-this.receiveWindow.grownBytes)
     this.host.forget(this.id, this.isFinished)
     this.host.gate.leave(this)

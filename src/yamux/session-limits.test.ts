@@ -1,7 +1,8 @@
+import { Buffer } from 'node:buffer'
 import { expect, test } from 'vitest'
 import { frameOf, World, zeros } from '../../test/support/yamux-world.ts'
 import { FLOOD_LIMITS } from './flood-guard.ts'
-import { HEADER_BYTES } from './frame.ts'
+import { HEADER_BYTES, INITIAL_WINDOW_BYTES } from './frame.ts'
 
 // Each limit at its maximum and one beyond.
 
@@ -18,43 +19,17 @@ test('Session: streamsMax counts the streams of both sides', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|ACK 5 0'])
 })
 
-test('Session: resets the stream that exceeds heldBytesMax', () => {
-  const world = new World({ heldBytesMax: 1_000 })
-  const [first] = world.openAcked()
-  const [, second] = world.openAcked()
+test('Session: beyond heldBytesMax, the client that holds most loses a stream', () => {
+  const world = new World({ heldBytesMax: 1_000, heldBytesName: 'x', peerReadsReasons: true })
+  const [[first, firstEvents], [second, secondEvents]] = [world.openAcked(), world.openAcked()]
+  first.client = 'a'
+  second.client = 'b'
   world.peer(zeros(2, 600), zeros(4, 400))
-  expect(second).toEqual(['data 400 bytes'])
+  expect(first.isClosed).toBe(false)
   world.peer(zeros(4, 1))
-  expect(second).toEqual(['data 400 bytes', 'held-too-much'])
-  first.consumed(600)
-  world.peer(zeros(2, 1_000))
-  expect(first.isClosed).toBe(false)
-})
-
-test('Session: resets the stream for which the shared budget refuses bytes', () => {
-  const calls: [number, number][] = []
-  const budget = {
-    hold(byteCount: number, streamBytes: number) {
-      calls.push([byteCount, streamBytes])
-      return streamBytes < 500
-    },
-  }
-  const world = new World({ budget })
-  const [first] = world.openAcked()
-  const [, second] = world.openAcked()
-  world.peer(zeros(2, 300), zeros(4, 400))
-  first.consumed(100)
-  world.peer(zeros(4, 100))
-  expect(second).toEqual(['data 400 bytes', 'budget-spent'])
-  expect(first.isClosed).toBe(false)
-  // The bytes of a stream are returned to the budget when it ends.
-  expect(calls).toEqual([
-    [300, 300],
-    [400, 400],
-    [-100, 200],
-    [100, 500],
-    [-500, 0],
-  ])
+  expect(firstEvents).toEqual(['data 600 bytes', 'held-too-much'])
+  expect(secondEvents).toEqual(['data 400 bytes', 'data \0'])
+  expect(world.takeSent()).toEqual([`Data|RST 2 ${1 + 'unread bytes exceed x'.length} bytes`])
 })
 
 test('Session: copies small parts of large chunks for a slow consumer', () => {
@@ -74,16 +49,54 @@ test('Session: copies small parts of large chunks for a slow consumer', () => {
   expect(sizes).toEqual([large.length, 10])
 })
 
-test('Session: limits the tiny frames of a stream that are not consumed', () => {
+test.each([
+  ['it has caught up', (world, stream, byteCount) => stream.consumed(byteCount)],
+  ['a tick comes', (world) => world.pass(1_000)],
+  ['the stream ends', (world) => world.peer('WindowUpdate|FIN 2 0')],
+  ['the stream is reset', (world) => world.peer('WindowUpdate|RST 2 0')],
+])('Session: joins tiny frames for a slow consumer, which has all when %s', (_, event) => {
   const world = new World()
-  const [stream, events] = world.openAcked()
-  const tiny = zeros(2, 1)
-  for (let i = 0; i < 8_192; i++) world.peer(tiny)
-  stream.consumed(8_192)
-  for (let i = 0; i < 8_192; i++) world.peer(tiny)
-  expect(stream.isClosed).toBe(false)
-  world.peer(tiny)
-  expect(events.at(-1)).toBe('held-too-much')
+  const [stream] = world.openAcked()
+  const pieces = []
+  stream.attach({ data: (bytes) => pieces.push(bytes), end() {}, drain() {}, reset() {} })
+  const text = Array.from({ length: 20_000 }, (_unused, i) => i % 7).join('')
+  for (const digit of text) world.peer(`Data 2 ${digit}`)
+  expect(pieces.length).toBeLessThan(1_100)
+  event(world, stream, Buffer.concat(pieces).length)
+  expect(Buffer.concat(pieces).toString()).toBe(text)
+})
+
+test('Session: the rest of a window may arrive behind a reset, and more is a flood', () => {
+  const world = new World()
+  world.openAcked()[0].reset()
+  const frame = zeros(2, 1)
+  for (let i = 0; i < INITIAL_WINDOW_BYTES + FLOOD_LIMITS.noop; i++) world.peer(frame)
+  expect(world.session.isClosed).toBe(false)
+  for (let i = 0; i < 5; i++) world.peer(frame)
+  expect(world.ends).toEqual(['flood'])
+})
+
+test('Session: a minute after a reset, its frames are not late any more', () => {
+  const world = new World({ keepAliveIntervalMs: Infinity })
+  world.openAcked()[0].reset()
+  world.pass(61_000)
+  const frame = zeros(2, 1)
+  for (let i = 0; i <= FLOOD_LIMITS.noop; i++) world.peer(frame)
+  expect(world.ends).toEqual(['flood'])
+})
+
+test('Session: accepts a stream that crosses `retire`, and none behind `goAway`', () => {
+  const world = new World()
+  world.session.retire()
+  world.peer('WindowUpdate|SYN 1 0')
+  world.session.goAway()
+  world.peer('WindowUpdate|SYN 3 0')
+  expect(world.takeSent()).toEqual(['GoAway 0 0', 'WindowUpdate|ACK 1 0', 'WindowUpdate|RST 3 0'])
+})
+
+test('Session: streams of clients that are refused are no flood, nor is their data', () => {
+  const world = new World({ peerOpensForClients: true, streamsMax: 0 })
+  for (let i = 0; i <= FLOOD_LIMITS.noop; i++) world.peer(`Data|SYN ${2 * i + 1} x`)
   expect(world.session.isClosed).toBe(false)
 })
 
@@ -122,7 +135,7 @@ test.each([
 ] as const)('Session: limits short reads of kind %s: %s', (kind, _, streamId) => {
   const world = new World()
   const [stream] = world.openAcked()
-  const bytes = frameOf(`Data ${streamId} ${'x'.repeat(FLOOD_LIMITS[kind] + 1)}`)
+  const bytes = frameOf(`Data ${streamId} ${'x'.repeat(FLOOD_LIMITS[kind] + 2)}`)
   world.session.receive(bytes.subarray(0, HEADER_BYTES), 0)
   const one = bytes.subarray(HEADER_BYTES, HEADER_BYTES + 1)
   for (let i = 0; i < FLOOD_LIMITS[kind]; i++) {

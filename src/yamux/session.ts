@@ -64,6 +64,7 @@ export class Session {
   private isOver = false
   private isPeerGone = false
   private isGoingAway = false
+  private isRefusing = false
   private readonly rttIntervalMs: number
   /** The payload that had been sent at the last tick. */
   private tickedSentBytes = 0
@@ -120,8 +121,8 @@ export class Session {
    */
   receive(bytes: Uint8Array, nowMs: number): void {
     if (this.isOver) return
-    if (bytes.length < HEADER_BYTES && !this.count(this.isWanted ? 'shortRead' : 'idleShortRead'))
-      return
+    const isShort = bytes.length < HEADER_BYTES && bytes.length !== this.decoder.payloadLeft
+    if (isShort && !this.count(this.isWanted ? 'shortRead' : 'idleShortRead')) return
     assert(!this.isReceiving, 'bytes come one after the other')
     this.isReceiving = true
     this.streams.nowMs = nowMs
@@ -180,6 +181,12 @@ export class Session {
 
   /** Refuses new streams of the peer and announces that. Open ones continue. */
   goAway(code: GoAwayCode = GoAwayCode.normal): void {
+    this.isRefusing = true
+    this.retire(code)
+  }
+
+  /** Asks the peer to open no more streams, but accepts those that are on their way. */
+  retire(code: GoAwayCode = GoAwayCode.normal): void {
     if (this.isOver || this.isGoingAway) return
     this.isGoingAway = true
     this.host.control(TypeAndFlags.goAway, 0, code)
@@ -219,18 +226,18 @@ export class Session {
     this.receiver = undefined
     if ((typeAndFlags & Flag.syn) !== 0) this.incoming(streamId)
     const stream = this.streams.get(streamId)
+    const isData = typeAndFlags >>> 16 === FrameType.data
     if (stream === undefined || stream.isIdle) {
-      this.count('noop')
+      if (!this.streams.late.explains(isData ? length : 0, this.streams.nowMs)) this.count('noop')
     } else if ((typeAndFlags & Flag.rst) !== 0) {
-      if (this.streams.isPeerId(streamId) && !this.count('cancellation')) return
+      if (this.streams.isPeerId(streamId) && !this.countOwn('cancellation')) return
       const hasAnswered = (typeAndFlags & Flag.ack) !== 0
       // The length of a data frame is that of its payload, which is the reason as text.
-      const isData = typeAndFlags >>> 16 === FrameType.data
       if (isData && length > 0) this.resetting = new ResetText({ stream, hasAnswered })
       else this.peerRst(stream, hasAnswered, isData ? ResetReason.none : length)
     } else {
       stream.answered()
-      if (typeAndFlags >>> 16 === FrameType.data) this.dataFrame(stream, typeAndFlags, length)
+      if (isData) this.dataFrame(stream, typeAndFlags, length)
       else this.windowUpdate(stream, typeAndFlags, length)
     }
   }
@@ -294,8 +301,10 @@ export class Session {
       this.violated(`SYN with id ${id}, which has the parity of this side`)
     } else if (this.streams.get(id) !== undefined) {
       this.violated(`a second SYN on stream ${id}`)
-    } else if (!this.acceptsStreams || this.isGoingAway || this.streams.isFull) {
-      if (this.count('refusal')) this.host.control(TypeAndFlags.rst, id, 0)
+    } else if (!this.acceptsStreams || this.isRefusing || this.streams.isFull) {
+      const { config, late, nowMs } = this.streams
+      if (config.peerOpensForClients === true) late.expect(INITIAL_WINDOW_BYTES, nowMs)
+      if (this.countOwn('refusal')) this.host.control(TypeAndFlags.rst, id, 0)
     } else {
       const stream = this.streams.offer(id)
       this.host.accepted(stream)
@@ -336,6 +345,11 @@ export class Session {
     if (this.flood.admits(kind)) return true
     this.fail(new YamuxError('flood', `too many frames of kind ${kind}`))
     return false
+  }
+
+  /** Like `count`, for frames that the peer chooses unless it opens streams for clients. */
+  private countOwn(kind: 'cancellation' | 'refusal'): boolean {
+    return this.streams.config.peerOpensForClients === true ? !this.isOver : this.count(kind)
   }
 
   private violated(rule: string): void {

@@ -1,25 +1,27 @@
+import { evictions, GROWN_SHARE, type HolderSet } from '../std/held-budget.ts'
 import { IdMap } from '../std/id-map.ts'
-import { GROWN_SHARE } from './config.ts'
 import type { SessionConfig } from './config.ts'
 import type { YamuxError } from './errors.ts'
 import { MuxStream } from './mux-stream.ts'
-import type { HoldRefusal, StreamHost, StreamWriter } from './mux-stream.ts'
+import type { StreamHost, StreamWriter } from './mux-stream.ts'
 import { AckBacklog } from './ack-backlog.ts'
 import { FlightLimit } from './flight-limit.ts'
 import type { FlightHost } from './flight-limit.ts'
+import { LateFrames } from './flood-guard.ts'
 import { SendScheduler } from './send-scheduler.ts'
 
 /** The open streams of a session by id, and the parts that they share. */
-export class StreamSet implements StreamHost, FlightHost {
+export class StreamSet implements StreamHost, FlightHost, HolderSet {
   readonly config: SessionConfig
   readonly writer: StreamWriter
   readonly gate: AckBacklog
   readonly flight: FlightLimit
   readonly line: SendScheduler
+  readonly late = new LateFrames()
   nowMs: number
+  heldBytes = 0
   private readonly byId = new IdMap<MuxStream>()
   private nextId: number
-  private heldBytes = 0
   /** The sum of all windows beyond their initial size. */
   private grownBytes = 0
   private finishedCount = 0
@@ -32,6 +34,7 @@ export class StreamSet implements StreamHost, FlightHost {
     this.flight = new FlightLimit(this, config.initialFlightBytes)
     this.line = new SendScheduler(this.flight, config.writeStallTimeoutMs)
     this.nextId = config.role === 'client' ? 1 : 2
+    config.budget?.join?.(this)
   }
 
   get size(): number {
@@ -82,18 +85,24 @@ export class StreamSet implements StreamHost, FlightHost {
     for (const stream of this.byId.members()) if (stream.isIdle) stream.lose(error)
   }
 
+  /** Ends all streams, for good. */
   loseAll(error: YamuxError): void {
     for (const stream of this.byId.members()) stream.lose(error)
+    this.config.budget?.leave?.(this)
+  }
+
+  holders(): MuxStream[] {
+    return this.byId.members()
   }
 
   // StreamHost: called by the streams.
 
-  hold(byteCount: number, streamBytes: number): HoldRefusal | undefined {
+  hold(byteCount: number): void {
     const { budget, heldBytesMax } = this.config
     this.heldBytes += byteCount
-    const isAfforded = budget?.hold(byteCount, streamBytes) ?? true
-    if (this.heldBytes > heldBytesMax) return 'held-too-much'
-    return isAfforded ? undefined : 'budget-spent'
+    budget?.hold(byteCount, this.nowMs)
+    if (byteCount <= 0 || this.heldBytes <= heldBytesMax) return
+    for (const stream of evictions(this, heldBytesMax, this.nowMs)) stream.evict('own')
   }
 
   get rttMs(): number {

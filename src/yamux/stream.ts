@@ -11,6 +11,9 @@ import type { YamuxError } from './errors.ts'
 export interface Stream {
   readonly id: number
 
+  /** The address of the client that unconsumed bytes count for; at first ''. */
+  client: string
+
   /** Sets the handler of received data. An accepted stream must get one at once. */
   attach(handler: StreamHandler): void
 

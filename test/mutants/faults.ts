@@ -2,6 +2,7 @@ import type { Fault } from './fault.ts'
 import { EVENT_FAULTS } from './event-faults.ts'
 import { FEATURE_FAULTS } from './feature-faults.ts'
 import { GOSSIP_FAULTS } from './gossip-faults.ts'
+import { NEIGHBOUR_FAULTS } from './neighbour-faults.ts'
 import { PROTOCOL_FAULTS } from './protocol-faults.ts'
 import { READINESS_FAULTS } from './readiness-faults.ts'
 import { RECORD_FAULTS } from './record-faults.ts'
@@ -16,4 +17,5 @@ export const FAULTS: readonly Fault[] = [
   ...READINESS_FAULTS,
   ...EVENT_FAULTS,
   ...PROTOCOL_FAULTS,
+  ...NEIGHBOUR_FAULTS,
 ]

@@ -72,8 +72,8 @@ export const PROTOCOL_FAULTS: readonly Fault[] = [
   {
     name: 'bytes-held-uncounted',
     file: 'src/yamux/stream-set.ts',
-    search: "if (this.heldBytes > heldBytesMax) return 'held-too-much'",
-    replace: '',
+    search: 'if (byteCount <= 0 || this.heldBytes <= heldBytesMax) return',
+    replace: 'return',
     why: 'Slow clients make a node run out of memory.',
     tests: [LIMITS],
   },

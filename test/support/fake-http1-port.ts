@@ -1,5 +1,6 @@
 import { InFlightSet } from '../../src/net/loop/in-flight-set.ts'
 import { TurnFlush } from '../../src/net/loop/turn-flush.ts'
+import { TurnShare } from '../../src/net/loop/turn-share.ts'
 import { Http1Connection, type Http1Handler } from '../../src/net/edge/http1-connection.ts'
 import { violationResponse } from '../../src/net/edge/violation-response.ts'
 import type { FakeSocket } from './fake-socket.ts'
@@ -19,6 +20,7 @@ export function acceptFake(
     idleMs: () => IDLE_MS,
     isLeaving,
     turn: new TurnFlush(),
+    shareOf: () => new TurnShare(Number.POSITIVE_INFINITY),
     heads: new InFlightSet(),
     handler: {
       upgrade: handler.request,

@@ -42,6 +42,7 @@ export function fakeStream(first: StreamHandler): FakeStream {
   }
   const stream = {
     id: 1,
+    client: '',
     written: '',
     calls,
     consumedBytes: 0,
@@ -184,6 +185,7 @@ export function routeTo(head: string, more: Partial<Route> = {}): Route {
   return {
     routeKey: asRouteKey('e'),
     clientAddress: '192.0.2.7',
+    namedAddress: '192.0.2.7',
     kind: 'request',
     triedNodes: new Set(),
     healthyOnly: false,

@@ -48,7 +48,10 @@ abstract class Script {
       stream.attach(this.handler(() => stream.id))
     },
     headTooLarge: (stream) => stream.respond({ status: 431, fields: [] }, true),
-    malformed: (rule) => void this.events.push(`malformed: ${rule}`),
+    malformed: (stream, { rule }) => {
+      this.events.push(`malformed: ${rule}`)
+      stream.respond({ status: 400, fields: [] }, true)
+    },
     peerGoAway: (code) => void this.events.push(`going away ${code}`),
     closed: (cause) => {
       this.cause = cause

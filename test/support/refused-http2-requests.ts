@@ -30,8 +30,8 @@ const post = (...more: readonly Http2Field[]) => [METHOD, SCHEME, PATH, AUTHORIT
 const to = (path: string) => [METHOD, SCHEME, [':path', path], AUTHORITY, TO] as const
 const at = (authority: string) => [METHOD, SCHEME, PATH, [':authority', authority], TO] as const
 
-/** Heads whose stream is reset. */
-const RESET: readonly Head[] = [
+/** Heads that get a 400, and whose stream is reset behind it. */
+const MALFORMED: readonly Head[] = [
   ['both framings', post(['content-length', '5'], ['transfer-encoding', 'chunked'])],
   ['two Content-Lengths', post(['content-length', '0'], ['content-length', '5'])],
   ['a Content-Length that is no number', post(['content-length', '+5'])],
@@ -62,6 +62,12 @@ const RESET: readonly Head[] = [
   ['NUL in a value', post(['x', 'y\0z'])],
   ['CR LF in a name', post([`x: y\r\n\r\n${INSIDE.toLowerCase()}`, 'z'])],
   ['a colon in a name', post(['host: b.example\r\nx', 'y'])],
+  ['a length with a blank that the body lacks', post(['content-length', ' 5'])],
+  ['TE: chunked behind a blank', post(['te', ' chunked'])],
+]
+
+/** Heads that are served without their blanks. */
+const TRIMMED: readonly Head[] = [
   ['a blank before a value', post(['if-match', ' "a"'])],
   ['a blank behind a value', post(['if-match', '"a"\t'])],
 ]
@@ -129,8 +135,9 @@ const BODIES: readonly Body[] = [
 ]
 
 export const HTTP2_ATTEMPTS: readonly Http2Attempt[] = [
-  ...attempts(RESET, { outcome: PROTOCOL_ERROR, reachesService: 'never' }),
+  ...attempts(MALFORMED, { outcome: '400', reachesService: 'never' }),
   ...attempts(REFUSED, { outcome: '400', reachesService: 'never' }),
+  ...attempts(TRIMMED, { outcome: '200', reachesService: 'always' }),
   ...BODIES.map(({ name, head = [], body, trailers, outcome, reachesService }) => ({
     name,
     outcome,

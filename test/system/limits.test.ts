@@ -26,7 +26,15 @@ test('every counted limit is a setting, or is said to be none', () => {
   const leaves = [...leavesOf(serverConfig)]
   const settings = new Set(leaves.map(({ path }) => path.join('.')))
   const fixed = LIMITS.filter((limit) => !settings.has(limit))
-  expect(fixed).toEqual(['open_files', 'flood', 'bad_tokens', 'unsent_bytes', 'dials'])
+  expect(fixed).toEqual([
+    'open_files',
+    'flood',
+    'bad_tokens',
+    'unsent_bytes',
+    'dials',
+    'requests_per_address',
+    'costly_heads',
+  ])
 })
 
 test.each(['proxy', 'upstream', 'admin'] as const)(

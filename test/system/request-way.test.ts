@@ -10,7 +10,7 @@ import { HttpService } from '../support/http-service.ts'
 import { startAgent } from '../support/piko.ts'
 
 /** Without the access log. A feature that is off adds no file. */
-const ENTERED_MAX = 86
+const ENTERED_MAX = 90
 
 /** A function of a request runs so often in each round. */
 const REQUESTS = 20

@@ -7,9 +7,9 @@ import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-so
 import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 import {
-  clientOf,
   formatServiceHead,
   isSentInChunks,
+  senderOf,
   type ServiceRequest,
 } from './service-request.ts'
 
@@ -52,7 +52,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   }
 
   get client(): string {
-    return clientOf(this.request)
+    return senderOf(this.request).address
   }
 
   get needsDrain(): boolean {

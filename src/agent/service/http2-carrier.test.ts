@@ -513,6 +513,22 @@ test('beyond 128 connections, unusual requests share one among themselves', asyn
   expect(connections).toEqual([129, 129, 0, 0])
 })
 
+test.each([
+  [100, 0],
+  [6_000, 1],
+])('behind %d small pieces of a response, requests use connection %d', async (count, next) => {
+  vi.spyOn(performance, 'now').mockReturnValue(0)
+  onTestFinished(() => void vi.restoreAllMocks())
+  const { request, service } = await start(({ id }) => [
+    frames.head(id, [OK]),
+    ...Array.from({ length: count }, () => frames.data(id, 'abc')),
+    frames.data(id, '', { end: true }),
+  ])
+  await request(GET).done
+  await request(GET).done
+  expect(service.requests.map(({ connection }) => connection)).toEqual([0, next])
+})
+
 test('a connection whose window an unread body has used up gets no other body', async () => {
   const { connectionOf } = await start(SILENT)
   await connectionOf(post(GRPC + CHUNKED, `fffc\r\n${'a'.repeat(0xff_fc)}\r\n`))

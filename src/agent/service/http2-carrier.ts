@@ -17,6 +17,7 @@ import {
   responseHead,
 } from '../../net/pool/http2-fields.ts'
 import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
+import { WindowCounter } from '../../std/window-counter.ts'
 import type { Demand } from './http2-pools.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 
@@ -25,6 +26,12 @@ import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts
  * byte for a flood, and ends the connection.
  */
 const LONE_BYTE_MS = 100
+
+/**
+ * A response trickles if so many small pieces come within a second. A window holds tens of
+ * thousands of them, and other responses of the connection would queue behind them all.
+ */
+const TRICKLE = { pieceBytes: 64, pieces: 2_000 } as const
 
 /**
  * One request on a stream of an HTTP/2 connection. Requests and responses are HTTP/1.1 in the
@@ -46,6 +53,7 @@ export class Http2Carrier implements ServiceCarrier {
   private lone: { readonly byte: Uint8Array; readonly timer: NodeJS.Timeout } | undefined
   /** Bytes of the request that the service may discard: those of the first window. */
   private unreadBytes = 0
+  private smallPieces: WindowCounter | undefined
   /** Whether the request's body has yet to end. */
   private isSending: boolean
   private informationalCount = 0
@@ -180,10 +188,16 @@ export class Http2Carrier implements ServiceCarrier {
 
   private received(bytes: Uint8Array): void {
     const { response } = this.handler
+    if (bytes.length < TRICKLE.pieceBytes && response.byteCount > 0) this.countSmallPiece()
     this.missingBytes -= bytes.length
     this.owedBytes += bytes.length
     response.data(bytes)
     if (response.writable) this.resume()
+  }
+
+  private countSmallPiece(): void {
+    this.smallPieces ??= new WindowCounter()
+    if (this.smallPieces.add(performance.now()) === TRICKLE.pieces) this.connection.retire()
   }
 
   private completed(trailers: Fields): void {

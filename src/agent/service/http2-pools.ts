@@ -10,7 +10,8 @@ import {
   Http2Pool,
   type Http2PoolOptions,
 } from '../../net/pool/http2-pool.ts'
-import { clientOf, type ServiceRequest } from './service-request.ts'
+import { OWN_CONNECTIONS_MAX, OwnConnections } from './own-connections.ts'
+import { senderOf, type ServiceRequest } from './service-request.ts'
 
 export interface Http2PoolsOptions extends Omit<
   Http2PoolOptions,
@@ -31,9 +32,6 @@ export interface Demand {
   /** False once the request has ended. */
   readonly isWanted: () => boolean
 }
-
-/** The most connections that carry one request at a time. */
-const OWN_CONNECTIONS_MAX = 128
 
 /** A service closes idle connections, and a long body cannot be sent again. */
 const OWN_IDLE_TIMEOUT_MS = 2_000
@@ -61,13 +59,14 @@ const HTTP1_MEMORY_MS = 10 * 60_000
  *
  *     needs no HTTP/2, and the service offers HTTP/1.1 ──▶ the pool of HTTP/1.1 connections
  *     ordinary ──▶ shared: many requests on a connection
- *     unusual ───▶ own: one request at a time ── all in use ──▶ overflow: many unusual requests
+ *     unusual ───▶ own: one request at a time ── share used ──▶ overflow: many unusual requests
  */
 export class Http2Pools {
   private readonly offer: Http2PoolsOptions['offer']
   private readonly handshakes: Http2PoolsOptions['handshakes']
   private readonly shared: Http2Pool
   private readonly own: Http2Pool
+  private readonly ownUses = new OwnConnections()
   private readonly overflow: Http2Pool
   /** Requests that wait for their turn to dial. They count towards OWN_CONNECTIONS_MAX. */
   private queuedCount = 0
@@ -120,7 +119,8 @@ export class Http2Pools {
 
   /** Whether the request would get a connection of its own now. */
   hasOwnFor(request: ServiceRequest): boolean {
-    return this.own.size + this.queuedCount < OWN_CONNECTIONS_MAX || this.hasIdleOwnFor(request)
+    if (!this.ownUses.permits(senderOf(request))) return false
+    return this.own.size + this.queuedCount < OWN_CONNECTIONS_MAX.all || this.hasIdleOwnFor(request)
   }
 
   private hasIdleOwnFor(request: ServiceRequest): boolean {
@@ -137,9 +137,11 @@ export class Http2Pools {
   private obtainOwn({ request, isWanted }: Demand, obtained: Http2Obtained): void {
     const { handshakes, own } = this
     const bytes = creditBytes(request)
+    const sender = senderOf(request)
+    this.ownUses.add(sender, isWanted)
     if (handshakes === undefined || this.hasIdleOwnFor(request)) return own.obtain(obtained, bytes)
     this.queuedCount += 1
-    handshakes.add(clientOf(request), (over) => {
+    handshakes.add(sender.address, (over) => {
       this.queuedCount -= 1
       if (!isWanted()) return over()
       own.obtain((outcome) => {

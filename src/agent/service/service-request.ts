@@ -10,6 +10,7 @@ import { isIdempotent } from '../../http/idempotent.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import type { HeadRewrite } from '../../net/http/head-rewrite.ts'
 import { clientNetwork } from '../../std/client-network.ts'
+import type { Sender } from './own-connections.ts'
 import type { ServiceTrace, ServiceTracer } from './service-trace.ts'
 
 /** A request of a tunnel's stream, with the head that the service receives. */
@@ -90,13 +91,18 @@ function takeConnectionId(head: RequestHead): string | undefined {
   return isConnectionId(id) ? id : undefined
 }
 
-/** Who sent the request: the last address of X-Forwarded-For, which the node itself adds. */
-export function clientOf({ head: { fields } }: ServiceRequest): string {
-  let last = ''
+/** Who sent the request. The node writes one X-Forwarded-For, and adds its last address itself. */
+export function senderOf({ head: { fields } }: ServiceRequest): Sender {
+  let list = ''
   for (let i = 0; i < fields.length; i += 2) {
-    if (isField(fields[i] as string, 'x-forwarded-for')) last = fields[i + 1] as string
+    if (isField(fields[i] as string, 'x-forwarded-for')) list = fields[i + 1] as string
   }
-  return clientNetwork(last.slice(last.lastIndexOf(',') + 1).trim())
+  const comma = list.lastIndexOf(',')
+  const before = list.slice(0, Math.max(0, comma))
+  return {
+    address: clientNetwork(list.slice(comma + 1).trim()),
+    behind: clientNetwork(before.slice(before.lastIndexOf(',') + 1).trim()),
+  }
 }
 
 /** HTTP/1.1 has a length or trailers. The length stays, unless the client announces trailers. */

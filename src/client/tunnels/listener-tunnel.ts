@@ -3,6 +3,7 @@ import { NO_FEATURES, type Features, type NodeFeature } from '../../announcement
 import { OTHER_NODES_FIELD } from '../../announcement/header-fields.ts'
 import { MuxConnection } from '../../mux/mux-connection.ts'
 import { describeError } from '../../std/errors.ts'
+import { RepeatFilter } from '../../std/repeat-filter.ts'
 import { DEFAULT_SESSION_CONFIG, WATCHFUL_KEEP_ALIVE } from '../../yamux/config.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
@@ -17,7 +18,7 @@ import { listenerUrl, shownUrl } from '../connect/piko-url.ts'
 import { NO_NODE, readNodeFacts, shownFacts, type NodeFacts } from './node-facts.ts'
 import { NodeWait, type NodeWaiter } from './node-wait.ts'
 import { Redial } from './redial.ts'
-import { leave, RetiredSessions } from './retired-sessions.ts'
+import { retire, RetiredSessions } from './retired-sessions.ts'
 import { TokenRenewal } from './token-renewal.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
 
@@ -47,7 +48,10 @@ const SESSION_CONFIG = {
   ...WATCHFUL_KEEP_ALIVE.listener,
   role: 'client',
   acceptStreams: true,
+  peerOpensForClients: true,
 } as const
+
+const LIMIT_LOG_INTERVAL_MS = 10_000
 
 /** Any long time will do for a timer that does nothing. */
 const ALIVE_MS = 3_600_000
@@ -86,6 +90,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private hasReachedNode = false
   private readonly fields: DialFields
   private readonly log: DisconnectLog
+  private limitLog: RepeatFilter | undefined
   private keepsAlive = true
 
   /** Throws a PikoError when the URL is invalid. */
@@ -276,6 +281,13 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.handler.clusterSized?.()
   }
 
+  private gaveUp({ code, message: reason }: YamuxError): void {
+    if (code !== 'held-too-much') return
+    this.limitLog ??= new RepeatFilter(LIMIT_LOG_INTERVAL_MS)
+    if (!this.limitLog.isNew(code, performance.now())) return
+    this.options.logger?.warn('limit exceeded', { ...this.about, reason })
+  }
+
   private opened(transport: WebSocketTransport): void {
     // Every build of this project sends its node id and supports half-close.
     const halfCloses = this.facts.node !== undefined
@@ -293,6 +305,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       {
         accepted: (stream) => this.handler.accepted(stream, halfCloses, peerAddress, features),
         peerGoAway: () => this.replace(conn),
+        gaveUp: (error) => this.gaveUp(error),
         closed: (error) => {
           renewal?.stop()
           this.lost(conn, error)
@@ -335,7 +348,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if (this.mayHold) this.retired.hold(conn)
     else {
       this.retired.add(conn)
-      leave(conn)
+      retire(conn)
     }
     this.isSentElsewhere = true
     this.retry(new PikoError('unavailable', 'another tunnel of the listener leads to this node'))
@@ -373,7 +386,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.retired.add(conn)
     this.fields.moveFrom(this.facts.node ?? '')
     // New requests can use the other tunnels at once.
-    if (this.siblings.length > 0) conn.goAway()
+    if (this.siblings.length > 0) conn.retire()
     this.retry(new PikoError('draining'))
   }
 

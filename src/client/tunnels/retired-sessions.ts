@@ -35,7 +35,7 @@ export class RetiredSessions {
 
   /** New requests go to other sessions from now on. */
   goAway(): void {
-    for (const session of this.sessions) session.goAway()
+    for (const session of this.sessions) session.retire()
     this.held.clear()
   }
 
@@ -58,14 +58,25 @@ export class RetiredSessions {
 }
 
 /**
- * Sends GoAway and ends the session when its streams are done; servers of this project end it
- * themselves, the Go Piko does not. A stream that the server opened in the meantime is
- * refused, and the server sends its request to another upstream.
+ * Sends GoAway and ends the session when its streams are done. A stream that the server opened in
+ * the meantime is refused, and the server sends its request to another upstream.
  */
-export function leave(session: MuxConnection): void {
+function leave(session: MuxConnection): void {
   session.goAway()
+  retire(session)
+}
+
+/**
+ * Like `leave`, for a listener that goes on serving. It accepts such a stream: the server cannot
+ * send a long body again. Servers of this project end the session themselves, the Go Piko does not.
+ */
+export function retire(session: MuxConnection): void {
+  session.retire()
   session.whenIdle(() => {
-    const end = (): void => session.close(GoAwayCode.normal, new YamuxError('closed'))
+    const end = (): void => {
+      if (session.session.streamCount > 0) retire(session)
+      else session.close(GoAwayCode.normal, new YamuxError('closed'))
+    }
     setTimeout(end, LEAVE_MS).unref()
   })
 }

@@ -1,5 +1,7 @@
 import type { Fields } from '../../http/fields.ts'
 import { assert } from '../../std/assert.ts'
+import type { Holder } from '../../std/held-budget.ts'
+import { SmallPieces } from '../../std/small-pieces.ts'
 import type { Cause } from '../cause.ts'
 import { ErrorCode, Flag, type Frame, NO_BYTES } from '../frame/frame.ts'
 import {
@@ -10,7 +12,6 @@ import {
   type ResponseHead,
   withFields,
 } from '../message.ts'
-import { BodyPieces } from './body-pieces.ts'
 import { ReceiveWindow, type WindowHost } from './receive-window.ts'
 import { type SenderHandler, type SenderHost, StreamSender } from './stream-sender.ts'
 import { type ClosedState, STATES, type StreamEvent, type StreamState } from './stream-state.ts'
@@ -21,8 +22,10 @@ export interface StreamHost extends SenderHost, WindowHost {
   readonly isServer: boolean
   /** The first size of a stream's send window. */
   readonly peerWindowBytes: number
-  /** Counts unconsumed bytes; `streamBytes` is this stream's total. False: they are too many. */
-  hold(byteCount: number, streamBytes: number): boolean
+  /** The time of the last call from the owner of the connection. */
+  readonly nowMs: number
+  /** Counts unconsumed bytes. More of them may evict any stream, also the caller. */
+  hold(byteCount: number): void
   /** Removes a stream that has closed, before its handler hears of it. */
   forget(streamId: number, state: ClosedState): void
   /** Called after the handler of a closed stream has heard of it. */
@@ -31,6 +34,10 @@ export interface StreamHost extends SenderHost, WindowHost {
 
 const NO_FIELDS: Readonly<Fields> = []
 
+/** An owner that is behind gets so many payloads below this size one by one, and then joined. */
+const SMALL_PIECES_MAX = 256
+const SMALL_BYTES = 256
+
 /**
  * A stream: its state, and the order of the parts of the peer's message (RFC 9113 §8.1).
  *
@@ -38,17 +45,21 @@ const NO_FIELDS: Readonly<Fields> = []
  *
  * The methods for the peer's frames return the cause of a stream error, which the caller counts.
  */
-export class Http2Stream implements Stream, SenderHandler {
+export class Http2Stream implements Stream, SenderHandler, Holder {
   readonly id: number
   readonly sender: StreamSender
   state: StreamState = 'open'
   cause: Cause | undefined
   /** Whether the peer's head has arrived; for a response, the final one. */
   hasHead: boolean
+  client = ''
+  /** Bytes that were received and not consumed. */
+  heldBytes = 0
+  movedMs = 0
   private readonly host: StreamHost
   private readonly method: string
   private readonly window: ReceiveWindow
-  private readonly pieces = new BodyPieces()
+  private readonly pieces = new SmallPieces(SMALL_BYTES, SMALL_PIECES_MAX)
   private handler: StreamHandler | undefined
   private hasSentHead: boolean
   /** Whether the server has sent any head, so that it has begun to process the request. */
@@ -60,8 +71,6 @@ export class Http2Stream implements Stream, SenderHandler {
   private isReported = false
   /** The bytes that the peer's body must still have, if that is known. */
   private expectedBytes: number | undefined
-  /** Bytes that were received and not consumed. */
-  private heldBytes = 0
 
   constructor(host: StreamHost, id: number, method: string, expectedBytes?: number) {
     this.host = host
@@ -132,7 +141,8 @@ export class Http2Stream implements Stream, SenderHandler {
     const { pieces } = this
     assert(byteCount <= this.heldBytes - pieces.gatheredBytes, 'only received bytes are consumed')
     this.heldBytes -= byteCount
-    this.host.hold(-byteCount, this.heldBytes)
+    this.movedMs = this.host.nowMs
+    this.host.hold(-byteCount)
     this.credit(byteCount)
     if (this.heldBytes === pieces.gatheredBytes) this.deliver(pieces.flush())
   }
@@ -152,7 +162,7 @@ export class Http2Stream implements Stream, SenderHandler {
     if (!this.hasHead) return this.peerResponse(list, isLast)
     if (this.isTunnel) return malformed('HEADERS in a tunnel')
     const trailers = readTrailers(list)
-    if (trailers instanceof Malformed) return malformed(trailers.rule)
+    if (trailers instanceof Malformed) return malformed(trailers.text)
     if (!isLast) return malformed('trailers that do not end the stream')
     if ((this.expectedBytes ?? 0) > 0) return malformed('less DATA than content-length')
     this.peerEnd(trailers)
@@ -198,6 +208,12 @@ export class Http2Stream implements Stream, SenderHandler {
     this.close('aborted', this.unprocessed(cause))
   }
 
+  evict(limit: 'own' | 'budget'): void {
+    const name = limit === 'own' ? 'the limit of a connection' : 'limits.max_buffered_bytes'
+    const detail = `unread bytes exceed ${name}`
+    this.abort({ kind: 'held-too-much', code: ErrorCode.enhanceYourCalm, detail })
+  }
+
   /** Sends RST_STREAM, and closes. */
   abort(cause: Cause): void {
     if (this.isClosed) return
@@ -219,7 +235,7 @@ export class Http2Stream implements Stream, SenderHandler {
   private peerResponse(list: Fields, isLast: boolean): Cause | undefined {
     this.isAnswered = true
     const head = readResponse(list)
-    if (head instanceof Malformed) return malformed(head.rule)
+    if (head instanceof Malformed) return malformed(head.text)
     const { status } = head
     if (status >= 200) {
       const length = contentLength(head.fields)
@@ -250,10 +266,9 @@ export class Http2Stream implements Stream, SenderHandler {
     const { pieces } = this
     const isOwnerBehind = this.heldBytes > 0
     this.heldBytes += payload.length
-    if (!this.host.hold(payload.length, this.heldBytes)) {
-      const detail = 'too many bytes wait for their readers'
-      return this.abort({ kind: 'held-too-much', code: ErrorCode.enhanceYourCalm, detail })
-    }
+    if (!isOwnerBehind) this.movedMs = this.host.nowMs
+    this.host.hold(payload.length)
+    if (this.isClosed) return
     const piece = pieces.add(payload, isOwnerBehind)
     if (piece !== undefined || pieces.isFull) this.deliver(pieces.flush())
     if (piece !== undefined) this.deliver(piece)
@@ -273,7 +288,7 @@ export class Http2Stream implements Stream, SenderHandler {
     const { heldBytes } = this
     this.heldBytes = 0
     this.pieces.flush()
-    if (heldBytes > 0) this.host.hold(-heldBytes, 0)
+    if (heldBytes > 0) this.host.hold(-heldBytes)
     return heldBytes
   }
 

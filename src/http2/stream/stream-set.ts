@@ -1,4 +1,5 @@
 import type { Fields } from '../../http/fields.ts'
+import { evictions, GROWN_SHARE, type HolderSet } from '../../std/held-budget.ts'
 import { IdMap } from '../../std/id-map.ts'
 import type { ConnectionConfig } from '../config.ts'
 import { FloodGuard } from '../flood-guard.ts'
@@ -10,16 +11,13 @@ import { Http2Stream, type StreamHost } from './http2-stream.ts'
 import { SendScheduler } from './send-scheduler.ts'
 import { type ClosedState, ClosedStreams, type StreamState } from './stream-state.ts'
 
-/** Windows grow only within this share of `heldBytesMax`: stopped readers cannot use it up. */
-const GROWN_SHARE = 1 / 4
-
 export interface StreamSetHost extends Output {
   /** The time on the clock of `nowMs`, for calls of a stream. Without it, the last `nowMs`. */
   clockMs?(): number
 }
 
 /** The streams of a connection, and all that they share. Without push, every id is odd. */
-export class StreamSet implements StreamHost {
+export class StreamSet implements StreamHost, HolderSet {
   readonly config: ConnectionConfig
   readonly isServer: boolean
   readonly writer: FrameWriter
@@ -30,12 +28,12 @@ export class StreamSet implements StreamHost {
   rttMs = 0
   /** The highest id that the client has used; higher ones are idle. */
   lastId = -1
+  heldBytes = 0
   private readonly host: StreamSetHost
   private readonly emptied: () => void
   private readonly encoder = new HeaderEncoder()
   private readonly streams = new IdMap<Http2Stream>()
   private readonly closed = new ClosedStreams()
-  private heldBytes = 0
   private grownBytes = 0
 
   constructor(
@@ -49,7 +47,8 @@ export class StreamSet implements StreamHost {
     this.host = host
     this.emptied = emptied
     this.writer = new FrameWriter(host)
-    this.flood = new FloodGuard(config.resetsMax)
+    this.flood = new FloodGuard(config)
+    config.budget?.join?.(this)
   }
 
   get size(): number {
@@ -117,10 +116,16 @@ export class StreamSet implements StreamHost {
     this.writer.headers(streamId, this.encoder.encode(list), isLast)
   }
 
-  hold(byteCount: number, streamBytes: number): boolean {
+  holders(): Http2Stream[] {
+    return this.streams.members()
+  }
+
+  hold(byteCount: number): void {
+    const { budget, heldBytesMax } = this.config
     this.heldBytes += byteCount
-    const isInBudget = this.config.budget?.hold(byteCount, streamBytes) ?? true
-    return isInBudget && this.heldBytes <= this.config.heldBytesMax
+    budget?.hold(byteCount, this.nowMs)
+    if (byteCount <= 0 || this.heldBytes <= heldBytesMax) return
+    for (const stream of evictions(this, heldBytesMax, this.nowMs)) stream.evict('own')
   }
 
   growWindow(byteCount: number): boolean {

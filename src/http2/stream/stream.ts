@@ -13,6 +13,8 @@ import type { ResponseHead } from '../message.ts'
  */
 export interface Stream {
   readonly id: number
+  /** The client that unconsumed bytes count for; at first ''. */
+  client: string
   readonly isClosed: boolean
   /** The reason for its end, if that was abnormal. */
   readonly cause: Cause | undefined

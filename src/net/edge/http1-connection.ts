@@ -8,6 +8,7 @@ import { ERROR_RESPONSES, errorResponseBytes, type ErrorResponse } from '../http
 import { decodeLatin1 } from '../http/latin1.ts'
 import type { InFlightSet, Timed } from '../loop/in-flight-set.ts'
 import type { TurnFlush } from '../loop/turn-flush.ts'
+import { inTurns, type TurnShare } from '../loop/turn-share.ts'
 import { closeGently } from '../socket/close-gently.ts'
 import { assert } from '../../std/assert.ts'
 import { Http1Request } from './http1-request.ts'
@@ -22,6 +23,7 @@ export interface Http1Port {
   /** Whether the node leaves: each new request is then the last of its connection. */
   readonly isLeaving: () => boolean
   readonly turn: TurnFlush
+  readonly shareOf: (socket: Socket) => TurnShare
   /** The connections that wait for the end of a head. */
   readonly heads: InFlightSet<Http1Connection>
   readonly handler: Http1Handler
@@ -89,6 +91,8 @@ export class Http1Connection implements RequestHandler, Timed {
   readonly socket: Socket
   readonly port: Http1Port
   private readonly reader: RequestReader
+  private readonly share: TurnShare
+  private readonly onData: (chunk: Buffer) => void
   private state: State = { kind: 'readingHead' }
   private ahead: Uint8Array[] = []
   private aheadBytes = 0
@@ -106,6 +110,8 @@ export class Http1Connection implements RequestHandler, Timed {
     this.socket = socket
     this.port = port
     this.reader = new RequestReader(this, { decodeLatin1, headBytesMax: port.headBytesMax })
+    this.share = port.shareOf(socket)
+    this.onData = inTurns(socket, this.share, (chunk) => this.received(chunk))
     socket.on('error', () => socket.destroy())
     socket.once('close', this.onClose)
     this.awaitHead()
@@ -175,8 +181,10 @@ export class Http1Connection implements RequestHandler, Timed {
   /** The whole response was sent. The next request is read when this one has arrived whole. */
   responded(request: Http1Request): void {
     if (this.state.kind !== 'inFlight' || this.state.request !== request) return
-    if (this.closesBehind) this.close()
-    else if (request.body.isComplete) this.next()
+    if (this.closesBehind) return this.close()
+    if (!request.body.isComplete) return
+    if (this.aheadBytes > 0 && this.share.isSpent) this.share.wait(() => this.responded(request))
+    else this.next()
   }
 
   /** Hands the socket over to another protocol. Returns the bytes behind the request. */
@@ -233,7 +241,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.socket.resume()
   }
 
-  private readonly onData = (chunk: Buffer): void => {
+  private received(chunk: Buffer): void {
     const { state } = this
     if (this.reader.isStopped) return this.drop(chunk)
     if (state.kind === 'inFlight' && state.request.body.isComplete) this.keep(chunk)
@@ -267,7 +275,11 @@ export class Http1Connection implements RequestHandler, Timed {
     this.state = { kind: 'idle' }
     this.reader.next()
     if (this.socket.isPaused()) this.socket.resume()
-    if (this.ahead.length > 0) this.read(this.takeAhead())
+    if (this.ahead.length > 0) {
+      const sinceMs = performance.now()
+      this.read(this.takeAhead())
+      this.share.worked(sinceMs)
+    }
     if (this.isHalfClosed) this.halfClosed()
   }
 

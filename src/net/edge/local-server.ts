@@ -6,6 +6,7 @@ import type { ErrorResponse, ErrorResponseFields } from '../http/error-response.
 import { PerTurnQueue, throttled } from '../limits/per-turn-queue.ts'
 import { InFlightSet } from '../loop/in-flight-set.ts'
 import { TurnFlush } from '../loop/turn-flush.ts'
+import { TurnShare } from '../loop/turn-share.ts'
 import { adoptConnection, boundPort, listen } from '../socket/listen.ts'
 import type { Http1Connection } from './http1-connection.ts'
 import { Http1Connections } from './http1-connections.ts'
@@ -33,6 +34,7 @@ export interface LocalServerOptions {
 /** Applies the limits of a port to its connections. */
 export interface ConnectionGuard {
   attach(server: Server, silenceMs: () => number): void
+  readonly shareOf: (socket: Socket) => TurnShare
   close(): void
 }
 
@@ -77,6 +79,7 @@ export class LocalServer {
       idleMs: () => IDLE_MS,
       isLeaving: () => false,
       turn: new TurnFlush(),
+      shareOf: (socket) => guard?.shareOf(socket) ?? new TurnShare(),
       heads: new InFlightSet(),
       handler: {
         request: (request) => this.take(request),

@@ -1,4 +1,4 @@
-import type { HeldBudget } from '../../http2/config.ts'
+import type { HeldBudget } from '../../std/held-budget.ts'
 
 /**
  * Lets windows grow while their growth and all unconsumed bytes stay within a limit. It resets no
@@ -11,9 +11,8 @@ export class GrowthBudget implements HeldBudget {
     this.leftBytes = bytesMax
   }
 
-  hold(byteCount: number): boolean {
+  hold(byteCount: number): void {
     this.leftBytes -= byteCount
-    return true
   }
 
   grow(byteCount: number): boolean {

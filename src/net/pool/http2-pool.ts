@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { connect as connectTls, TLSSocket } from 'node:tls'
-import type { HeldBudget } from '../../http2/config.ts'
+import type { HeldBudget } from '../../std/held-budget.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { ownHost } from '../http/head-rewrite.ts'
 import { TurnFlush } from '../loop/turn-flush.ts'

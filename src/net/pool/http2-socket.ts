@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { Connection, ConnectionHost } from '../../http2/connection.ts'
 import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
+import { inTurns, TurnShare } from '../loop/turn-share.ts'
 import { SocketOutput } from '../socket/socket-output.ts'
 
 /** How long a service has to take the last bytes and to close its side. */
@@ -27,11 +28,12 @@ export class Http2Socket implements Flushable {
   /** Begins to read. `received` is called behind the events of each read. */
   start(core: Core, received?: () => void): void {
     this.core = core
+    const read = (bytes: Buffer): void => {
+      core.receive(bytes, performance.now())
+      received?.()
+    }
     this.socket
-      .on('data', (bytes: Buffer) => {
-        core.receive(bytes, performance.now())
-        received?.()
-      })
+      .on('data', inTurns(this.socket, new TurnShare(), read))
       .on('error', (error) => (this.error = error))
       .on('end', () => core.lost())
       .on('close', () => core.lost())

@@ -1,6 +1,7 @@
 import { Socket } from 'node:net'
 import { assert } from '../../std/assert.ts'
 import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
+import { inTurns, TurnShare } from '../loop/turn-share.ts'
 
 /** The current user of a pooled socket. */
 export interface PooledSocketHandler {
@@ -23,6 +24,12 @@ type WriteCallback = (error?: Error | null) => void
  * to wait.
  */
 const WAITING_BYTES_MAX = 64 * 1024
+
+/**
+ * A response is long from so many reads on. Each TLS record is a read, however small, so a service
+ * that writes a few bytes at a time could fill whole turns of the event loop.
+ */
+const FREE_READS = 64
 
 /**
  * A connection to a service. Bytes that are written while it is dialled are queued. The listeners
@@ -55,10 +62,16 @@ export class PooledSocket implements Flushable {
   /** A user logged in on it without a known client connection, so it serves no further request. */
   isSpent = false
   private readonly turn: TurnFlush
+  private readonly share: TurnShare
+  /** The reads that brought `receivedBytes`. */
+  private readCount = 0
+  private onData: (chunk: Buffer) => void = () => {}
   private error: Error | undefined
   private writeError: Error | undefined
 
-  constructor(user: PooledSocketHandler | undefined, turn: TurnFlush) {
+  /** Long responses are read within `share`, which the sockets of a pool have together. */
+  constructor(user: PooledSocketHandler | undefined, turn: TurnFlush, share = new TurnShare()) {
+    this.share = share
     this.user = user
     this.turn = turn
   }
@@ -152,6 +165,11 @@ export class PooledSocket implements Flushable {
   connect(socket: Socket): void {
     this.socket = socket
     this.deferWriteErrors(socket)
+    // Bytes for no user must close the socket at once, before another request takes it.
+    const read = (chunk: Buffer): void => void this.read(chunk)
+    const isFree = (): boolean =>
+      this.user === undefined || this.receivedBytes === 0 || this.readCount < FREE_READS
+    this.onData = inTurns(socket, this.share, read, isFree)
     socket.on('data', this.onData)
     socket.on('end', this.onEnd)
     socket.on('drain', this.onDrain)
@@ -238,6 +256,7 @@ export class PooledSocket implements Flushable {
 
   /** Processes received bytes. Returns whether the socket should read on. */
   read(chunk: Uint8Array): boolean {
+    this.readCount = this.receivedBytes === 0 ? 1 : this.readCount + 1
     this.receivedBytes += chunk.length
     this.hasReceived = true
     if (this.redial !== undefined) this.replace(this.redial)
@@ -245,8 +264,6 @@ export class PooledSocket implements Flushable {
     else this.user.received(chunk)
     return this.socket?.isPaused() === false
   }
-
-  private readonly onData = (chunk: Buffer): void => void this.read(chunk)
 
   private readonly onEnd = (): void => {
     if (this.redial !== undefined) return this.replace(this.redial)

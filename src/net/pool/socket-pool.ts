@@ -10,6 +10,7 @@ import type { PooledSocketHandler } from './pooled-socket.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
 import { type Dialled, SocketDialer, type SocketOptions } from '../socket/socket-dialer.ts'
 import type { TurnFlush } from '../loop/turn-flush.ts'
+import { TurnShare } from '../loop/turn-share.ts'
 
 export interface SocketPoolOptions {
   readonly address: HostPort
@@ -44,6 +45,7 @@ export interface SocketPoolOptions {
 export class SocketPool {
   private readonly options: SocketPoolOptions
   private readonly dialer = new SocketDialer()
+  private readonly share = new TurnShare(LONG_RESPONSES_TURN_MS)
   private readonly idle: PooledSocket[] = []
   /** Idle sockets that serve one client connection only, by its id, the oldest first. */
   private readonly bound = new Map<string, PooledSocket>()
@@ -162,7 +164,7 @@ export class SocketPool {
 
   /** Opens a new connection. Bytes that are written before it exists are queued. */
   dial(user: PooledSocketHandler): PooledSocket {
-    const pooled: PooledSocket = new PooledSocket(user, this.options.turn)
+    const pooled: PooledSocket = new PooledSocket(user, this.options.turn, this.share)
     pooled.closedIdle = () => this.closedIdle(pooled)
     this.connect(pooled, this.onreadOf(pooled))
     return pooled
@@ -192,14 +194,14 @@ export class SocketPool {
 
   /** A new connection that can be detached for another protocol. */
   dialDetachable(user: PooledSocketHandler): PooledSocket {
-    const pooled = new PooledSocket(user, this.options.turn)
+    const pooled = new PooledSocket(user, this.options.turn, this.share)
     this.connect(pooled, undefined)
     return pooled
   }
 
   /** Keeps a connection to the service that was made elsewhere, for the next request. */
   adopt(socket: Socket): void {
-    const pooled: PooledSocket = new PooledSocket(undefined, this.options.turn)
+    const pooled: PooledSocket = new PooledSocket(undefined, this.options.turn, this.share)
     pooled.closedIdle = () => this.closedIdle(pooled)
     this.limitAge(pooled)
     pooled.connect(socket)
@@ -357,6 +359,9 @@ export class SocketPool {
 }
 
 const SWEEP_INTERVAL_MS = 1_000
+
+/** Node decrypts records outside of the timed reads, which takes some times as long again. */
+const LONG_RESPONSES_TURN_MS = 0.25
 
 /**
  * A request that must not be sent twice uses only connections that were in use within this time.

@@ -96,6 +96,7 @@ export class AdminServer {
       guard: {
         attach: (server, silenceMs) =>
           guard.attach(server, silenceMs, balancerHeaders(options.balancers, REQUEST_MS)),
+        shareOf: guard.shareOf,
         close: () => guard.close(),
       },
       handler: { respond: async (request) => this.respond(request) },

@@ -1,7 +1,7 @@
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
-import type { HeldBudget } from '../../yamux/config.ts'
+import type { HeldBudget } from '../../std/held-budget.ts'
 import type { Stream } from '../../yamux/session.ts'
 import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
 import type { CallHandler, CallingNode } from './call.ts'

@@ -1,4 +1,4 @@
-import type { HeldBudget } from '../../yamux/config.ts'
+import type { HeldBudget, Holder, HolderSet } from '../../std/held-budget.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
@@ -11,13 +11,15 @@ export type CallMessage =
   | { readonly kind: 'invalid' | 'lost' | 'timeout'; readonly reason: string }
 
 /** Reads a stream to its end as one JSON value, and calls `done` exactly once. */
-export class CallMessageReader implements StreamHandler {
+export class CallMessageReader implements StreamHandler, Holder, HolderSet {
   private readonly budget: HeldBudget
   private readonly done: (message: CallMessage) => void
   /** Set before the first byte arrives. */
   stream: Stream | undefined
+  readonly client = ''
+  heldBytes = 0
+  movedMs = 0
   private chunks: Uint8Array[] = []
-  private heldBytes = 0
   private isOver = false
 
   /** `budget` counts the bytes that wait for the end of the message. */
@@ -30,13 +32,21 @@ export class CallMessageReader implements StreamHandler {
     this.stream?.consumed(bytes.length)
     if (this.isOver) return
     this.heldBytes += bytes.length
-    const isAfforded = this.budget.hold(bytes.length, this.heldBytes)
+    this.movedMs = performance.now()
     this.chunks.push(bytes)
+    this.budget.join?.(this)
+    this.budget.hold(bytes.length, this.movedMs)
     if (this.heldBytes > CALL_BYTES_MAX) {
       this.finish({ kind: 'invalid', reason: `more than ${CALL_BYTES_MAX} bytes` })
-    } else if (!isAfforded) {
-      this.finish({ kind: 'invalid', reason: 'too many bytes beside those that the node holds' })
     }
+  }
+
+  holders(): readonly Holder[] {
+    return [this]
+  }
+
+  evict(): void {
+    this.finish({ kind: 'invalid', reason: 'unread bytes exceed limits.max_buffered_bytes' })
   }
 
   end(): void {
@@ -60,7 +70,8 @@ export class CallMessageReader implements StreamHandler {
   private finish(message: CallMessage): void {
     if (this.isOver) return
     this.isOver = true
-    this.budget.hold(-this.heldBytes, 0)
+    this.budget.leave?.(this)
+    this.budget.hold(-this.heldBytes, this.movedMs)
     this.chunks = []
     this.done(message)
   }

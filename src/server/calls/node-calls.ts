@@ -1,7 +1,7 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import type { ClusterNode } from '../../cluster/node.ts'
 import { CodedError, describeError } from '../../std/errors.ts'
-import type { HeldBudget } from '../../yamux/config.ts'
+import type { HeldBudget } from '../../std/held-budget.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { CallPreamble } from './call-handlers.ts'

@@ -7,7 +7,7 @@ import type { TurnFlush } from '../../net/loop/turn-flush.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import type { Http1Connection, Http1Handler } from '../../net/edge/http1-connection.ts'
 import { Http1Connections } from '../../net/edge/http1-connections.ts'
-import type { Http2ConnectionHandler } from './http2/http2-connection.ts'
+import type { Http2ConnectionHandler, Http2ConnectionOptions } from './http2/http2-connection.ts'
 import { Http2Connections } from './http2/http2-connections.ts'
 import type { Http2Limits, UploadMemory } from './http2/http2-limits.ts'
 
@@ -39,6 +39,7 @@ export interface ClientConnectionsOptions {
   readonly settings: ConnectionSettings
   readonly memory: UploadMemory
   readonly turn: TurnFlush
+  readonly clients: Http2ConnectionOptions['clients']
   readonly isLeaving: () => boolean
   readonly handler: ClientConnectionsHandler
 }
@@ -50,7 +51,7 @@ export class ClientConnections implements Ticking {
   private readonly http1: Http1Connections
   private readonly http2: Http2Connections
 
-  constructor({ settings, memory, turn, isLeaving, handler }: ClientConnectionsOptions) {
+  constructor({ settings, memory, turn, clients, isLeaving, handler }: ClientConnectionsOptions) {
     this.memory = memory
     this.settings = settings
     // Thousands of heads may be late at the same moment, and their clients connect again at once.
@@ -63,6 +64,7 @@ export class ClientConnections implements Ticking {
       idleMs: () => this.settings.http.idleTimeoutMs,
       isLeaving,
       turn,
+      shareOf: clients.shareOf,
       heads: new InFlightSet(),
       handler: {
         request: (request) => handler.request(request),
@@ -72,7 +74,7 @@ export class ClientConnections implements Ticking {
         endless: (socket) => handler.endless(socket),
       },
     })
-    this.http2 = new Http2Connections(http2Limits(settings, memory), { turn, handler })
+    this.http2 = new Http2Connections(http2Limits(settings, memory), { turn, clients, handler })
   }
 
   configure(settings: ConnectionSettings): void {

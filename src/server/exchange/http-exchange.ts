@@ -2,6 +2,7 @@ import { HAS_TRAILERS, withLateTrailers } from '../../announcement/late-trailers
 import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
+import type { BufferBudget } from '../../mux/buffer-budget.ts'
 import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -11,7 +12,7 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { IncomingBody, SlowBodies } from '../edge/slow-bodies.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { BodyObserver, ClientExchange } from '../routing/client-exchange.ts'
-import { malformedResponse, TRUNCATED_RESPONSE } from '../routing/failure.ts'
+import { EVICTED_RESPONSE, malformedResponse, TRUNCATED_RESPONSE } from '../routing/failure.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import { ClientResponse, type ClientResponseHandler } from './client-response.ts'
 import { Upload, type UploadFraming } from './upload.ts'
@@ -21,6 +22,9 @@ export interface HttpExchangeOptions {
   readonly isUpgrade: boolean
   readonly headBytesMax: number
   readonly slowBodies: SlowBodies
+  readonly budget: Pick<BufferBudget, 'keep'>
+  /** The budget has ended a whole response that this client had not taken. */
+  readonly evicted: (client: string) => void
 }
 
 /**
@@ -46,6 +50,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   private upload: Upload | undefined
   /** Bytes of the response whose credit the upstream waits for. */
   private owedBytes = 0
+  /** Set while the end of a whole response waits for the client. */
+  private releaseRest: (() => void) | undefined
 
   constructor(
     { body, response }: Pick<ClientRequest, 'body' | 'response'>,
@@ -197,6 +203,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   responded(): void {
     const { attempts } = this
     attempts.done()
+    if (this.response.isBlocked) this.keepRest()
     if (this.isUploaded) {
       attempts.stream?.end()
     } else {
@@ -214,8 +221,30 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   /** The response is over, or its connection. */
   clientDone(resetCode?: number): void {
     if (this.attempts.isClosed) return
+    this.forgetRest()
     this.attempts.close(resetCode)
     if (this.upload !== undefined) this.options.slowBodies.forget(this)
+  }
+
+  /** The stream closes now, and no longer counts the bytes that the client has yet to take. */
+  private keepRest(): void {
+    const { owedBytes: heldBytes, attempts, options } = this
+    const client = attempts.stream?.client ?? ''
+    let isEvicted = false
+    const evict = (): void => {
+      isEvicted = true
+      this.forgetRest()
+      options.evicted(client)
+      this.response.truncate(EVICTED_RESPONSE)
+    }
+    this.drained()
+    this.releaseRest = options.budget.keep({ heldBytes, client, movedMs: performance.now(), evict })
+    if (isEvicted) this.forgetRest()
+  }
+
+  private forgetRest(): void {
+    this.releaseRest?.()
+    this.releaseRest = undefined
   }
 
   private get isUploaded(): boolean {

@@ -34,6 +34,8 @@ export const LIMITS = [
   'bad_tokens',
   'unsent_bytes',
   'dials',
+  'requests_per_address',
+  'costly_heads',
 ] as const
 
 export type Limit = (typeof LIMITS)[number]

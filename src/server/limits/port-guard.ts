@@ -8,8 +8,10 @@ import {
   type HandOver,
   type Introduction,
 } from '../../net/limits/connection-limits.ts'
+import { ClientTurns } from '../../net/limits/client-turns.ts'
 import { NetworkSet } from '../../net/limits/network-set.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
+import type { TurnShare } from '../../net/loop/turn-share.ts'
 import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import type { ExceededLimits } from './exceeded-limits.ts'
 
@@ -26,6 +28,10 @@ export interface PortGuard {
   admit(socket: Socket): boolean
   /** Takes changed limits. Open connections and present bans stay. */
   configure(limits: PortLimits): void
+  /** Whether the address has no limits of its own, because many clients may be behind it. */
+  readonly isExempt: (address: string) => boolean
+  /** The share of the event loop within which a connection is read. */
+  readonly shareOf: (socket: Socket) => TurnShare
   /** Bans an address that floods this node. */
   ban(address: string): void
   /** The addresses that are banned now. */
@@ -84,6 +90,7 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
   const { limits, exceeded, youngGc, handOver, banned } = parts
   const exempt = new NetworkSet(limits.exempt)
   const bans = new Bans({ ...banLimits(limits), exempt, banned })
+  const turns = new ClientTurns(exempt)
   const connections = new ConnectionLimits({
     ...connectionLimits(limits),
     exempt,
@@ -115,6 +122,8 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
       bans.configure(banLimits(changed))
       connections.configure(connectionLimits(changed))
     },
+    isExempt: (address) => address === '' || exempt.includes(address),
+    shareOf: (socket) => turns.shareOf(socket),
     ban: (address) => bans.ban(address),
     bans: () => bans.list(),
     unban: (address) => bans.lift(address),

@@ -5,7 +5,7 @@ import type { ExceededLimits, Limit } from './exceeded-limits.ts'
 /** Counts the limit that a session or a stream was ended for, if there was one. */
 export function noteSessionLimit(exceeded: ExceededLimits, error: YamuxError, peer = ''): void {
   const limit = sessionLimit(error)
-  if (limit !== undefined) exceeded.note(limit, peer)
+  if (limit !== undefined) exceeded.note(limit, error.client || peer)
 }
 
 function sessionLimit(error: YamuxError): Limit | undefined {

@@ -18,7 +18,7 @@ export const limitsSection = section(
         reload: 'workers',
         help:
           'Bytes of responses and HTTP/2 uploads that the whole node may hold while nobody reads ' +
-          'them. Near the limit, streams that hold more than 64 KiB are reset first. auto: ' +
+          'them. The client that holds the most waits, and beyond the limit loses streams. auto: ' +
           '512MiB, or a quarter of the memory limit of the container if that is less.',
       }),
     ),

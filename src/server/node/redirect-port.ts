@@ -31,6 +31,7 @@ export function redirectPort(options: RedirectPortOptions): LocalServer {
     timeoutMs: HEAD_MS,
     guard: {
       attach: (server, silenceMs) => guard.attach(server, silenceMs, introduce),
+      shareOf: guard.shareOf,
       close: () => guard.close(),
     },
     handler: {

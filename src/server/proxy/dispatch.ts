@@ -24,12 +24,13 @@ import {
 import type { SlowBodies } from '../edge/slow-bodies.ts'
 import { isPlainWithBody, UpgradeBody } from '../edge/upgrade-body.ts'
 import { ConnectionExchange } from '../exchange/connection-exchange.ts'
-import { HttpExchange } from '../exchange/http-exchange.ts'
+import { HttpExchange, type HttpExchangeOptions } from '../exchange/http-exchange.ts'
 import { UpgradeExchange } from '../exchange/upgrade-exchange.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { AttemptsOptions, AttemptsShared, Route } from '../routing/attempts.ts'
 import type { AccessControl, Client, Decision } from './access-control.ts'
 import { askedTarget } from './asked-target.ts'
+import type { ClientLimits } from './client-limits.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
@@ -38,6 +39,8 @@ import type { TokenConnections } from './token-connections.ts'
 export interface DispatchOptions {
   readonly shared: AttemptsShared
   readonly access: AccessControl
+  readonly limits: ClientLimits
+  readonly memory: Pick<HttpExchangeOptions, 'budget' | 'evicted'>
   readonly routes: RequestRoutes
   readonly refused: RefusedRequests
   readonly guard: PortGuard
@@ -75,6 +78,7 @@ interface Exchange {
  *     upgrade ─▶ edge ─▶ body ─▶┼▶ token, policy, filters, ┼▶ UpgradeExchange
  *     ClientHello ─────────────▶┘  quota (AccessControl)   └▶ ConnectionExchange: TCP, TLS
  *
+ * Behind the edge, a request may have to wait for its client's limits (ClientLimits).
  * The edge refuses at once. All later refusals are sent and counted by the exchange.
  */
 export class Dispatch {
@@ -148,14 +152,16 @@ export class Dispatch {
     request: EdgeRequest,
     carry: (client: Client, decision: Decision) => void,
   ): void {
-    const { routes, access, guard } = this.options
+    const { routes, access, limits, guard } = this.options
     const client = routes.clientOf(asked.socket, request.fields)
     const goOn = (decided: Decision): void => {
       const { errorResponse } = decided
       if (errorResponse !== undefined && guard.cutsOff(client.socket, errorResponse)) return
       carry(client, decided)
     }
-    const decision = access.decide(request, client)
+    const decision = limits.admit(client.namedAddress, request, () =>
+      access.decide(request, client),
+    )
     if (decision instanceof Promise) void onceDecided(asked, decision, goOn)
     else goOn(decision)
   }
@@ -179,6 +185,8 @@ export class Dispatch {
       isUpgrade: upgrade !== undefined,
       headBytesMax: http.maxHeaderBytes,
       slowBodies: this.options.slowBodies,
+      budget: this.options.memory.budget,
+      evicted: this.options.memory.evicted,
     })
     asked.begin(exchange)
     this.start(exchange, client, decision, upgrade)
@@ -221,7 +229,7 @@ export class Dispatch {
             ...(halfCloses && { [HALF_CLOSE_FIELD]: 'true' }),
             ...(target !== undefined && { [TARGET_FIELD]: target }),
           }
-          acceptWebSocket(request, { socket, head, fields }, opened)
+          acceptWebSocket(request, { socket, head, fields, share: guard.shareOf(socket) }, opened)
         },
         flooded: () => guard.flooded(client.address),
       },

@@ -23,6 +23,7 @@ import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
 import type { AttemptsShared, RetryLimit, UpstreamSource } from '../routing/attempts.ts'
 import type { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { AccessControl } from './access-control.ts'
+import { ClientLimits } from './client-limits.ts'
 import { PinnedConnections } from './pinned-connections.ts'
 import { Dispatch } from './dispatch.ts'
 import { RequestIds } from '../edge/request-ids.ts'
@@ -208,6 +209,11 @@ export class ProxyPort {
       settings: config,
       memory: { budget, windowBytesMax },
       turn,
+      clients: {
+        shareOf: guard.shareOf,
+        isExempt: guard.isExempt,
+        isProxy: (address) => this.routes.isProxy(address),
+      },
       isLeaving: () => this.isLeaving,
       handler: {
         request: (request) => this.dispatch.request(request),
@@ -225,6 +231,7 @@ export class ProxyPort {
 
   private createDispatch(refused: RefusedRequests): Dispatch {
     const { upstreams, retryAllowance, telemetry, tracer, access, guard } = this.options
+    const { budget, exceeded } = this.options
     return new Dispatch({
       shared: {
         upstreams,
@@ -235,6 +242,13 @@ export class ProxyPort {
         showsDetail: () => this.config.errorDetail,
       },
       access,
+      limits: new ClientLimits({
+        budget,
+        exceeded,
+        isExempt: guard.isExempt,
+        connectionsMax: () => this.config.limits.maxConnectionsPerAddress,
+      }),
+      memory: { budget, evicted: (client) => exceeded.note('limits.max_buffered_bytes', client) },
       routes: this.routes,
       refused,
       edge: () => this.edge,

@@ -41,10 +41,14 @@ export class RequestRoutes {
     this.trusted = new NetworkSet(settings.trustedProxies)
   }
 
+  isProxy(address: string): boolean {
+    return this.trusted.includes(address)
+  }
+
   clientOf(socket: Socket, fields: Readonly<Fields>): Client {
     const { scheme } = this.options
     const address = peerAddress(socket)
-    const isProxy = this.trusted.includes(address)
+    const isProxy = this.isProxy(address)
     const namedAddress = isProxy ? lastForwardedFor(fields, address) : address
     const namedScheme = isProxy ? fieldValue(fields, 'x-forwarded-proto') : undefined
     const isSecure = (namedScheme ?? scheme) === 'https'
@@ -64,6 +68,7 @@ export class RequestRoutes {
     return {
       routeKey,
       clientAddress: client.address,
+      namedAddress: client.namedAddress,
       kind: isTcp ? 'connection' : 'request',
       hasLateTrailers: protocol === 'HTTP/2.0' && upgrade === undefined,
       proxyHeader: isTcp ? proxyHeaderFor(socket) : undefined,

@@ -11,7 +11,7 @@ export interface RelayPreamble {
   readonly routeKey: RouteKey
   /** '' is the default tenant. */
   readonly tenantId: string
-  /** The client's address, for the owner's logs; cut off after 255 bytes. */
+  /** The client that the owner counts unread bytes for; cut off after 255 bytes. */
   readonly clientAddress: string
   readonly kind: CarriedKind
   /** The request takes part in a login that belongs to the client's connection. */

@@ -9,7 +9,8 @@ import {
 import type { Transport } from '../../mux/transport.ts'
 import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
 import { describeError } from '../../std/errors.ts'
-import { DEFAULT_SESSION_CONFIG, type HeldBudget, type SessionConfig } from '../../yamux/config.ts'
+import type { HeldBudget } from '../../std/held-budget.ts'
+import { DEFAULT_SESSION_CONFIG, type SessionConfig } from '../../yamux/config.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
@@ -26,19 +27,24 @@ import { RelayUpstream, type ServiceUnreachable } from './relay-upstream.ts'
 import { RelayedPins } from './relayed-pins.ts'
 import { RelayedRequest, type RelayParts, type RelayWorkers } from './relayed-request.ts'
 
-/** Between nodes a silent peer is noticed sooner than by gossip. */
-const TIMING = {
+const SHARED_CONFIG = {
   ...DEFAULT_SESSION_CONFIG,
+  // One session carries all endpoints, so one of them could use up a limit of its own for all. The
+  // limits of the tunnels bound its streams, and the node's budget bounds their bytes.
+  streamsMax: Number.POSITIVE_INFINITY,
+  heldBytesMax: Number.POSITIVE_INFINITY,
+  // Between nodes a silent peer is noticed sooner than by gossip.
   keepAliveIntervalMs: 2_000,
   keepAliveTimeoutMs: 4_000,
   rttIntervalMs: 30_000,
 }
-const DIALER_CONFIG = { ...TIMING, role: 'client', acceptStreams: false } as const
+const DIALER_CONFIG = { ...SHARED_CONFIG, role: 'client', acceptStreams: false } as const
 /** An owner does not know its peer. A node without `reset-codes` reads a code as a plain reset. */
 const OWNER_CONFIG = {
-  ...TIMING,
+  ...SHARED_CONFIG,
   role: 'server',
   acceptStreams: true,
+  peerOpensForClients: true,
   peerReadsResetCodes: true,
 } as const
 

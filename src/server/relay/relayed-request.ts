@@ -80,6 +80,7 @@ export class RelayedRequest implements StreamHandler {
     if (progress.kind === 'preamble') {
       const { preamble, byteLength } = progress
       this.parts.received?.inc()
+      this.relay.client = preamble.clientAddress
       if (this.passOn(preamble)) return
       this.relay.consumed(byteLength)
       this.held = this.held.subarray(byteLength)
@@ -114,6 +115,7 @@ export class RelayedRequest implements StreamHandler {
     const worker = workers?.choice.workerFor(preamble)
     const stream = worker && workers?.open(worker)
     if (workers === undefined || worker === undefined || stream === undefined) return false
+    stream.client = preamble.clientAddress
     const { fromA, fromB } = spliceStreams(this.relay, stream)
     stream.attach({
       data: (bytes) => {
@@ -160,6 +162,7 @@ export class RelayedRequest implements StreamHandler {
       })
       const tunnel = upstream.open(response)
       if (tunnel !== undefined) {
+        tunnel.client = preamble.clientAddress
         const cause = kind === 'request' ? (span?.context ?? trace) : undefined
         if (upstream.readsProxyHeader === true) tunnel.write(proxyHeader ?? UNKNOWN_CLIENT)
         const request = this.requestFor(upstream, tunnel, { pinning, cause })

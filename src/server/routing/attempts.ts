@@ -392,6 +392,7 @@ export class Attempts implements Timed {
     const { pinning, head, proxyHeader, targetHeader } = route
     if (this.count === 0) this.startDeadline()
     this.count += 1
+    stream.client = route.namedAddress
     this.stream = stream
     this.upstream = upstream
     this.state = 'waiting'

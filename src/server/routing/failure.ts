@@ -55,6 +55,12 @@ export const TRUNCATED_RESPONSE: ErrorResponse = {
   detail: 'the service closed the connection before the end of its response',
 }
 
+/** The end of a response waited for its client when the node ran out of buffers. */
+export const EVICTED_RESPONSE: ErrorResponse = {
+  ...ERROR_RESPONSES.unreachable,
+  resetCode: ErrorCode.enhanceYourCalm,
+}
+
 /** The response did not begin within `proxy.timeout`. */
 export function lateResponse(timeoutMs: number): ErrorResponse {
   const detail = `no response within proxy.timeout, ${formatDuration(timeoutMs)}`

@@ -150,7 +150,8 @@ export class Router {
     part: Pick<RelayPreamble, 'pinning' | 'listenerId'>,
     serviceUnreachable: ServiceUnreachable,
   ): Upstream {
-    const { routeKey, clientAddress, kind, trace: recorded, proxyHeader: header } = search
+    const { routeKey, kind, trace: recorded, proxyHeader: header } = search
+    const { namedAddress: clientAddress } = search
     const hasTarget = search.targetHeader !== undefined
     if (hasTarget && !node.features.has('targets')) return TAKES_NOTHING
     if (!node.isWorker) this.remoteRequests.with(node.id).inc()

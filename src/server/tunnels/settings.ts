@@ -74,8 +74,8 @@ const limitsSection = section(
       min: 1_048_576,
       reload: 'workers',
       help:
-        'Bytes of responses that a tunnel may hold while clients do not read them; a stream ' +
-        'above that is reset.',
+        'Bytes of responses that a tunnel may hold while clients do not read them. Beyond it, ' +
+        'the client that holds the most loses streams.',
     }),
   },
   { help: 'Limits of connections and tunnels.' },

@@ -1,7 +1,7 @@
+import type { HeldBudget } from '../../std/held-budget.ts'
 import {
   DEFAULT_SESSION_CONFIG,
   WATCHFUL_KEEP_ALIVE,
-  type HeldBudget,
   type SessionConfig,
 } from '../../yamux/config.ts'
 import { Strain } from '../../yamux/strain.ts'
@@ -29,6 +29,7 @@ export function tunnelSessionConfig(
     streamsMax: limits.maxStreamsPerTunnel,
     unackedMax: limits.maxUnackedStreams,
     heldBytesMax: limits.maxBufferedBytes,
+    heldBytesName: 'upstream.limits.max_buffered_bytes',
     budget,
     peerHalfCloses: false,
     rttIntervalMs: RTT_INTERVAL_MS,

@@ -7,6 +7,7 @@ import { PortGate } from '../../auth/port-gate.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { RecordingLogger } from '../../log/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
+import { TurnShare } from '../../net/loop/turn-share.ts'
 import { MuxConnection, MuxShared } from '../../mux/mux-connection.ts'
 import { HostNames } from '../../net/http/host-names.ts'
 import { OriginCheck } from '../../net/http/origin-check.ts'
@@ -119,6 +120,7 @@ class World {
     return {
       lastUsedMs: 0,
       attach: () => {},
+      shareOf: () => new TurnShare(),
       ban: () => {},
       bans: () => [],
       configure: () => {},

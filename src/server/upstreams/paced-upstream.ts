@@ -113,6 +113,14 @@ class PacedStream implements Stream {
     return this.stream.id
   }
 
+  get client(): string {
+    return this.stream.client
+  }
+
+  set client(address: string) {
+    this.stream.client = address
+  }
+
   get isClosed(): boolean {
     return this.stream.isClosed
   }

@@ -62,7 +62,10 @@ export type CarriedKind = 'request' | 'connection'
 /** The properties of a request that decide which upstreams can have it. */
 export interface UpstreamSearch {
   readonly routeKey: RouteKey
+  /** That of the socket. */
   readonly clientAddress: string
+  /** As trusted proxies name the client. Its unread bytes count for this address, on each node. */
+  readonly namedAddress: string
   readonly kind: CarriedKind
   /** The client speaks HTTP/2, so that trailers may follow a body with a length. */
   readonly hasLateTrailers?: boolean

@@ -13,6 +13,7 @@ import { HeaderDecoder } from '../../../http2/hpack/header-decoder.ts'
 import { BufferBudget } from '../../../mux/buffer-budget.ts'
 import type { ClientRequest } from '../../../net/edge/client-request.ts'
 import { ERROR_RESPONSES } from '../../../net/http/error-response.ts'
+import { TurnShare } from '../../../net/loop/turn-share.ts'
 import { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { Http2Connection } from './http2-connection.ts'
 import type { Http2Limits } from './http2-limits.ts'
@@ -68,7 +69,7 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
     socket.destroy()
     clock.mockRestore()
   })
-  const budget = new BufferBudget(64 * MIB)
+  const { budget = new BufferBudget(64 * MIB) } = limits
   const requests: ClientRequest[] = []
   const heard: string[] = []
   const connection = new Http2Connection(
@@ -76,6 +77,7 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
     { ...LIMITS, budget, ...limits },
     {
       turn: new TurnFlush(),
+      clients: { shareOf: () => new TurnShare(), isExempt: () => false, isProxy: () => false },
       handler: {
         request: (request) => {
           requests.push(request)
@@ -327,10 +329,30 @@ test('Http2Connection: a whole body that nobody reads returns to the budget', as
 })
 
 test('Http2Connection: a body beyond the budget is reset', async () => {
-  const { heard, send } = connected({ budget: new BufferBudget(256 * KIB) })
+  const { heard, send } = connected({ budget: new BufferBudget(255 * KIB) })
   await send(post(1))
   await send(...upload(1, 256))
   expect(heard).toEqual(['held too much', 'ended: too many buffered bytes', 'done'])
+})
+
+test('Http2Connection: a client whose uploads crowd the budget waits, and loses none', async () => {
+  const { heard, send, socket, budget, last } = connected({ budget: new BufferBudget(256 * KIB) })
+  await send(post(1), post(3))
+  await send(...upload(3, 144))
+  socket.push(Buffer.concat(upload(1, 144)))
+  await settled()
+  expect([heard, socket.isPaused()]).toEqual([['held too much'], true])
+  last().body.read({ data: () => {}, end: () => {} })
+  await expect.poll(() => socket.isPaused()).toBe(false)
+  expect([heard, budget.heldBytes]).toEqual([['held too much'], 144 * KIB])
+})
+
+test('Http2Connection: a malformed request gets a 400 that names the field', async () => {
+  const { heard, send, socket } = connected()
+  await send(frames.head(1, [...http2Head('GET', '/'), ['x-odd', 'a\0']], { end: true }))
+  await settled()
+  expect(socket.sent).toContain('{"error":"invalid field value: x-odd"}')
+  expect(heard).toEqual(['refused: invalid field value'])
 })
 
 test('Http2Connection: the window of an upload grows on a far link, up to its limit', async () => {

@@ -1,15 +1,23 @@
 import type { Socket } from 'node:net'
+import { fieldValue, type Fields } from '../../../http/fields.ts'
+import { isGrpc } from '../../../http/grpc.ts'
 import type { Cause } from '../../../http2/cause.ts'
 import { ErrorCode, NO_BYTES } from '../../../http2/frame/frame.ts'
-import type { RequestHead } from '../../../http2/message.ts'
+import type { Malformed, RequestHead } from '../../../http2/message.ts'
 import { ServerConnection, type ServerHost } from '../../../http2/server-connection.ts'
 import type { Stream } from '../../../http2/stream/stream.ts'
+import { CENSUS_MS } from '../../../mux/buffer-budget.ts'
 import type { ClientRequest } from '../../../net/edge/client-request.ts'
 import { violationResponse } from '../../../net/edge/violation-response.ts'
+import { badRequest, renderErrorResponse } from '../../../net/http/error-response.ts'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
 import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
+import type { TurnShare } from '../../../net/loop/turn-share.ts'
 import { closeGently } from '../../../net/socket/close-gently.ts'
+import { peerAddress } from '../../../net/socket/peer-address.ts'
 import { SocketOutput } from '../../../net/socket/socket-output.ts'
+import { clientNetwork } from '../../../std/client-network.ts'
+import { grpcErrorFields } from './grpc-error.ts'
 import { coreConfig, type Http2Limits } from './http2-limits.ts'
 import { Http2Request, type RequestConnection } from './http2-request.ts'
 import { withDate } from './http2-response-writer.ts'
@@ -25,12 +33,19 @@ export interface Http2ConnectionHandler {
   flooded(socket: Socket): void
   /** A client took no byte of its response for `writeMs`. */
   stalled(): void
-  /** A stream was reset because too many bytes wait for their readers. */
+  /** An upload was reset, or has to wait, because too many bytes wait for their readers. */
   heldTooMuch(socket: Socket): void
 }
 
 export interface Http2ConnectionOptions {
   readonly turn: TurnFlush
+  readonly clients: {
+    readonly shareOf: (socket: Socket) => TurnShare
+    /** Whether many clients may be behind the address. */
+    readonly isExempt: (address: string) => boolean
+    /** Whether it is one of `proxy.trusted_proxies`. */
+    readonly isProxy: (address: string) => boolean
+  }
   readonly handler: Http2ConnectionHandler
 }
 
@@ -63,8 +78,14 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   private readonly handler: Http2ConnectionHandler
   private readonly output: SocketOutput
   private readonly core: ServerConnection
+  private readonly share: TurnShare
+  /** Uploads count apart from responses: a client that is not read can give no credit for those. */
+  private readonly uploader: string
+  private readonly isExempt: boolean
   private limits: Http2Limits
-  /** The rest of a read with many frames. The socket is paused meanwhile. */
+  /** Set while the connection waits for its share of the event loop, or for memory. */
+  private isHeldUp = false
+  /** The rest of a read that was too much work. The socket is paused meanwhile. */
   private unread: Uint8Array = NO_BYTES
   private waiting: Http2Request[] = []
   /** Responses that hold something back, and requests that have ended. */
@@ -78,13 +99,18 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   /** The stream whose head is incomplete, and since when. Stream 0 is the first SETTINGS. */
   private awaited: { readonly id: number; readonly sinceMs: number } | undefined
 
-  constructor(socket: Socket, limits: Http2Limits, { turn, handler }: Http2ConnectionOptions) {
+  constructor(socket: Socket, limits: Http2Limits, options: Http2ConnectionOptions) {
+    const { turn, clients, handler } = options
+    const address = peerAddress(socket)
+    this.share = clients.shareOf(socket)
+    this.uploader = `uploads of ${clientNetwork(address)}`
+    this.isExempt = clients.isExempt(address)
     this.socket = socket
     this.limits = limits
     this.turn = turn
     this.handler = handler
     this.output = new SocketOutput(socket, { congested: (is) => this.core.setCongested(is) })
-    const config = coreConfig(() => this.limits)
+    const config = coreConfig(() => this.limits, clients.isProxy(address))
     this.core = new ServerConnection(config, this, this.idleSinceMs)
     this.awaited = { id: 0, sinceMs: this.idleSinceMs }
     socket.setKeepAlive(true, PROBE_MS)
@@ -134,17 +160,13 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 
   flushTurn(): void {
-    if (this.unread.length > 0) {
-      this.receive(this.unread)
-      if (this.unread.length === 0) this.socket.resume()
-    }
-    this.passWaiting()
+    if (this.isBehind) this.work(true)
     // The loop includes what is added meanwhile.
     for (const flushable of this.due) flushable.flushTurn()
     this.due = []
     this.isDue = false
     this.output.flush()
-    if (this.isBehind) this.flushSoon()
+    if (this.isBehind && !this.isHeldUp) this.flushSoon()
   }
 
   // Called by the core.
@@ -160,6 +182,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
 
   request(stream: Stream, head: RequestHead, hasBody: boolean): void {
     const { fieldsMax } = this.limits
+    stream.client = this.uploader
     this.waiting.push(new Http2Request(this, stream, { head, hasBody, fieldsMax }))
     this.served()
   }
@@ -172,8 +195,14 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     this.served()
   }
 
-  malformed(rule: string): void {
+  malformed(stream: Stream, { rule, text }: Malformed, list: Readonly<Fields>): void {
     this.handler.refused(this.socket, { kind: 'malformed', detail: rule })
+    const refusal = badRequest(text)
+    if (isGrpc(list)) return stream.respond({ status: 200, fields: grpcErrorFields(refusal) }, true)
+    const { fields, body } = renderErrorResponse(refusal)
+    const isHead = fieldValue(list, ':method') === 'HEAD'
+    stream.respond({ status: refusal.status, fields: withDate(fields) }, isHead)
+    if (!isHead) stream.end([], body)
   }
 
   closed(cause: Cause | undefined): void {
@@ -208,28 +237,62 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
 
   private received(bytes: Buffer): void {
     const wasBehind = this.isBehind
-    this.receive(bytes)
-    if (this.unread.length > 0) this.socket.pause()
-    if (!wasBehind) this.passWaiting()
-    if (this.isBehind) this.flushSoon()
+    this.unread = bytes
+    this.work(!wasBehind)
+    if (this.isBehind && !this.isHeldUp) this.flushSoon()
   }
 
-  private receive(bytes: Uint8Array): void {
-    this.unread = this.core.receive(bytes, performance.now(), FRAMES_PER_TURN_MAX)
+  /** Unless the client must wait: reads some frames and, with `mayPass`, passes requests on. */
+  private work(mayPass: boolean): void {
+    const { share, socket } = this
+    const hadUnread = this.unread.length > 0
+    if (!this.isHeldUp && !this.holdUp()) {
+      const sinceMs = performance.now()
+      if (hadUnread) this.unread = this.core.receive(this.unread, sinceMs, FRAMES_PER_TURN_MAX)
+      if (mayPass) this.passWaiting(sinceMs + share.turnMs)
+      share.worked(sinceMs)
+    }
+    if (this.unread.length > 0) socket.pause()
+    else if (hadUnread && socket.isPaused()) socket.resume()
+  }
+
+  /** Returns whether the client has to wait. In that case `goOn` follows. */
+  private holdUp(): boolean {
+    if (this.share.isSpent) this.share.wait(this.goOn)
+    else if (this.isCrowding) {
+      this.handler.heldTooMuch(this.socket)
+      setTimeout(this.goOn, CENSUS_MS).unref()
+    } else return false
+    this.isHeldUp = true
+    return true
+  }
+
+  /** Whether the client's uploads must reach their services before more of them are read. */
+  private get isCrowding(): boolean {
+    if (this.isExempt || this.core.heldBytes === 0 || this.waiting.length > 0) return false
+    return this.limits.budget.isCrowding(this.uploader)
+  }
+
+  private readonly goOn = (): void => {
+    this.isHeldUp = false
+    this.work(true)
+    if (this.isBehind && !this.isHeldUp) this.flushSoon()
   }
 
   private get isBehind(): boolean {
     return this.unread.length > 0 || this.waiting.length > 0
   }
 
-  private passWaiting(): void {
+  private passWaiting(untilMs: number): void {
     if (this.waiting.length === 0 || this.unread.length > 0) return
-    const open = this.waiting.filter(({ isOver }) => !isOver)
-    this.waiting = open.splice(this.requestsPerTurn)
-    for (const request of open) {
+    this.waiting = this.waiting.filter(({ isOver }) => !isOver)
+    for (let count = this.requestsPerTurn; count > 0; count--) {
+      const request = this.waiting.shift()
+      if (request === undefined) return
       if (request.isOver) continue
       request.wasPassed = true
       this.handler.request(request)
+      if (this.waiting.length > 0 && performance.now() >= untilMs) return
     }
   }
 

@@ -1,12 +1,9 @@
-import {
-  type ConnectionConfig,
-  DEFAULT_CONNECTION_CONFIG,
-  type HeldBudget,
-} from '../../../http2/config.ts'
+import { type ConnectionConfig, DEFAULT_CONNECTION_CONFIG } from '../../../http2/config.ts'
+import type { BufferBudget } from '../../../mux/buffer-budget.ts'
 
 /** The memory for uploads, which they share with the streams of tunnels. */
 export interface UploadMemory {
-  readonly budget: HeldBudget
+  readonly budget: BufferBudget
   readonly windowBytesMax: number
 }
 
@@ -28,7 +25,7 @@ export interface Http2Limits extends UploadMemory {
 }
 
 /** The configuration of a new connection. Only its timer follows later changes of the limits. */
-export function coreConfig(current: () => Http2Limits): ConnectionConfig {
+export function coreConfig(current: () => Http2Limits, isShared: boolean): ConnectionConfig {
   const limits = current()
   const { windowBytes, heldBytesMax, goAwayGraceMs } = DEFAULT_CONNECTION_CONFIG
   return {
@@ -41,6 +38,7 @@ export function coreConfig(current: () => Http2Limits): ConnectionConfig {
     // The first windows of all streams fit beside those that have grown.
     heldBytesMax: Math.max(heldBytesMax, 2 * limits.maxConcurrentStreams * windowBytes),
     budget: limits.budget,
+    isShared,
     resetsMax: limits.maxResets,
     takesExtendedConnect: limits.takesWebSockets,
     get writeStallTimeoutMs() {

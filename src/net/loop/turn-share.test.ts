@@ -1,0 +1,56 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { FakeSocket } from '../../../test/support/fake-socket.ts'
+import { inTurns, TurnShare } from './turn-share.ts'
+
+/** Sockets of one share. Reading a chunk takes a millisecond for each of its bytes. */
+function reading(socketCount) {
+  let nowMs = 0
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
+  onTestFinished(() => clock.mockRestore())
+  const share = new TurnShare(2)
+  const seen = []
+  const sockets = Array.from({ length: socketCount }, () => {
+    const socket = new FakeSocket()
+    const read = (chunk) => {
+      nowMs += chunk.length
+      seen.push(chunk.toString())
+    }
+    return socket
+      .on('data', inTurns(socket.asSocket, share, read))
+      .on('end', () => seen.push('end'))
+  })
+  /** What is read in each of the next turns. */
+  const turns = async (count) => {
+    const texts = []
+    while (texts.length < count) {
+      await new Promise((resolve) => process.nextTick(resolve))
+      texts.push(seen.splice(0).join(' '))
+      await new Promise((resolve) => setImmediate(resolve))
+    }
+    return texts
+  }
+  return { sockets, turns, seen }
+}
+
+test('TurnShare: the sockets of a party get one turn of time together, in order', async () => {
+  const { sockets, turns } = reading(5)
+  for (const [i, socket] of sockets.entries()) socket.push(`${i}`)
+  expect(await turns(3)).toEqual(['0 1', '2 3', '4'])
+})
+
+test('TurnShare: a long read is repaid, and the end stays behind the bytes', async () => {
+  const { sockets, turns } = reading(1)
+  for (const chunk of ['longer', 'x', null]) sockets[0].push(chunk)
+  expect(await turns(4)).toEqual(['longer', '', '', 'x end'])
+})
+
+test('TurnShare: a chunk that waits reaches the next reader of the socket', async () => {
+  const { sockets, turns, seen } = reading(1)
+  const [socket] = sockets
+  socket.push('long')
+  socket.push('x')
+  await turns(1)
+  socket.removeAllListeners('data')
+  await turns(3)
+  expect([seen, socket.isPaused(), socket.read().toString()]).toEqual([[], true, 'x'])
+})

@@ -1,0 +1,85 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import {
+  ClientLimits,
+  HEAD_WAIT_MS_MAX,
+  MEMORY_WAIT_MS_MAX,
+  REQUESTS_MIN,
+} from './client-limits.ts'
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => void vi.useRealTimers())
+
+const CLIENT = '192.0.2.1'
+const OTHER = '192.0.2.2'
+const EXEMPT = '10.0.0.1'
+
+function limited(connectionsMax = 10) {
+  const noted = new Set()
+  const crowding = new Set()
+  const limits = new ClientLimits({
+    budget: { isCrowding: (address) => crowding.has(address) },
+    exceeded: { note: (limit) => noted.add(limit) },
+    isExempt: (address) => address === EXEMPT,
+    connectionsMax: () => connectionsMax,
+  })
+  const ask = (address, value = '') => {
+    const request = { method: 'GET', target: '/', fields: ['x', value] }
+    return limits.admit(address, request, () => ({ request, release: () => {} }))
+  }
+  return { ask, noted, crowding }
+}
+
+const outcomeOf = (deciding) =>
+  deciding instanceof Promise ? 'waits' : (deciding.errorResponse?.status ?? 'goes on')
+
+test('ClientLimits: bounds the requests of a client in flight', () => {
+  const { ask, noted } = limited()
+  const admitted = Array.from({ length: REQUESTS_MIN }, () => ask(CLIENT))
+  expect(new Set(admitted.map(outcomeOf))).toEqual(new Set(['goes on']))
+  expect([ask(CLIENT), ask(OTHER)].map(outcomeOf)).toEqual([429, 'goes on'])
+  admitted[0].release()
+  admitted[0].release()
+  expect([ask(CLIENT), ask(CLIENT)].map(outcomeOf)).toEqual(['goes on', 429])
+  expect([...noted]).toEqual(['requests_per_address'])
+})
+
+test.each([0, 2 * REQUESTS_MIN])('ClientLimits: %d connections allow more requests', (max) => {
+  const { ask } = limited(max)
+  for (let i = 0; i < REQUESTS_MIN; i++) void ask(CLIENT)
+  expect(outcomeOf(ask(CLIENT))).toBe('goes on')
+})
+
+test.each([
+  ['bytes', 'a'.repeat(60_000)],
+  ['members', 'a,'.repeat(2_000)],
+])('ClientLimits: heads with many %s wait, then are refused, and no others', async (_, value) => {
+  const { ask, noted } = limited()
+  const asked = Array.from({ length: 500 }, () => ask(CLIENT, value))
+  expect([...new Set(asked.map(outcomeOf))]).toEqual(['goes on', 'waits', 429])
+  const others = [ask(CLIENT, 'a'.repeat(8_000)), ask(OTHER, value), ask(EXEMPT, value)]
+  expect(others.map(outcomeOf)).toEqual(['goes on', 'goes on', 'goes on'])
+  await vi.advanceTimersByTimeAsync(HEAD_WAIT_MS_MAX + 100)
+  expect(outcomeOf(await asked.findLast((one) => one instanceof Promise))).toBe('goes on')
+  expect([outcomeOf(ask(CLIENT, value)), ...noted]).toEqual(['goes on', 'costly_heads'])
+})
+
+test('ClientLimits: an exempt address has none of the limits', () => {
+  const { ask, crowding } = limited()
+  crowding.add(EXEMPT)
+  const asked = Array.from({ length: REQUESTS_MIN + 1 }, () => ask(EXEMPT, 'a'.repeat(60_000)))
+  expect(new Set(asked.map(outcomeOf))).toEqual(new Set(['goes on']))
+})
+
+test('ClientLimits: a client that crowds the buffers waits until it has read', async () => {
+  const { ask, crowding, noted } = limited()
+  crowding.add(CLIENT)
+  const first = ask(CLIENT)
+  expect(outcomeOf(ask(OTHER))).toBe('goes on')
+  await vi.advanceTimersByTimeAsync(1_000)
+  const second = ask(CLIENT)
+  await vi.advanceTimersByTimeAsync(MEMORY_WAIT_MS_MAX - 500)
+  crowding.clear()
+  await vi.advanceTimersByTimeAsync(500)
+  expect([await first, await second].map(outcomeOf)).toEqual([503, 'goes on'])
+  expect([...noted]).toEqual(['limits.max_buffered_bytes'])
+})
