@@ -13,8 +13,11 @@ export const FLOOD_LIMITS = {
   tinyData: 30_000,
   /** PRIORITY, 1xx, unknown types, frames for closed streams, and credit that nothing earned. */
   noop: 30_000,
-  /** Bytes of heads beyond what honest compression yields. */
-  expansion: 8 * 1024 * 1024,
+  /**
+   * Bytes of heads beyond what honest compression yields. It must be well below what a client can
+   * have decoded in its share of a busy event loop.
+   */
+  expansion: 4 * 1024 * 1024,
 } as const satisfies Record<string, number>
 
 /** The limit of `reset` is configured. */

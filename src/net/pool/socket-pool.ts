@@ -361,7 +361,7 @@ export class SocketPool {
 const SWEEP_INTERVAL_MS = 1_000
 
 /** Node decrypts records outside of the timed reads, which takes some times as long again. */
-const LONG_RESPONSES_TURN_MS = 0.25
+const LONG_RESPONSES_TURN_MS = 0.1
 
 /**
  * A request that must not be sent twice uses only connections that were in use within this time.

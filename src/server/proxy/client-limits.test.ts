@@ -55,11 +55,12 @@ test.each([
 ])('ClientLimits: heads with many %s wait, then are refused, and no others', async (_, value) => {
   const { ask, noted } = limited()
   const asked = Array.from({ length: 500 }, () => ask(CLIENT, value))
-  expect([...new Set(asked.map(outcomeOf))]).toEqual(['goes on', 'waits', 429])
+  expect([...new Set(asked.map(outcomeOf))]).toEqual(['goes on', 'waits'])
   const others = [ask(CLIENT, 'a'.repeat(8_000)), ask(OTHER, value), ask(EXEMPT, value)]
   expect(others.map(outcomeOf)).toEqual(['goes on', 'goes on', 'goes on'])
   await vi.advanceTimersByTimeAsync(HEAD_WAIT_MS_MAX + 100)
-  expect(outcomeOf(await asked.findLast((one) => one instanceof Promise))).toBe('goes on')
+  const waited = await Promise.all(asked.filter((one) => one instanceof Promise))
+  expect([...new Set(waited.map(outcomeOf))]).toEqual(['goes on', 429])
   expect([outcomeOf(ask(CLIENT, value)), ...noted]).toEqual(['goes on', 'costly_heads'])
 })
 

@@ -19,11 +19,11 @@ const MEMBER_BYTES = 32
 /** Heads below this size are not searched for members. */
 const SEARCHED_BYTES_MIN = 2 * 1024
 
-/** The work beyond ordinary heads that a client gets done: 8 MiB a second, and 1 MiB at once. */
-export const COSTLY_BYTES_PER_MS = (8 * 1024 * 1024) / 1_000
-export const BURST_MS = 125
+/** The work beyond ordinary heads that a client gets done: 2 MiB a second, and 1 MiB at once. */
+export const COSTLY_BYTES_PER_MS = (2 * 1024 * 1024) / 1_000
+export const BURST_MS = 500
 
-/** A request that would have to wait for longer is refused. */
+/** A request that would have to wait for longer is refused after this time. */
 export const HEAD_WAIT_MS_MAX = 2_000
 export const MEMORY_WAIT_MS_MAX = 10_000
 
@@ -76,7 +76,6 @@ export class ClientLimits {
     const costlyBytes = headWork(request) - ORDINARY_HEAD_BYTES
     const waitMs = costlyBytes <= 0 || isExempt(address) ? 0 : this.charge(client, costlyBytes)
     if (waitMs > 0) exceeded.note('costly_heads', address)
-    if (waitMs > HEAD_WAIT_MS_MAX) return { request, errorResponse: TOO_COSTLY }
     this.counts.set(client, count + 1)
     const deciding =
       waitMs > 0 || (budget.isCrowding(address) && !isExempt(address))
@@ -106,7 +105,9 @@ export class ClientLimits {
 
   private async waited(address: string, waitMs: number): Promise<ErrorResponse | undefined> {
     const { budget, exceeded } = this.options
-    if (waitMs > 0) await SYSTEM_TIMERS.wait(waitMs)
+    // A refusal waits too. Else the client would send its next costly head at once.
+    if (waitMs > 0) await SYSTEM_TIMERS.wait(Math.min(waitMs, HEAD_WAIT_MS_MAX))
+    if (waitMs > HEAD_WAIT_MS_MAX) return TOO_COSTLY
     if (budget.isCrowding(address)) exceeded.note('limits.max_buffered_bytes', address)
     for (let ms = 0; budget.isCrowding(address); ms += CENSUS_MS) {
       if (ms >= MEMORY_WAIT_MS_MAX) return TOO_FULL
