@@ -15,7 +15,7 @@ export function buildInfo(): BuildInfo {
   return typeof PIKO_BUILD === 'undefined' ? { version: VERSION } : PIKO_BUILD
 }
 
-/** `0.3.0 (750e6f9ae2cd)` */
+/** `0.4.0 (750e6f9ae2cd)` */
 export function versionText(): string {
   const { version, commit } = buildInfo()
   return commit === undefined ? version : `${version} (${commit})`

@@ -8,10 +8,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.3.0
+    helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: piko
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -30,10 +30,10 @@ metadata:
   name: piko
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.3.0
+    helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: piko
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # Alerts about nodes, for Prometheus. Severity `critical`: clients are affected, or soon will be.
@@ -264,10 +264,10 @@ metadata:
   name: piko-dashboard-nodes
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.3.0
+    helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: piko
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -281,10 +281,10 @@ metadata:
   name: piko-dashboard-overview
   namespace: piko
   labels:
-    helm.sh/chart: piko-0.3.0
+    helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
     app.kubernetes.io/instance: piko
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -298,10 +298,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.3.0
+    helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: piko-agent
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
@@ -320,10 +320,10 @@ metadata:
   name: piko-agent
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.3.0
+    helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: piko-agent
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # Alerts about agents, for Prometheus. Agents have metrics once server.enabled is set.
@@ -374,10 +374,10 @@ metadata:
   name: piko-agent-dashboard-agents
   namespace: piko
   labels:
-    helm.sh/chart: piko-agent-0.3.0
+    helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
     app.kubernetes.io/instance: piko-agent
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:

@@ -2,7 +2,7 @@ apiVersion: v2
 name: piko
 description: A Piko cluster, through which clients reach services that no network leads to.
 type: application
-version: 0.3.0
-appVersion: '0.3.0'
+version: 0.4.0
+appVersion: '0.4.0'
 kubeVersion: '>=1.25.0-0'
 keywords: [tunnel, proxy, gateway]

@@ -29,7 +29,7 @@ export interface NodeIdentity {
 /**
  * The summary of a started node for a terminal: its ports, and which hosts may use them.
  *
- *     Piko 0.3.0, node n1
+ *     Piko 0.4.0, node n1
  *
  *       proxy     :8000            clients     every host
  *       upstream  :8001            agents      every host with a token
