@@ -9,40 +9,47 @@ INSTALLED := node_modules/.package-lock.json
 BUILT := dist/main.js
 VITEST_ARGS := node_modules/vitest/vitest.mjs run
 VITEST := node $(VITEST_ARGS)
-# The tests that also run with workers, and on each Node of the image and the executables.
-# The first of these runs the unit tests of src too.
+# The tests that run once more with workers, on the Node of the image and the executables.
 MAIN_JOB := --project system $(addsuffix .test.ts,$(addprefix test/system/, \
-	bundle cluster-relay http-exchanges http2 tcp-route tls-matrix))
+	cluster-relay http-exchanges http2 tcp-route tls-matrix))
+SHIPPED_NODES := node --import tsx scripts/shipped-nodes.ts
 
-.PHONY: help piko pico image release chart test-deploy test test-all test-rest static check demo bench sim soak clean
+.PHONY: help piko pico image release chart check test test-rest test-programs test-load \
+	test-shipped test-all test-deploy demo bench sim soak clean
 
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
 piko: bin/piko ## Build bin/piko and the SDK
 
 pico: piko
 
-check: static ## Format, lint, layers, types, unit tests
-	$(VITEST) --project unit
+check: $(INSTALLED) ## Format, lint, layers and types
+	@$(MAKE) --no-print-directory -j2 run-types run-lint run-layers run-format
 
-test: bin/piko static ## The checks, and the tests with real processes and sockets: five to ten minutes
+test: bin/piko ## Unit tests, and tests with real nodes and sockets
 	$(VITEST) --project unit --project system
 
-test-all: test test-rest ## Every test; CONTRIBUTING.md lists the programs that they need
+test-rest: test-programs test-load test-shipped ## The other tests of continuous integration
 
-test-rest: bin/piko
-	$(VITEST) $(addprefix --project ,stress sim browser infrastructure manual consumers load)
-	PIKO_TEST_WORKERS=2 $(VITEST) $(MAIN_JOB)
-	nodes=$$(node --import tsx scripts/shipped-nodes.ts) && units='--project unit src/' && \
-	for node in $$nodes; do \
-		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_JOB) $$units || exit 1; units=; \
+test-programs: bin/piko
+	$(VITEST) $(addprefix --project ,browser consumers infrastructure manual packaging sim stress)
+
+test-load: bin/piko
+	$(VITEST) --project load
+
+test-shipped: bin/piko
+	nodes=$$($(SHIPPED_NODES)) && set -- $$nodes && "$$1" --version && \
+	PIKO_TEST_WORKERS=2 "$$1" $(VITEST_ARGS) $(MAIN_JOB)
+
+test-all: export PIKO_ALL_RELEASES := 1
+test-all: check test test-rest ## Every test; CONTRIBUTING.md lists the programs that they need
+	nodes=$$($(SHIPPED_NODES)) && for node in $$nodes; do \
+		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_JOB) --project unit src/ \
+			--project packaging test/packaging/bundle || exit 1; \
 	done
 	@# 3: this machine cannot run a container engine, which the script has said.
 	@scripts/test-deploy.sh || [ $$? = 3 ]
-
-static: $(INSTALLED)
-	@$(MAKE) --no-print-directory -j2 run-types run-lint run-layers run-format
 
 run-format:
 	npm run --silent format:check

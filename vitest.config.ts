@@ -4,6 +4,7 @@ import type { TestProjectInlineConfiguration } from 'vitest/config'
 import { ReplayHint } from './test/support/replay-hint.ts'
 import { SEED } from './test/support/seed.ts'
 import { SkippedTests } from './test/support/skipped-tests.ts'
+import { SlowestFiles } from './test/support/slowest-files.ts'
 
 /** Only ends tests that hang: a machine that is busy is just slow. */
 const TIMEOUT_MS = 120_000
@@ -18,9 +19,11 @@ function project(
       name,
       include,
       env: { PIKO_SEED: String(SEED) },
-      setupFiles: 'test/support/seed-randomness.ts',
+      setupFiles: ['test/support/seed-randomness.ts', 'test/support/processor-time.ts'],
       // Modules have no state, so files can share them: a third of the processor time.
       isolate: false,
+      // Compiled modules are kept by their content, for all projects and later runs.
+      experimental: { fsModuleCache: true },
       testTimeout: TIMEOUT_MS,
       hookTimeout: TIMEOUT_MS,
       expect: { poll: { timeout: TIMEOUT_MS / 2 } },
@@ -39,7 +42,7 @@ const alone = (groupOrder: number) => ({
 
 export default defineConfig({
   test: {
-    reporters: ['default', new SkippedTests(), new ReplayHint()],
+    reporters: ['default', new SlowestFiles(), new SkippedTests(), new ReplayHint()],
     globalSetup: 'test/support/temporary-folder.ts',
     // System tests wait for programs most of the time.
     maxWorkers: 2 * availableParallelism() + 1,
@@ -51,7 +54,8 @@ export default defineConfig({
         'test/campaigns/*.test.ts',
       ]),
       project('system', ['test/{conformance,system}/*.test.ts']),
-      // make test-all
+      // make test-rest
+      project('packaging', ['test/packaging/*.test.ts']),
       project('stress', ['test/{campaigns/chaos,stress}/*.test.ts']),
       project('sim', ['test/campaigns/sim/*.test.ts']),
       project('browser', ['test/browser/*.test.ts']),
@@ -61,7 +65,7 @@ export default defineConfig({
       // Their clients send at a fixed rate and allow no failure: a service without processor time
       // accepts connections more slowly than they arrive.
       project('load', ['test/load/*.test.ts'], alone(1)),
-      // They share the ports of one network namespace.
+      // make test-all. They share the ports of one network namespace.
       project('deploy', ['test/deploy/**/*.test.ts'], alone(2)),
     ],
   },

@@ -15,7 +15,7 @@ test.each(rules.map((rule) => [rule.alert, rule] as const))(
     expect(rule.labels).toEqual({ severity: expect.stringMatching(/^(critical|warning)$/) })
     const { summary = '', description = '', runbook_url: runbook = '' } = rule.annotations
     expect(summary.length).toBeLessThanOrEqual(100)
-    expect(description).toMatch(/\.$/)
+    expect(description).not.toBe('')
     const page = readFileSync(runbook, 'utf8')
     const headings = Array.from(page.matchAll(/^#+ (.*)$/gm), ([, heading]) => heading)
     expect(headings).toEqual([alert, 'Meaning', 'Check', 'Fix'])

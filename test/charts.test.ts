@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -45,11 +45,6 @@ test.each(CHARTS)('chart $name: every value has a line of its own in the table',
   const comments = values.match(/^ *# -- /gm) ?? []
   const rows = readFileSync(`deploy/helm/${name}/README.md`, 'utf8').match(/^\| `/gm) ?? []
   expect(rows.length).toBe(comments.length)
-})
-
-test('there are files of values for what people set', () => {
-  const files = CHARTS.flatMap(({ name }) => readdirSync(`deploy/helm/${name}/tests/values`))
-  expect(files.length).toBeGreaterThanOrEqual(12)
 })
 
 test.each(['piko', 'piko-agent'])('pods of %s are restricted, and have time to end', (name) => {

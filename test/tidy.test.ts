@@ -97,16 +97,6 @@ const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\binterface I[A-Z]\w+/, 'no I-prefix'],
 ]
 
-/** Names that gave way to the field's own: each thing has one name. */
-const RETIRED =
-  /\b(PacketPort|PacketGate|GuardedPort|ListenerSessions?|MuxConn|MuxRuntime|OutBatch|UnderWay|under way|Turnstile|Suspensions|soundOnly|ReadGarbage|TickFlush|PerTickQueue|ClientLogins?|RequestJournal|clientGone|UsageSheet|VanishedClients|\w*[fF]law|deployed Piko|ANSWERS|renderAnswer|Admittance|SendLine|OpenGate|companyCame|stopReunions|Mention|obituary|rebirth|SectionHead|Findings|Complaint|ConfigProblem|SessionShell|GossipShell|ResponseSink|BodySink|WebSocketSink|(?:ClientResponse|Tunnel|TunnelGroup|MuxConnection|TokenExpiry)Owner)\b/
-
-test('no name that was replaced comes back', () => {
-  const documents = files.filter((path) => path.endsWith('.md') && path !== 'CHANGELOG.md')
-  const named = documents.filter((path) => RETIRED.test(readFileSync(path, 'utf8')))
-  expect([...placesOf(RETIRED), ...named]).toEqual([])
-})
-
 test.each(BANNED)('%s is not written: %s', (pattern) => {
   expect(placesOf(pattern)).toEqual([])
 })

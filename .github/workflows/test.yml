@@ -1,4 +1,4 @@
-# Runs `make test` in a fresh clone, on the oldest supported Node.
+# Runs `make check` and `make test` in a fresh clone, on the oldest supported Node.
 name: test
 
 on:
@@ -23,4 +23,4 @@ jobs:
         with:
           node-version: '20.19'
           cache: npm
-      - run: make test
+      - run: make check test

@@ -23,7 +23,7 @@ async function withForward(decide: RequestListener, rule: object = {}, settings:
   })
   const node = await startServer([], yaml)
   await startAgentOf(node.addresses.upstream, service, { endpointIds: [ENDPOINT, 'other'] })
-  await expect.poll(() => node.log.fieldsOf('upstream connected')).toHaveLength(2)
+  await node.log.logged('upstream connected', 2)
   return { proxy: node.addresses.proxy, forward, asked, served }
 }
 

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { run } from '../../src/cli/run.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { startCluster, startNodeProcess, type ClusterMember } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
@@ -7,6 +6,7 @@ import { ENDPOINT, startServer, type RunningServer } from '../support/piko.ts'
 import { startListener } from '../support/sdk.ts'
 import { stateFolder } from '../support/state-folder.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
+import { atNode, runPiko } from '../support/run-piko.ts'
 
 /** `piko admin` and the lists of `piko status`, against real nodes. */
 
@@ -15,15 +15,8 @@ const NOT_DURABLE =
   'lose it; check state_dir\n'
 
 /** Runs `piko` with the admin port of a node. */
-async function piko({ addresses }: RunningServer, line: string) {
-  let stdout = ''
-  let stderr = ''
-  const url = `http://127.0.0.1:${addresses.admin.port}`
-  const code = await run([...line.split(' '), '--server.url', url, '--output', 'json'], {
-    env: {},
-    print: (text) => void (stdout += text),
-    warn: (text) => void (stderr += text),
-  })
+async function piko(node: RunningServer, line: string) {
+  const { code, stdout, stderr } = await runPiko(`${line} ${atNode(node)} --output json`)
   return { code, stderr, result: stdout === '' ? undefined : (JSON.parse(stdout) as unknown) }
 }
 

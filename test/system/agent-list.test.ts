@@ -4,9 +4,9 @@ import { metricOf, startCluster, startNodeProcess } from '../support/cluster.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
 import { eventually } from '../support/eventually.ts'
 import { startServer } from '../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { listenOn } from '../support/sdk.ts'
 import { stateFolder } from '../support/state-folder.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 /** The list of agents, and the labels of endpoints, on real nodes. */
 
@@ -49,8 +49,8 @@ test('Each node lists the agents of all, with their round trip, also after they 
     })
   })
   const url = `--server.url=${urlOf(second.addresses.admin)}`
-  const status = new RunningProgram([BUNDLE, 'status', 'agents', url, '--output=table'])
-  expect((await status.ended).stdout).toMatch(/^vm1 +- +gone +no .* a=X b=y +shop wiki$/m)
+  const { stdout } = await runPiko(['status', 'agents', url, '--output=table'])
+  expect(stdout).toMatch(/^vm1 +- +gone +no .* a=X b=y +shop wiki$/m)
 })
 
 test('The agents of workers are listed, and are gone when their node is killed', async () => {

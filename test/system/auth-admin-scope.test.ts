@@ -2,7 +2,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { run } from '../../src/cli/run.ts'
 import { startCluster, startMember } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
 import { KeyServer } from '../support/key-server.ts'
@@ -10,6 +9,7 @@ import { knock } from '../support/knock.ts'
 import { startServer } from '../support/piko.ts'
 import type { RunningServer } from '../support/piko.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
+import { atNode, runPiko } from '../support/run-piko.ts'
 
 /** A key that other ports have, too, opens the admin port with a claim of its own only. */
 
@@ -122,11 +122,7 @@ test('of one key set every key is shared, unless audiences tell tokens apart', a
 })
 
 async function status(node: RunningServer, token: readonly string[]): Promise<string> {
-  let said = ''
-  const url = `http://127.0.0.1:${node.addresses.admin.port}`
-  const argv = ['status', 'upstream', 'endpoints', '--server.url', url, ...token]
-  await run(argv, { env: {}, print: () => {}, warn: (text) => void (said += text) })
-  return said
+  return (await runPiko(['status', 'upstream', 'endpoints', atNode(node), ...token])).stderr
 }
 
 test('piko status says what its token lacks', async () => {
@@ -146,8 +142,7 @@ test('token create --admin read makes a token that reads, and does nothing else'
   const keyFile = join(folder, 'admin.key')
   writeFileSync(keyFile, shared.verifier)
   const argv = ['token', 'create', '--key-file', keyFile, '--admin', 'read']
-  let minted = ''
-  await run(argv, { env: {}, print: (text) => void (minted += text), warn: () => {} })
+  const { stdout: minted } = await runPiko(argv)
   const node = await startServer([HMAC('admin'), HMAC('proxy')])
   const fields = { authorization: `Bearer ${minted.trim()}`, 'x-piko-endpoint': 'orders' }
   expect((await knock(node.addresses.admin, { path: STATUS, fields })).status).toBe(200)

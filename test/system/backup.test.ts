@@ -2,12 +2,12 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openBackup, sealBackup } from '../../src/cli/backup/sealed-backup.ts'
-import { run } from '../../src/cli/run.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { type ClusterMember, startCluster } from '../support/cluster.ts'
 import { type RunningServer, startServer } from '../support/piko.ts'
 import { stateFolder } from '../support/state-folder.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
+import { atNode, runPiko } from '../support/run-piko.ts'
 
 /** `piko admin export` and `import`, against real nodes. */
 
@@ -16,15 +16,9 @@ const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
 const TENANT_KEY = 'the-key-of-the-tenant-with-32-bytes'
 const NOTHING = { restored: 0, unchanged: 0, changed_since: 0, deleted_since: 0, expired: 0 }
 
-async function piko({ addresses }: RunningServer, line: string, passphrase = PASSPHRASE) {
-  let stdout = ''
-  let stderr = ''
-  const url = `http://127.0.0.1:${addresses.admin.port}`
-  const code = await run([...line.split(' '), '--server.url', url, '--output', 'json'], {
-    env: { PIKO_BACKUP_PASSPHRASE: passphrase },
-    print: (text) => void (stdout += text),
-    warn: (text) => void (stderr += text),
-  })
+async function piko(node: RunningServer, line: string, passphrase = PASSPHRASE) {
+  const env = { PIKO_BACKUP_PASSPHRASE: passphrase }
+  const { code, stdout, stderr } = await runPiko(`${line} ${atNode(node)} --output json`, { env })
   return { code, stderr, result: stdout === '' ? undefined : (JSON.parse(stdout) as unknown) }
 }
 

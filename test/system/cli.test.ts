@@ -1,13 +1,14 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { runPiko } from '../support/run-piko.ts'
 
-/** The command line as a user meets it: real processes of the built program. */
+/** The command line as a user meets it. What concerns the process launches the built program. */
 
 const FREE_PORTS = [
   '--proxy.bind-addr=127.0.0.1:0',
@@ -38,7 +39,7 @@ test.each([
   [['forward'], '  forward tcp  '],
   [['forward', 'tcp'], 'piko forward tcp <addr> <endpoint> [flags]'],
 ])('piko %j --help explains itself', async (words, text) => {
-  const { code, stdout, stderr } = await piko(...words, '--help').ended
+  const { code, stdout, stderr } = await runPiko([...words, '--help'])
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
   expect(stdout).toContain(text)
 })
@@ -50,16 +51,18 @@ test('--version shows the version', async () => {
   expect(stdout).toMatch(/^piko \d+\.\d+\.\d+ \([0-9a-f]{12}(-changed)?\)\n$/)
 })
 
+test('a mistake ends the process with exit code 2, and a hint on standard error', async () => {
+  const { code, stdout, stderr } = await piko('serer').ended
+  expect([code, stdout, stderr]).toEqual([2, '', expect.stringContaining('piko server')])
+})
+
 test('a token on the command line is not what the process list shows', async () => {
   const server = ['--connect.url', 'http://127.0.0.1:1']
   const agent = piko('agent', 'http', 'e', '1', '--connect.token', 'hunter2', ...server)
   await agent.line(/"msg":"disconnected"/)
-  const { stdout } = await new RunningProgram([
-    '-e',
-    `console.log(require('fs').readFileSync('/proc/${agent.child.pid}/cmdline', 'latin1'))`,
-  ]).ended
-  expect(stdout).toContain('piko agent http e 1 --connect.token ***')
-  expect(stdout).not.toContain('hunter2')
+  const shown = readFileSync(`/proc/${agent.child.pid}/cmdline`, 'latin1')
+  expect(shown).toContain('piko agent http e 1 --connect.token ***')
+  expect(shown).not.toContain('hunter2')
 })
 
 test('the first documents’ way to name several endpoints works', async () => {
@@ -85,7 +88,7 @@ test.each([
   [['forward', 'tcp', 'nowhere', 'my-endpoint'], 'nowhere'],
   [['forward', 'start'], 'no ports configured'],
 ])('piko %j is refused with a hint and exit code 2', async (args, hint) => {
-  const { code, stdout, stderr } = await piko(...args).ended
+  const { code, stdout, stderr } = await runPiko(args)
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
   expect(stderr).toContain(hint)
 })
@@ -108,7 +111,7 @@ test.each([
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'piko.yaml')
   writeFileSync(file, text)
-  const { code, stdout, stderr } = await piko(...words, '--config.path', file).ended
+  const { code, stdout, stderr } = await runPiko([...words, '--config.path', file])
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
   expect(stderr.replaceAll(file, 'FILE')).toMatch(says)
   expect(stderr).not.toMatch(/hunter2|^ +at |node:internal/m)

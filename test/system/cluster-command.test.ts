@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { BUNDLE, isAlive, RunningProgram } from '../support/running-program.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 /** `piko test cluster` and `piko status`, as a user runs them. */
 
@@ -23,7 +24,7 @@ function startTestCluster(...flags: readonly string[]): RunningProgram {
 }
 
 async function piko(...args: readonly string[]): Promise<string> {
-  const { stdout } = await new RunningProgram([BUNDLE, ...args]).ended
+  const { stdout } = await runPiko(args)
   return stdout
 }
 

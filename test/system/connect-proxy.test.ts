@@ -3,7 +3,6 @@ import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { run } from '../../src/cli/run.ts'
 import { dial, EndpointAgent } from '../../src/client/index.ts'
 import { startConnectProxy } from '../support/connect-proxy.ts'
 import type { ConnectProxy } from '../support/connect-proxy.ts'
@@ -12,6 +11,7 @@ import { dialPort, ENDPOINT, startTcpAgent } from '../support/piko.ts'
 import { RawService } from '../support/raw-service.ts'
 import { ask, startListener, startNode, startServing } from '../support/sdk.ts'
 import { startForward } from '../support/tcp.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 /** Programs that reach Piko through an HTTP proxy which wants a password. */
 
@@ -146,11 +146,8 @@ test('a proxy that refuses is named, and its password is not', async () => {
 
 /** What `piko status` prints or says of the node at this URL. */
 async function status(url: string) {
-  let output = ''
-  const collect = (piece: string): void => void (output += piece)
-  const argv = ['status', 'cluster', 'nodes', '--server.url', url]
-  const code = await run(argv, { env: {}, print: collect, warn: collect })
-  return { code, output }
+  const { code, stdout, stderr } = await runPiko(`status cluster nodes --server.url ${url}`)
+  return { code, output: stdout + stderr }
 }
 
 test('piko status takes the proxy of the environment, except for hosts of NO_PROXY', async () => {

@@ -2,13 +2,12 @@ import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import { connect, createServer as createTcpServer, type AddressInfo, type Server } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import type { CommandContext } from '../../src/cli/command.ts'
-import { run } from '../../src/cli/run.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { startServer, type RunningServer } from '../support/piko.ts'
 import { RawService } from '../support/raw-service.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../support/token-keys.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 interface Result {
   readonly check: string
@@ -22,10 +21,8 @@ async function doctor(
   service: { readonly port: number },
   flags: readonly string[],
 ): Promise<{ code: number; results: Readonly<Record<string, Result>> }> {
-  let stdout = ''
-  const context: CommandContext = { env: {}, print: (text) => (stdout += text), warn: () => {} }
   const argv = ['doctor', 'orders', `127.0.0.1:${service.port}`, '--output', 'json', ...flags]
-  const code = await run(argv, context)
+  const { code, stdout } = await runPiko(argv)
   const { checks } = JSON.parse(stdout) as { checks: readonly Result[] }
   return { code, results: Object.fromEntries(checks.map((result) => [result.check, result])) }
 }

@@ -22,9 +22,9 @@ import { eventually } from '../support/eventually.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { startAgent, startServer } from '../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { listenOn } from '../support/sdk.ts'
 import { stateFolder } from '../support/state-folder.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 /** Agents that enroll with a join key. */
 
@@ -283,8 +283,7 @@ test('the commands make a key, print tokens with it, and remove the agent', asyn
     PIKO_URL: node.url,
     PIKO_ADMIN_URL: `http://127.0.0.1:${node.addresses.admin.port}`,
   }
-  const piko = async (line, env = {}) =>
-    new RunningProgram([BUNDLE, ...line.split(' ')], { ...ports, ...env }).ended
+  const piko = async (line, env = {}) => runPiko(line, { env: { ...ports, ...env } })
   const made = await piko('admin join-key create --names pump-* --listen {name} --listen {name}.db')
   const enroll = `enroll --state-dir ${stateFolder()} --connect.name pump-1`
   const { stdout: token } = await piko(enroll, { PIKO_JOIN_KEY: made.stdout })

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { run } from '../../src/cli/run.ts'
 import { startAgent, startServer, type RunningServer } from '../support/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 /** `piko status events`, against real nodes. */
 
@@ -14,14 +14,7 @@ const argumentsFor = ({ addresses }: RunningServer, line: string) => [
 ]
 
 async function piko(node: RunningServer, line: string) {
-  let stdout = ''
-  let stderr = ''
-  const code = await run(argumentsFor(node, line), {
-    env: {},
-    print: (text) => void (stdout += text),
-    warn: (text) => void (stderr += text),
-  })
-  return { code, stdout, stderr }
+  return runPiko(argumentsFor(node, line))
 }
 
 function follow(node: RunningServer, format: string): RunningProgram {

@@ -6,7 +6,11 @@ import type { RawService } from '../support/raw-service.ts'
 import { lineNames, lineValue } from '../support/wire.ts'
 import type { Wire } from '../support/wire.ts'
 
-/** Only in HTTP/1: the syntax of requests, and the bytes that the edge refuses. */
+/**
+ * Only in HTTP/1: the syntax of requests, and the bytes that the edge refuses. The spellings of an
+ * ambiguous framing are in src/http1/smuggling.test.ts, and one of each kind is sent to a node
+ * by http-refusals.test.ts.
+ */
 
 const HOST = 'Host: a.example\r\n'
 const TO = `${HOST}x-piko-endpoint: ${ENDPOINT}\r\n`
@@ -52,57 +56,13 @@ test.each([
   expect(await refusal(piko, service, bytes)).toEqual({ status: 400, error, end: 'end' })
 })
 
-/** Requests in which two parsers could see two different ends: the core of request smuggling. */
-const SMUGGLED = `0\r\n\r\nGET /smuggled HTTP/1.1\r\n${TO}\r\n`
-
-test.each([
-  ['both framings', 'Content-Length: 5\r\nTransfer-Encoding: chunked\r\n'],
-  ['both framings, reversed', 'Transfer-Encoding: chunked\r\nContent-Length: 5\r\n'],
-  ['chunked beside an empty length', 'Transfer-Encoding: chunked\r\nContent-Length:\r\n'],
-  ['an empty length', 'Content-Length:\r\n'],
-  ['a signed length', 'Content-Length: +5\r\n'],
-  ['a negative length', 'Content-Length: -5\r\n'],
-  ['a hexadecimal length', 'Content-Length: 0x5\r\n'],
-  ['two lengths', 'Content-Length: 5\r\nContent-Length: 6\r\n'],
-  ['a list of lengths', 'Content-Length: 5, 5\r\n'],
-  ['a length beyond all numbers', 'Content-Length: 99999999999999999999\r\n'],
-  ['an unknown coding', 'Transfer-Encoding: xchunked\r\n'],
-  ['identity', 'Transfer-Encoding: identity\r\n'],
-  ['an empty coding', 'Transfer-Encoding:\r\n'],
-  ['chunked twice', 'Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n'],
-  ['chunked in a list', 'Transfer-Encoding: chunked, chunked\r\n'],
-  ['another coding before', 'Transfer-Encoding: gzip, chunked\r\n'],
-  ['another coding behind', 'Transfer-Encoding: chunked, identity\r\n'],
-  ['a quoted coding', 'Transfer-Encoding: "chunked"\r\n'],
-  ['a blank before the colon', 'Transfer-Encoding : chunked\r\n'],
-  ['a folded coding', 'Transfer-Encoding:\r\n chunked\r\n'],
-  ['a line that begins with a blank', ' Transfer-Encoding: chunked\r\n'],
-  ['a bare line feed', 'X: y\nTransfer-Encoding: chunked\r\n'],
-  ['a bare carriage return', 'X: y\rTransfer-Encoding: chunked\r\n'],
-  ['a zero byte', 'X: y\0z\r\n'],
-  ['a vertical tab in a coding', 'Transfer-Encoding: \x0bchunked\r\n'],
-  ['a field without a name', ': y\r\n'],
-  ['a field without a colon', 'Transfer-Encoding\r\n'],
-])('%s is refused before a service sees anything', async (_name, fields) => {
-  const { piko, service } = await pikoWithRawService()
-  const bytes = `POST / HTTP/1.1\r\n${TO}${fields}\r\n${SMUGGLED}`
-  expect((await refusal(piko, service, bytes)).status).toBe(400)
-})
-
-test.each([
-  ['no hexadecimal size', 'x\r\n'],
-  ['an empty size', '\r\n'],
-  ['a signed size', '+5\r\n'],
-  ['a size beyond all numbers', 'fffffffffffffffff\r\n'],
-  ['a chunk without its end', '1\r\nab\r\n'],
-  ['a bare line feed behind the size', '1\na\r\n'],
-])('a chunked body with %s is refused, and the service sees it cut off', async (_name, body) => {
+test('a malformed chunk is refused, and the service sees the body cut off', async () => {
   const { piko, service } = await pikoWithRawService()
   const client = await piko.dial()
   client.send(`POST / HTTP/1.1\r\n${TO}Transfer-Encoding: chunked\r\n\r\n`)
   const peer = await service.connection()
   await peer.head()
-  client.send(body)
+  client.send('1\r\nab\r\n')
   expect((await client.message()).status).toBe(400)
   client.finish()
   expect(await peer.rest()).not.toContain('0\r\n\r\n')

@@ -9,9 +9,6 @@ import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { startAgent } from '../support/piko.ts'
 
-/** Without the access log. A feature that is off adds no file. */
-const ENTERED_MAX = 90
-
 /** A function of a request runs so often in each round. */
 const REQUESTS = 20
 const ROUNDS = 20
@@ -65,7 +62,7 @@ async function tracedNode(): Promise<NodeProcess & { entered(): Promise<string[]
   return { ...node, entered }
 }
 
-test('a plain GET enters the files that ARCHITECTURE.md lists, and not many more', async () => {
+test('a plain GET enters the files of ARCHITECTURE.md, and no feature that is off', async () => {
   const node = await tracedNode()
   const service = await HttpService.start((_request, response) => void response.end('hi'))
   onTestFinished(async () => service.close())
@@ -83,8 +80,8 @@ test('a plain GET enters the files that ARCHITECTURE.md lists, and not many more
   }
   const entered = rounds.reduce((all, round) => all.filter((file) => round.includes(file)))
   const files = listedFiles()
-  expect(files.length).toBeGreaterThan(10)
-  expect(files.length).toBeLessThanOrEqual(20)
-  expect(entered.length).toBeLessThanOrEqual(ENTERED_MAX)
+  expect(files).not.toEqual([])
   expect(entered).toEqual(expect.arrayContaining(files))
+  // Only usage is on by default.
+  expect(entered.filter((file) => /^src\/server\/features\/(?!usage\/)/.test(file))).toEqual([])
 })

@@ -2,7 +2,6 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
-import { run } from '../../src/cli/run.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { startMember, startNodeProcess } from '../support/cluster.ts'
@@ -11,6 +10,7 @@ import { connectHttp2, headOf, openStream } from '../support/http2-client.ts'
 import { dialPort, ENDPOINT, startAgent, startServer, startTcpAgent } from '../support/piko.ts'
 import { startForward } from '../support/tcp.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
+import { atNode, runPiko } from '../support/run-piko.ts'
 
 const key = makeSigningKey('ES256')
 const KEYED = ['--proxy.auth.ecdsa-public-key', key.verifier]
@@ -69,10 +69,7 @@ test('piko admin revoke ends and counts the connections on all nodes and workers
   const other = await open(pool.proxy, await signToken(key, { sub: 'bob' }))
 
   const revoke = async (): Promise<unknown> => {
-    let stdout = ''
-    const url = `http://127.0.0.1:${single.addresses.admin.port}`
-    const argv = ['admin', 'revoke', '--sub', 'eve', '--server.url', url, '--output', 'json']
-    await run(argv, { env: {}, print: (text) => (stdout += text), warn: () => {} })
+    const { stdout } = await runPiko(`admin revoke --sub eve ${atNode(single)} --output json`)
     return JSON.parse(stdout)
   }
   const written = { id: 'sub:eve', durable: false, tunnels: 0 }

@@ -2,23 +2,22 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { run } from '../../src/cli/run.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { startNodeProcess } from '../support/cluster.ts'
 import { startServer, type RunningServer } from '../support/piko.ts'
 import { stateFolder } from '../support/state-folder.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 /** Runs `piko server doctor`; resolves with the exit code, and the checks that are not ok. */
 async function findings(
   { addresses }: { readonly addresses: { readonly admin: { readonly port: number } } },
   flags: readonly string[] = [],
 ): Promise<{ code: number; stdout: string; found: { status: string }[] }> {
-  let stdout = ''
   const url = `http://127.0.0.1:${addresses.admin.port}`
   const argv = ['server', 'doctor', '--server.url', url, '--output', 'json', ...flags]
-  const code = await run(argv, { env: {}, print: (text) => (stdout += text), warn: () => {} })
+  const { code, stdout } = await runPiko(argv)
   const { checks } = JSON.parse(stdout) as { checks: { status: string }[] }
   return { code, stdout, found: checks.filter(({ status }) => status !== 'ok') }
 }

@@ -9,8 +9,8 @@ import { freeAddress, metricOf, startCluster } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { ENDPOINT, startNetworkAgent, startServer, startTcpAgent } from '../support/piko.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { stateFolder } from '../support/state-folder.ts'
+import { atNode, runPiko } from '../support/run-piko.ts'
 
 /** A target in the network of an agent is an endpoint like any other. */
 
@@ -201,14 +201,18 @@ test('a mistaken service is refused with the reason', async () => {
 
 test('piko admin service creates, replaces and deletes one', async () => {
   const node = await startServer()
-  const piko = (line) =>
-    new RunningProgram([BUNDLE, ...line.split(' '), `--server.url=${urlOf(node.addresses.admin)}`])
+  const said = async (line) => {
+    const { stdout, stderr } = await runPiko(`${line} ${atNode(node)}`)
+    return stdout + stderr
+  }
   const create = 'admin service create db --via site-a --protocol tcp --target'
-  await piko(`${create} 10.0.0.7:5432`).line(/id: db/)
-  await piko(`${create} DB.corp:5432`).line(/the service "db" exists/)
-  await piko(`${create} DB.corp:5432 --replace`).line(/id: db/)
-  await piko('status services --output table').line(/db .*offline +site-a +db\.corp:5432 +tcp/)
-  await piko('admin service delete db').line(/id: db/)
-  await piko('admin service delete db').line(/there is no service "db"/)
+  expect(await said(`${create} 10.0.0.7:5432`)).toMatch(/id: db/)
+  expect(await said(`${create} DB.corp:5432`)).toMatch(/the service "db" exists/)
+  expect(await said(`${create} DB.corp:5432 --replace`)).toMatch(/id: db/)
+  expect(await said('status services --output table')).toMatch(
+    /db .*offline +site-a +db\.corp:5432 +tcp/,
+  )
+  expect(await said('admin service delete db')).toMatch(/id: db/)
+  expect(await said('admin service delete db')).toMatch(/there is no service "db"/)
   expect(await new ApiClient(node).get('listServices')).toEqual({ services: [] })
 })

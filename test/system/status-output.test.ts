@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { run } from '../../src/cli/run.ts'
 import { knowsEndpoint, startCluster } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
 import { startAgent } from '../support/piko.ts'
+import { atNode, runPiko } from '../support/run-piko.ts'
 
 /**
  * `piko status` against real nodes prints what `piko server status` of Piko v0.9.0 (Go) prints,
@@ -10,14 +10,7 @@ import { startAgent } from '../support/piko.ts'
  */
 
 async function status(node: ClusterMember, line: string): Promise<string> {
-  let stdout = ''
-  let stderr = ''
-  const url = `http://127.0.0.1:${node.addresses.admin.port}`
-  const code = await run(['status', ...line.split(' '), '--server.url', url], {
-    env: {},
-    print: (text) => void (stdout += text),
-    warn: (text) => void (stderr += text),
-  })
+  const { code, stdout, stderr } = await runPiko(`status ${line} ${atNode(node)}`)
   expect([code, stderr]).toEqual([0, ''])
   // Ports are any free ones; versions depend on how often a node told something.
   return stdout.replaceAll(/127\.0\.0\.1:\d+/g, 'ADDRESS').replaceAll(/version: \d+/g, 'version: N')

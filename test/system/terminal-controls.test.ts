@@ -3,14 +3,14 @@ import { parse } from 'yaml'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { startNodeProcess } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
-import { BUNDLE, RunningProgram } from '../support/running-program.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 /** Text from the network reaches no terminal as it is, in any format. */
 
 const HOSTILE = 'a\u009b2Jb\u202ec\u007fd\u001b[2Je\rf\u2028g'
 const CONTROL = /[^\P{Cc}\t\n]|[\u2028-\u202e]/u
 
-const piko = async (...words: string[]) => new RunningProgram([BUNDLE, ...words]).ended
+const piko = async (...words: string[]) => runPiko(words)
 
 test('every output format and the logs escape controls, and keep the value', async () => {
   const node = await startNodeProcess('n1')

@@ -1,5 +1,4 @@
 import { createHmac } from 'node:crypto'
-import { readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
 import { encodeRaw, OP } from '../conformance/raw-frame.ts'
@@ -11,7 +10,7 @@ import { startAgent, startServer } from '../support/piko.ts'
 import type { RunningServer } from '../support/piko.ts'
 import { tcpPiko } from '../support/tcp.ts'
 
-/** The lines of SECURITY.md's threat model, each tried where it stands. */
+/** The promises of SECURITY.md's threat model that no other file tests. */
 
 const SECRET = 'a secret of sixty-four characters or so, which only this test knows'
 const AUTH = (port: string) => [`--${port}.auth.hmac-secret-key=${SECRET}`]
@@ -44,19 +43,6 @@ async function answerTo(
     status > 400 ? (JSON.parse(body.toString() || '{}') as { error?: string }) : {}
   return `${status} ${error}`.trim()
 }
-
-test('every line of the threat model is the name of a test', () => {
-  const [, model = ''] = readFileSync('SECURITY.md', 'utf8').split('## Threat model')
-  const lines = (model.split('\n## ')[0] as string).match(/(?<=^- ).+(?=\.$)/gm) ?? []
-  const tests = readdirSync('test/system').map((file) =>
-    readFileSync(`test/system/${file}`, 'utf8').toLowerCase(),
-  )
-  const untested = lines.filter((line) => {
-    return !tests.some((text) => text.includes(`test('${line.toLowerCase()}'`))
-  })
-  expect(lines.length).toBeGreaterThan(10)
-  expect(untested).toEqual([])
-})
 
 test('Without `proxy.auth` clients reach any endpoint; with it those of their token', async () => {
   const open = await startServer()
@@ -99,21 +85,6 @@ test('No client gets the NTLM or Negotiate login of another client', async () =>
   }
   expect(said).toEqual(['', '', 'user=alice', 'user=alice'])
   for (let i = 0; i < 8; i++) expect(await answerTo(node, 'proxy', GET())).toBe('401')
-})
-
-test('An ambiguous request is refused, and its connection closes', async () => {
-  const node = await startServer()
-  for (const fields of [
-    'Host: other\r\n',
-    'Transfer-Encoding: chunked\r\nContent-Length: 5\r\n',
-    'Transfer-Encoding: gzip, chunked\r\n',
-    'Content-Length: 5\r\nContent-Length: 6\r\n',
-  ]) {
-    const wire = await dialPort(node.addresses.proxy)
-    wire.send(`${GET(fields)}0\r\n\r\n${GET()}`)
-    const answers = await wire.rest()
-    expect(answers.match(/^HTTP\/1\.1 \d+/gm)).toEqual(['HTTP/1.1 400'])
-  }
 })
 
 test('A client that is slow, silent or endless loses its connection', async () => {

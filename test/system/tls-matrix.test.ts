@@ -5,7 +5,6 @@ import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer, createWebSocketStream } from 'ws'
-import { run } from '../../src/cli/run.ts'
 import { dial } from '../../src/client/dial.ts'
 import { listen } from '../../src/client/listen.ts'
 import type { ClientTlsOptions } from '../../src/net/tls/client-tls.ts'
@@ -17,6 +16,7 @@ import { HttpService } from '../support/http-service.ts'
 import { dialPort, ENDPOINT, startAgent, startTcpAgent } from '../support/piko.ts'
 import { startForward } from '../support/tcp.ts'
 import { CLUSTER_SECRET_FLAG, TlsSetup } from '../support/tls-setup.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 const sha256 = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
 
@@ -116,16 +116,9 @@ async function echoedBytes(connection: Duplex, bytes: Buffer): Promise<Buffer> {
 
 /** `piko status …`, asked of a node. */
 async function status(node: ClusterMember, setup: TlsSetup, words: string) {
-  let stdout = ''
-  let stderr = ''
   const url = `${setup.scheme}://127.0.0.1:${node.addresses.admin.port}`
   const flags = ['--server.url', url, ...setup.clientFlags('--tls')]
-  const code = await run(['status', ...words.split(' '), ...flags], {
-    env: {},
-    print: (text) => void (stdout += text),
-    warn: (text) => void (stderr += text),
-  })
-  return { code, stdout, stderr }
+  return runPiko(['status', ...words.split(' '), ...flags])
 }
 
 describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode) => {

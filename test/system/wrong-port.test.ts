@@ -1,9 +1,8 @@
 import { expect, test } from 'vitest'
-import type { CommandContext } from '../../src/cli/command.ts'
-import { run } from '../../src/cli/run.ts'
 import type { ServerAddresses } from '../../src/server/server.ts'
 import { dialPort, startAgent, startServer } from '../support/piko.ts'
 import { startForward } from '../support/tcp.ts'
+import { runPiko } from '../support/run-piko.ts'
 
 type Port = keyof ServerAddresses
 
@@ -32,9 +31,8 @@ async function statusOf(
 ): Promise<string> {
   const { addresses } = await startServer(flags)
   const url = `http://127.0.0.1:${addresses[port].port}`
-  let stderr = ''
-  const context: CommandContext = { env: {}, print: () => {}, warn: (text) => (stderr += text) }
-  expect(await run([...command, '--server.url', url], context)).toBe(1)
+  const { code, stderr } = await runPiko([...command, '--server.url', url])
+  expect(code).toBe(1)
   return stderr.replace(url, 'URL')
 }
 
