@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { DENIALS } from '../src/auth/denial.ts'
-import { ERROR_RESPONSES } from '../src/net/http/error-response.ts'
+import { ERROR_REPLIES } from '../src/net/http/local-reply.ts'
 
 /** The list of errors in the documents, compared with the program in both directions. */
 
@@ -27,7 +27,7 @@ function sourceOf(folders: readonly string[]): string {
 }
 
 test('errors.md has every error response of the program, with its status', () => {
-  const responses = [...Object.values(ERROR_RESPONSES), ...Object.values(DENIALS)]
+  const responses = [...Object.values(ERROR_REPLIES), ...Object.values(DENIALS)]
   const missing = responses.filter(
     ({ status, error }) => !page.includes(`| ${status} \`${error}\` |`),
   )

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { ErrorCause } from '../../src/net/http/error-response.ts'
+import type { ErrorCause } from '../../src/net/http/local-reply.ts'
 import { causesOf, type Outcomes } from './outcomes.ts'
 import { countText } from './quantities.ts'
 

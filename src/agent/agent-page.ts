@@ -1,6 +1,6 @@
 import { FieldSelection } from '../log/field-selection.ts'
 import type { LocalRequest, Reply } from '../net/edge/local-request.ts'
-import { jsonReply, localReply, requestError } from '../net/http/error-response.ts'
+import { jsonReply, localReply, requestError } from '../net/http/local-reply.ts'
 import { isLocalRequest, isOfForeignPage } from '../net/http/request-origin.ts'
 import { PAGES_PATH, StaticPages, TO_PAGES, type StaticFile } from '../net/http/static-pages.ts'
 import { VERSION } from '../std/version.ts'

@@ -1,4 +1,4 @@
-import type { ErrorResponse } from '../net/http/error-response.ts'
+import type { LocalReply } from '../net/http/local-reply.ts'
 import type { Grant, Scope } from './grant.ts'
 
 /** Why a request or listener is refused; the label of `piko_auth_refusals_total`. */
@@ -44,7 +44,7 @@ export const DENIALS = {
   'unknown-key': unavailable('unknown key', 1),
   'no-tenants-yet': unavailable('unknown tenant: this node has no tenants yet', 1),
   busy: unavailable('too many tokens to verify', 1),
-} as const satisfies Record<RefusalReason, ErrorResponse & { [BAD_TOKEN]?: true }>
+} as const satisfies Record<RefusalReason, LocalReply & { [BAD_TOKEN]?: true }>
 
 function unauthorized(error: string) {
   return { status: 401, error, kind: 'request' } as const

@@ -91,8 +91,8 @@ export class ClusterTable {
   private readonly hosts = new HostClaims()
   /** Endpoints that clients reach by TLS connections which pass through. */
   readonly tlsEndpoints = new TlsEndpoints()
-  /** For each endpoint without tunnels of its own, the endpoint whose tunnels carry it. */
-  readonly carriers = new Map<RouteKey, RouteKey>()
+  /** For each network service, the network whose tunnels carry it: it has none of its own. */
+  readonly networkOf = new Map<RouteKey, RouteKey>()
 
   constructor(
     localId: string,
@@ -164,7 +164,7 @@ export class ClusterTable {
   /** The tunnels of a node, as this one knows them. */
   tunnelCountOf({ endpoints }: ClusterNode): number {
     let total = 0
-    for (const [routeKey, count] of endpoints) if (!this.carriers.has(routeKey)) total += count
+    for (const [routeKey, count] of endpoints) if (!this.networkOf.has(routeKey)) total += count
     return total
   }
 

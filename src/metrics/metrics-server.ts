@@ -1,6 +1,6 @@
 import type { LocalRequest, Reply } from '../net/edge/local-request.ts'
 import { LocalServer } from '../net/edge/local-server.ts'
-import { localReply } from '../net/http/error-response.ts'
+import { localReply } from '../net/http/local-reply.ts'
 import type { Metrics } from './metrics.ts'
 
 /** How long a head, and a body, may take to arrive. */

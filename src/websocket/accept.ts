@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { errorResponseBytes, type ErrorResponse } from '../net/http/error-response.ts'
+import { replyBytes, type LocalReply } from '../net/http/local-reply.ts'
 import { TurnShare } from '../net/loop/turn-share.ts'
 import { closeGently } from '../net/socket/close-gently.ts'
 import { assert } from '../std/assert.ts'
@@ -44,7 +44,7 @@ export function acceptWebSocket(
   if (typeof key !== 'string') {
     // The peer may have closed already, and then the response is not needed.
     socket.on('error', () => socket.destroy())
-    socket.write(errorResponseBytes({ ...key, fields: { ...key.fields, ...fields } }))
+    socket.write(replyBytes({ ...key, fields: { ...key.fields, ...fields } }))
     return closeGently(socket)
   }
   // The client has closed, and no event would follow.
@@ -64,7 +64,7 @@ function linesOf(fields: HandshakeFields): string {
 }
 
 /** The key of a valid opening handshake. Offers of extensions and subprotocols are ignored. */
-function handshakeKey(request: HandshakeRequest): string | ErrorResponse {
+function handshakeKey(request: HandshakeRequest): string | LocalReply {
   const { headers, method, httpVersion } = request
   const key = headers['sec-websocket-key']
   if (method !== 'GET') return refusal(400, 'a websocket is opened with GET')
@@ -77,11 +77,11 @@ function handshakeKey(request: HandshakeRequest): string | ErrorResponse {
 }
 
 /** The refusal that `acceptWebSocket` would send, for callers that must know it earlier. */
-export function handshakeRefusal(request: HandshakeRequest): ErrorResponse | undefined {
+export function handshakeRefusal(request: HandshakeRequest): LocalReply | undefined {
   const key = handshakeKey(request)
   return typeof key === 'string' ? undefined : key
 }
 
-function refusal(status: 400 | 426, error: string): ErrorResponse {
+function refusal(status: 400 | 426, error: string): LocalReply {
   return { status, error, kind: 'request', fields: { 'Sec-WebSocket-Version': WEBSOCKET_VERSION } }
 }

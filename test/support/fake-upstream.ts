@@ -1,5 +1,5 @@
 import { asRouteKey } from '../../src/cluster/route-key.ts'
-import { ERROR_RESPONSES } from '../../src/net/http/error-response.ts'
+import { ERROR_REPLIES } from '../../src/net/http/local-reply.ts'
 import { InFlightSet } from '../../src/net/loop/in-flight-set.ts'
 import type { AttemptsShared, Route, UpstreamSource } from '../../src/server/routing/attempts.ts'
 import type { Outcome } from '../../src/server/routing/client-exchange.ts'
@@ -154,9 +154,7 @@ export class FakePort implements AttemptsShared {
     },
     mayAppear: () => this.disappeared,
     whyNone: ({ pinning }) =>
-      pinning !== undefined && this.served
-        ? ERROR_RESPONSES.sharedLogin
-        : ERROR_RESPONSES.noUpstream,
+      pinning !== undefined && this.served ? ERROR_REPLIES.sharedLogin : ERROR_REPLIES.noUpstream,
     pinEnded: () => {},
     isServed: () => this.served,
     hold: (routeKey, resume, hold) => this.holds.add(routeKey, resume, hold),

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:tls'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { localReply } from '../../src/net/http/error-response.ts'
+import { localReply } from '../../src/net/http/local-reply.ts'
 import { EndpointPolicies } from '../../src/server/policy/endpoint-policy.ts'
 import type { RequestFilter, Verdict } from '../../src/server/policy/request-filter.ts'
 import { errorCode } from '../../src/std/errors.ts'

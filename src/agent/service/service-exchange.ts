@@ -8,12 +8,7 @@ import { HttpViolation } from '../../http1/head/violation.ts'
 import { agentTimeoutMs } from '../../http1/response-timeout.ts'
 import { isPlainError } from '../../http2/cause.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
-import {
-  badRequest,
-  errorResponseBytes,
-  renderErrorResponse,
-  type ErrorResponse,
-} from '../../net/http/error-response.ts'
+import { badRequest, replyBytes, renderReply, type LocalReply } from '../../net/http/local-reply.ts'
 import type { HealthCheck } from '../../net/pool/health-check.ts'
 import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
 import { decodeLatin1 } from '../../net/http/latin1.ts'
@@ -387,22 +382,22 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
       this.reason = failure.reason
       return this.abort(failure.reason, resetCode)
     }
-    const errorResponse = failureResponse(failure, stream.peerReadsReasons === true)
+    const reply = failureResponse(failure, stream.peerReadsReasons === true)
     if (resetCode !== undefined && stream.peerReadsResetCodes === true) {
-      this.note(errorResponse)
+      this.note(reply)
       return this.abort(failure.reason, resetCode)
     }
-    if (failure.cause !== 'service_unreachable') return this.respond(errorResponse)
-    this.note(errorResponse)
+    if (failure.cause !== 'service_unreachable') return this.respond(reply)
+    this.note(reply)
     stream.decline(failure.reason)
     this.finish()
   }
 
   /** Sends a response of the agent itself. */
-  private respond(errorResponse: ErrorResponse): void {
-    this.note(errorResponse)
+  private respond(reply: LocalReply): void {
+    this.note(reply)
     const { trace, status } = this.response
-    const bytes = errorResponseBytes(errorResponse)
+    const bytes = replyBytes(reply)
     const spans = trace?.responded({ status, error: this.reason })
     // In one frame: the node resets the stream when it has read why the service failed.
     this.stream.write(spans === undefined ? bytes : Buffer.concat([bytes, spans]))
@@ -410,10 +405,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.finish()
   }
 
-  private note(errorResponse: ErrorResponse): void {
-    this.response.status = errorResponse.status
-    this.reason = errorResponse.detail ?? errorResponse.error
-    this.response.fields = renderErrorResponse(errorResponse).fields
+  private note(reply: LocalReply): void {
+    this.response.status = reply.status
+    this.reason = reply.detail ?? reply.error
+    this.response.fields = renderReply(reply).fields
   }
 
   private renewDeadline(): void {

@@ -5,7 +5,7 @@ import {
   type ServiceFailure,
 } from '../../announcement/service-failure.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
-import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
+import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import {
   describeDialFailure,
   explainSystemError,
@@ -61,15 +61,15 @@ export class FailureReasons {
 }
 
 /** The agent's response in place of the service's; `isTold`: with the reason, for the node. */
-export function failureResponse(told: ServiceFailure, isTold: boolean): ErrorResponse {
+export function failureResponse(told: ServiceFailure, isTold: boolean): LocalReply {
   const isTimeout = told.cause === 'timeout'
-  const errorResponse = {
-    ...(isTimeout ? ERROR_RESPONSES.timeout : ERROR_RESPONSES.unreachable),
+  const reply = {
+    ...(isTimeout ? ERROR_REPLIES.timeout : ERROR_REPLIES.unreachable),
     detail: told.reason,
   }
-  if (!isTold) return errorResponse
+  if (!isTold) return reply
   const fields = { Connection: FAILURE_FIELD, [FAILURE_FIELD]: serializeFailure(told) }
-  return { ...errorResponse, fields }
+  return { ...reply, fields }
 }
 
 function failure(cause: ServiceFailure['cause'], reason: string): ServiceFailure {

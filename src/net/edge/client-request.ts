@@ -4,7 +4,7 @@ import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import type { ReceivedLines } from '../../http1/head/field-lines.ts'
-import type { ErrorResponse } from '../http/error-response.ts'
+import type { LocalReply } from '../http/local-reply.ts'
 
 /** The protocol of a request, as metrics and logs name it. */
 export type ClientProtocol = 'HTTP/1.0' | 'HTTP/1.1' | 'HTTP/2.0' | 'TLS'
@@ -34,7 +34,7 @@ export interface InFlight {
   /** The connection has closed, or the stream: `resetCode` is for the service. */
   clientDone(resetCode?: number): void
   /** The rest of the request is malformed. Sends this response unless another one has begun. */
-  refuse(answer: ErrorResponse): void
+  reply(reply: LocalReply): void
 }
 
 /** The body of a client's request. It waits until it is read. */
@@ -82,12 +82,12 @@ export interface ResponseWriter {
   data(bytes: Uint8Array): boolean
   end(trailers: Fields): void
   /** Sends a whole response of Piko's own. */
-  sendErrorResponse(errorResponse: ErrorResponse): SentResponse
+  sendReply(reply: LocalReply): SentResponse
   /**
    * Ends the response so that the client cannot take it for a whole one. `why` is the response
    * that it would have got before the head.
    */
-  abort(why?: ErrorResponse): void
+  abort(why?: LocalReply): void
 }
 
 /** A request on a client's connection, the same for HTTP/1.1 and HTTP/2. */
@@ -99,6 +99,6 @@ export interface ClientRequest {
   readonly response: ResponseWriter
   /** `inFlight` handles the end of the connection from now on. */
   begin(inFlight: InFlight): void
-  /** Refuses the request. An HTTP/1.1 connection closes, and nothing behind the request is read. */
-  refuse(errorResponse: ErrorResponse): void
+  /** Sends a last response. An HTTP/1.1 connection closes, and no further request is read. */
+  replyAndClose(reply: LocalReply): void
 }

@@ -27,7 +27,7 @@ function connected(isLeaving = false) {
     received.response.attach({ drained: () => {}, closed: () => {} })
     received.begin({
       clientDone: () => void gone.push(received.head.target),
-      refuse: (errorResponse) => received.refuse(errorResponse),
+      reply: (reply) => received.replyAndClose(reply),
     })
   }
   const connection = acceptFake(client, { request }, () => isLeaving)
@@ -79,7 +79,7 @@ test('Http1Connection: a malformed body is refused once', async () => {
   onTestFinished(() => void client.destroy())
   let refusals = 0
   acceptFake(client, {
-    request: (request) => request.begin({ clientDone: () => {}, refuse: () => {} }),
+    request: (request) => request.begin({ clientDone: () => {}, reply: () => {} }),
     malformed: ({ violation }) => {
       refusals += 1
       return violationResponse(violation.code)
@@ -132,7 +132,7 @@ test('Http1Connection: the last response to a client that ended its side says cl
     request: ({ head, response }) => {
       response.attach({ drained: () => {}, closed: () => {} })
       const refuse = (): void =>
-        void response.sendErrorResponse({ status: 502, error: head.target, kind: 'request' })
+        void response.sendReply({ status: 502, error: head.target, kind: 'request' })
       // The others get their responses while the bytes behind them are still being read.
       if (head.target === '/1') respond = refuse
       else refuse()

@@ -4,7 +4,7 @@ import type { Fields } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { RequestReader, type RequestHandler } from '../../http1/request-reader.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
-import { ERROR_RESPONSES, errorResponseBytes, type ErrorResponse } from '../http/error-response.ts'
+import { ERROR_REPLIES, replyBytes, type LocalReply } from '../http/local-reply.ts'
 import { decodeLatin1 } from '../http/latin1.ts'
 import type { InFlightSet, Timed } from '../loop/in-flight-set.ts'
 import type { TurnFlush } from '../loop/turn-flush.ts'
@@ -35,8 +35,8 @@ export interface Http1Handler {
   /** A request that asks for another protocol has arrived. */
   upgrade(request: Http1Request): void
   /** The response to a malformed request; undefined to close the connection without one. */
-  malformed(refused: MalformedRequest): ErrorResponse | undefined
-  /** A head did not arrive in time. `refuse` may be called later. */
+  malformed(refused: MalformedRequest): LocalReply | undefined
+  /** A head did not arrive in time. `replyAndClose` may be called later. */
   late(connection: Http1Connection): void
   /** A client continues to send a head that is too large. */
   endless(socket: Socket): void
@@ -146,9 +146,9 @@ export class Http1Connection implements RequestHandler, Timed {
   }
 
   /** Refuses what the client has sent, and closes. No response has begun. */
-  refuse(errorResponse: ErrorResponse): void {
+  replyAndClose(reply: LocalReply): void {
     if (this.socket.destroyed || this.state.kind === 'closing') return
-    this.socket.write(errorResponseBytes(errorResponse))
+    this.socket.write(replyBytes(reply))
     this.close()
   }
 
@@ -287,12 +287,12 @@ export class Http1Connection implements RequestHandler, Timed {
     const { state, socket } = this
     const isInBody = state.kind === 'inFlight'
     const head = isInBody ? undefined : this.reader.lastHead
-    const errorResponse = this.port.handler.malformed({ socket, violation, head })
+    const reply = this.port.handler.malformed({ socket, violation, head })
     this.isLast = true
-    if (errorResponse === undefined) socket.destroy()
-    else if (!isInBody) this.refuse(errorResponse)
+    if (reply === undefined) socket.destroy()
+    else if (!isInBody) this.replyAndClose(reply)
     else if (state.request.isResponded) this.close()
-    else state.request.malformed(errorResponse)
+    else state.request.malformed(reply)
   }
 
   /** A head that is too large and goes on is an attack. `closeGently` limits all other bytes. */
@@ -320,7 +320,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.isLast = true
     // The client has its response, and gives up the rest of its body.
     if (state.request.isResponded) this.close()
-    else state.request.malformed(ERROR_RESPONSES.cutBody)
+    else state.request.malformed(ERROR_REPLIES.cutBody)
   }
 
   private readonly onDrain = (): void => {

@@ -4,14 +4,14 @@ import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import { readConnection, type Connection } from '../../http/connection.ts'
 import { fieldValue } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
-import type { ErrorResponse } from '../http/error-response.ts'
+import type { LocalReply } from '../http/local-reply.ts'
 import type { ClientRequest, InFlight, ReceivedHead, Expectation } from './client-request.ts'
 import { Http1RequestBody } from './http1-request-body.ts'
 import { Http1ResponseWriter, type WritableConnection } from './http1-response-writer.ts'
 
 /** The connection that a request arrived on. */
 interface RequestConnection extends WritableConnection {
-  refuse(errorResponse: ErrorResponse): void
+  replyAndClose(reply: LocalReply): void
   responded(request: Http1Request): void
   detach(request: Http1Request): Buffer
   reattach(early: Buffer): void
@@ -61,9 +61,9 @@ export class Http1Request implements ClientRequest {
     if (this.socket.destroyed) inFlight.clientDone()
   }
 
-  refuse(errorResponse: ErrorResponse): void {
+  replyAndClose(reply: LocalReply): void {
     this.connection.last()
-    this.connection.refuse(errorResponse)
+    this.connection.replyAndClose(reply)
   }
 
   /** Hands the connection over to another protocol. Returns the bytes behind the request. */
@@ -80,9 +80,9 @@ export class Http1Request implements ClientRequest {
   // Called by the connection and the response.
 
   /** The body is malformed, and no response has been sent. */
-  malformed(errorResponse: ErrorResponse): void {
-    if (this.inFlight === undefined) this.connection.refuse(errorResponse)
-    else this.inFlight.refuse(errorResponse)
+  malformed(reply: LocalReply): void {
+    if (this.inFlight === undefined) this.connection.replyAndClose(reply)
+    else this.inFlight.reply(reply)
   }
 
   responded(): void {

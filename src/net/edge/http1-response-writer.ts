@@ -5,11 +5,7 @@ import { CHUNK_TAIL, chunkLead, lastChunk } from '../../http1/body/chunked-encod
 import { isField, type Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../http1/head/head-writer.ts'
-import {
-  closesConnection,
-  renderErrorResponse,
-  type ErrorResponse,
-} from '../http/error-response.ts'
+import { closesConnection, renderReply, type LocalReply } from '../http/local-reply.ts'
 import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
 import { abortSocket } from '../socket/abort-socket.ts'
 import type {
@@ -157,10 +153,10 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     this.flushSoon()
   }
 
-  sendErrorResponse(errorResponse: ErrorResponse): SentResponse {
-    const { fields, body } = renderErrorResponse(errorResponse)
-    const { status } = errorResponse
-    if (this.awaitsContinue || closesConnection(errorResponse)) this.connection.last()
+  sendReply(reply: LocalReply): SentResponse {
+    const { fields, body } = renderReply(reply)
+    const { status } = reply
+    if (this.awaitsContinue || closesConnection(reply)) this.connection.last()
     this.writeHead(`${VERSION} ${status} ${STATUS_CODES[status] ?? ''}\r\n`, fields)
     if (this.request.head.method !== 'HEAD') this.add(body)
     this.isEnding = true

@@ -1,8 +1,7 @@
 import { STATUS_CODES, type IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { finished, type Readable } from 'node:stream'
-import { ERROR_RESPONSES, type ErrorResponse } from '../http/error-response.ts'
-import type { InFlight } from './client-request.ts'
+import { ERROR_REPLIES, type LocalReply } from '../http/local-reply.ts'
 import type { Http1Request } from './http1-request.ts'
 
 /** A response whose body is sent as it comes. The body is destroyed when the client is gone. */
@@ -12,10 +11,10 @@ export interface StreamedReply {
   readonly stream: Readable
 }
 
-export type Reply = ErrorResponse | StreamedReply
+export type Reply = LocalReply | StreamedReply
 
 /** A well-formed request that Piko responds to itself. Its head has the names of node:http. */
-export class LocalRequest implements InFlight {
+export class LocalRequest {
   private readonly request: Http1Request
   private readonly done = new AbortController()
   private readonly deadline: NodeJS.Timeout | undefined
@@ -41,7 +40,10 @@ export class LocalRequest implements InFlight {
     this.socket = head.socket
     this.asksForUpgrade = request.asksForUpgrade && !request.hasBody
     if (!request.body.isComplete) this.deadline = setTimeout(() => this.bodyDue(), bodyMs)
-    request.begin(this)
+    request.begin({
+      clientDone: () => this.clientDone(),
+      reply: (reply) => this.replyAndClose(reply),
+    })
   }
 
   /** Ends when the response was sent, the request was refused, or the client is gone. */
@@ -77,23 +79,23 @@ export class LocalRequest implements InFlight {
     clearTimeout(this.deadline)
     if (!body.isComplete) body.discard()
     if ('stream' in reply) void this.stream(reply)
-    else if (!this.signal.aborted) response.sendErrorResponse(reply)
+    else if (!this.signal.aborted) response.sendReply(reply)
   }
 
   /** Sends this response unless another one has begun, and closes the connection. */
-  refuse(errorResponse: ErrorResponse): void {
+  replyAndClose(reply: LocalReply): void {
     this.clientDone()
     if (this.request.response.hasBegun) this.request.response.abort()
-    else this.request.refuse(errorResponse)
+    else this.request.replyAndClose(reply)
   }
 
-  clientDone(): void {
+  private clientDone(): void {
     clearTimeout(this.deadline)
     this.done.abort()
   }
 
   private bodyDue(): void {
-    if (!this.request.body.isComplete) this.refuse(ERROR_RESPONSES.requestTimeout)
+    if (!this.request.body.isComplete) this.replyAndClose(ERROR_REPLIES.requestTimeout)
   }
 
   private async stream({ status, fields, stream }: StreamedReply): Promise<void> {

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { PassThrough } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { dial } from '../../../test/support/wire.ts'
-import { localReply } from '../http/error-response.ts'
+import { localReply } from '../http/local-reply.ts'
 import { LocalServer, type LocalHandler } from './local-server.ts'
 
 const get = (method = 'GET', fields = '') => `${method} / HTTP/1.1\r\nHost: h\r\n${fields}\r\n`

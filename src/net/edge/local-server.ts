@@ -1,8 +1,8 @@
 import type { Server, Socket } from 'node:net'
 import { DecidingFields, originForm } from '../../http/request-rules.ts'
 import type { HostPort } from '../../std/host-port.ts'
-import { badRequest, ERROR_RESPONSES } from '../http/error-response.ts'
-import type { ErrorResponse, ErrorResponseFields } from '../http/error-response.ts'
+import { badRequest, ERROR_REPLIES } from '../http/local-reply.ts'
+import type { LocalReply, ReplyFields } from '../http/local-reply.ts'
 import { PerTurnQueue, throttled } from '../limits/per-turn-queue.ts'
 import { InFlightSet } from '../loop/in-flight-set.ts'
 import { TurnFlush } from '../loop/turn-flush.ts'
@@ -42,7 +42,7 @@ export interface LocalHandler {
   /** The response; undefined if the handler refuses the request or takes its socket instead. */
   respond(request: LocalRequest): Reply | undefined | Promise<Reply | undefined>
   /** Further fields for the server's own refusals. */
-  refusalFields?(): ErrorResponseFields
+  refusalFields?(): ReplyFields
   /** A client sent bytes that are not HTTP. True closes its connection without a response. */
   malformed?(socket: Socket): boolean
   /** A head did not arrive in time. */
@@ -71,7 +71,7 @@ export class LocalServer {
     const late = new PerTurnQueue((connection: Http1Connection) => {
       if (!connection.isReadingHead) return
       handler.late?.(connection.socket)
-      connection.refuse(this.refusal(ERROR_RESPONSES.requestTimeout))
+      connection.replyAndClose(this.refusal(ERROR_REPLIES.requestTimeout))
     }, throttled)
     this.connections = new Http1Connections({
       headBytesMax: HEAD_BYTES_MAX,
@@ -138,7 +138,7 @@ export class LocalServer {
 
   private take(request: Http1Request): void {
     const url = targetOf(request)
-    if (typeof url !== 'string') return request.refuse(this.refusal(url))
+    if (typeof url !== 'string') return request.replyAndClose(this.refusal(url))
     const local = new LocalRequest(request, url, this.options.timeoutMs)
     // Behind this read, which may show that the body is malformed.
     queueMicrotask(() => void this.serve(local))
@@ -150,13 +150,13 @@ export class LocalServer {
     if (reply !== undefined) request.reply(reply)
   }
 
-  private refusal(errorResponse: ErrorResponse): ErrorResponse {
-    return { ...errorResponse, fields: this.options.handler.refusalFields?.() ?? {} }
+  private refusal(reply: LocalReply): LocalReply {
+    return { ...reply, fields: this.options.handler.refusalFields?.() ?? {} }
   }
 }
 
 /** The target in origin-form, or the response to a request that no port takes. */
-function targetOf({ head, expectation }: Http1Request): string | ErrorResponse {
+function targetOf({ head, expectation }: Http1Request): string | LocalReply {
   const { protocol, method, target, fields } = head
   if (method === 'CONNECT') return badRequest('CONNECT is not supported')
   const deciding = new DecidingFields()
@@ -165,6 +165,6 @@ function targetOf({ head, expectation }: Http1Request): string | ErrorResponse {
   }
   const error = deciding.error(protocol === 'HTTP/1.0' ? 0 : 1)
   if (error !== undefined) return badRequest(error)
-  if (expectation === 'unknown') return ERROR_RESPONSES.unknownExpectation
+  if (expectation === 'unknown') return ERROR_REPLIES.unknownExpectation
   return originForm(method, target, deciding.host)?.target ?? badRequest('invalid target')
 }

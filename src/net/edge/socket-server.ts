@@ -1,6 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } from 'node:tls'
-import { errorResponseBytes, badRequest } from '../http/error-response.ts'
+import { replyBytes, badRequest } from '../http/local-reply.ts'
 import { addFirstStep, readFirstBytes } from '../socket/first-bytes.ts'
 import { inheritPeer } from '../socket/peer-address.ts'
 import { connectionBelow } from '../socket/socket-below-tls.ts'
@@ -71,9 +71,7 @@ function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void
   server.prependListener('tlsClientError', (error, socket) => {
     const failure = handshakeFailure(error, socket, tls.hadNoCertificate(socket))
     if (failure.isPlain) {
-      connectionBelow(socket)?.write(
-        errorResponseBytes(badRequest('this port speaks TLS: use https')),
-      )
+      connectionBelow(socket)?.write(replyBytes(badRequest('this port speaks TLS: use https')))
     }
     socket.destroy()
     handshakeFailed(failure)

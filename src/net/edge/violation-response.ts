@@ -1,5 +1,5 @@
 import type { HttpViolationCode } from '../../http1/head/violation.ts'
-import { badRequest, requestError, type ErrorResponse } from '../http/error-response.ts'
+import { badRequest, requestError, type LocalReply } from '../http/local-reply.ts'
 
 const MALFORMED = badRequest('malformed request')
 const INVALID_FIELD = badRequest('invalid header field')
@@ -26,8 +26,8 @@ const RESPONSES = {
   'too-many-informational': MALFORMED,
   'no-switch': MALFORMED,
   'unasked-switch': MALFORMED,
-} as const satisfies Record<HttpViolationCode, ErrorResponse>
+} as const satisfies Record<HttpViolationCode, LocalReply>
 
-export function violationResponse(code: HttpViolationCode): ErrorResponse {
+export function violationResponse(code: HttpViolationCode): LocalReply {
   return RESPONSES[code]
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { browserPage, forClient, isPageNavigation } from './browser-page.ts'
-import { ERROR_RESPONSES, renderErrorResponse, requestError } from './error-response.ts'
+import { ERROR_REPLIES, renderReply, requestError } from './local-reply.ts'
 
 const HTML = ['Accept', 'text/html,application/xhtml+xml,*/*;q=0.8']
 const NAVIGATION = [...HTML, 'Sec-Fetch-Mode', 'navigate']
@@ -20,7 +20,7 @@ test('programs keep JSON, and browsers get a page with the same status and field
   const refusal = { ...requestError(429, 'too many requests'), fields: { 'Retry-After': '1' } }
   expect(forClient(refusal, ['Accept', '*/*'])).toBe(refusal)
   const page = forClient(refusal, NAVIGATION)
-  const { fields, body } = renderErrorResponse(page)
+  const { fields, body } = renderReply(page)
   expect(page).toMatchObject({ status: 429, error: 'too many requests' })
   expect(fields).toEqual(expect.arrayContaining(['Retry-After', 'text/html; charset=utf-8']))
   expect(String(body)).toContain('429 Too Many Requests: too many requests')
@@ -34,7 +34,7 @@ test('a page for 401 keeps the challenge', () => {
 })
 
 test('a page shows internal addresses only where JSON does', () => {
-  const failed = { ...ERROR_RESPONSES.unreachable, detail: 'dial tcp 10.0.0.7:80' }
+  const failed = { ...ERROR_REPLIES.unreachable, detail: 'dial tcp 10.0.0.7:80' }
   expect(forClient(failed, NAVIGATION).body).not.toContain('10.0.0.7')
   expect(forClient({ ...failed, showsDetail: true }, NAVIGATION).body).toContain('10.0.0.7')
 })

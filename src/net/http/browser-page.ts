@@ -1,6 +1,6 @@
 import { STATUS_CODES } from 'node:http'
 import { type Fields, fieldValue } from '../../http/fields.ts'
-import type { ErrorResponse } from './error-response.ts'
+import type { LocalReply } from './local-reply.ts'
 
 /** A page of Piko's own. All texts are plain text. */
 export interface BrowserPage {
@@ -53,22 +53,22 @@ function isNavigation(fields: Readonly<Fields>): boolean {
 }
 
 /** The error as a page if the request with these fields is a browser's navigation. */
-export function forClient(errorResponse: ErrorResponse, fields: Readonly<Fields>): ErrorResponse {
-  const { status, error, kind, json, detail, showsDetail } = errorResponse
+export function forClient(reply: LocalReply, fields: Readonly<Fields>): LocalReply {
+  const { status, error, kind, json, detail, showsDetail } = reply
   const words = WORDS[status]
-  if (words === undefined || kind === 'empty' || json !== undefined) return errorResponse
-  if (!isNavigation(fields)) return errorResponse
+  if (words === undefined || kind === 'empty' || json !== undefined) return reply
+  if (!isNavigation(fields)) return reply
   const reason = showsDetail === true && detail !== undefined ? ` (${detail})` : ''
   const note = `${status} ${STATUS_CODES[status] ?? ''}: ${error}${reason}`
   const page = browserPage({ status, ...words, note })
   // RFC 9110 §15.5.2: a 401 names the required scheme.
   const challenge = status === 401 && { 'WWW-Authenticate': 'Bearer' }
-  const all = { ...challenge, ...errorResponse.fields, ...PAGE_FIELDS }
-  return { ...errorResponse, kind: 'empty', body: page.body ?? '', fields: all }
+  const all = { ...challenge, ...reply.fields, ...PAGE_FIELDS }
+  return { ...reply, kind: 'empty', body: page.body ?? '', fields: all }
 }
 
 /** A small page without scripts or further requests. The log has its title. */
-export function browserPage({ status, title, text, link, note }: BrowserPage): ErrorResponse {
+export function browserPage({ status, title, text, link, note }: BrowserPage): LocalReply {
   const lines = [
     '<!doctype html><html lang="en"><meta charset="utf-8">',
     '<meta name="viewport" content="width=device-width,initial-scale=1">',

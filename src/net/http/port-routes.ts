@@ -1,5 +1,5 @@
 import { PORT_FIELD } from '../../announcement/header-fields.ts'
-import type { ErrorResponse } from './error-response.ts'
+import type { LocalReply } from './local-reply.ts'
 
 /** The ports of a node. */
 export type PortName = 'proxy' | 'upstream' | 'admin' | 'gossip'
@@ -21,7 +21,7 @@ const DEFAULT_PORTS = { proxy: 8000, upstream: 8001, admin: 8002, gossip: 8003 }
  * The response to a request that was sent to the wrong port of a node: it names both ports, so that
  * the user knows which URL to correct. Undefined when the path does not belong to another port.
  */
-export function wrongPortResponse(port: PortName, path: string): ErrorResponse | undefined {
+export function wrongPortResponse(port: PortName, path: string): LocalReply | undefined {
   const [, right, users] = ROUTES.find(([route]) => route.test(path)) ?? []
   if (right === undefined || right === port) return undefined
   const error = `this is the ${port} port; ${users} the ${portWithDefault(right)}`
@@ -41,7 +41,7 @@ export function isEnrollmentPath(path: string): boolean {
  * A refusal of the proxy port that names the port. Services may have any path, so the proxy port
  * cannot respond with `wrongPortResponse`.
  */
-export function ofProxyPort(refusal: ErrorResponse): ErrorResponse {
+export function ofProxyPort(refusal: LocalReply): LocalReply {
   return { ...refusal, fields: { ...refusal.fields, [PORT_FIELD]: 'proxy' } }
 }
 
@@ -51,7 +51,7 @@ export function portWithDefault(port: PortName): string {
 }
 
 /** The response of the gossip port to HTTP. */
-export const GOSSIP_PORT_RESPONSE: ErrorResponse = {
+export const GOSSIP_PORT_RESPONSE: LocalReply = {
   status: 404,
   error: 'this is the gossip port; only nodes connect to it',
   kind: 'request',

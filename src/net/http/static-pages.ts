@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { gunzipSync } from 'node:zlib'
-import { localReply, requestError, type ErrorResponse } from './error-response.ts'
+import { localReply, requestError, type LocalReply } from './local-reply.ts'
 
 /** A file as it is served. */
 export interface StaticFile {
@@ -71,7 +71,7 @@ export class StaticPages {
   }
 
   /** The response to a request for the file `name`; '' is the page itself. */
-  respond({ method, headers }: FileRequest, name: string): ErrorResponse {
+  respond({ method, headers }: FileRequest, name: string): LocalReply {
     if (method !== 'GET' && method !== 'HEAD') {
       return { ...requestError(405, 'this path has GET only'), fields: { Allow: 'GET, HEAD' } }
     }
@@ -84,7 +84,7 @@ export class StaticPages {
   }
 }
 
-function fileReply(file: StaticFile, headers: IncomingHttpHeaders, cache: string): ErrorResponse {
+function fileReply(file: StaticFile, headers: IncomingHttpHeaders, cache: string): LocalReply {
   const etag = `"${file.hash}"`
   const fields = { ...SECURITY_FIELDS, etag, 'cache-control': cache, vary: 'accept-encoding' }
   if (headers['if-none-match']?.includes(etag) === true) return localReply(304, fields)

@@ -2,7 +2,7 @@ import { TOKEN_FIELD } from '../../announcement/header-fields.ts'
 import { fieldValue } from '../../http/fields.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { LocalRequest, Reply } from '../../net/edge/local-request.ts'
-import { ERROR_RESPONSES } from '../../net/http/error-response.ts'
+import { ERROR_REPLIES } from '../../net/http/local-reply.ts'
 import { sendRequest } from '../../net/outbound/http-request.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
@@ -46,11 +46,11 @@ export async function forwardToNode(
     const { statusCode: status = 502, rawHeaders } = response.setTimeout(TIMEOUT_MS, end)
     return { status, fields: only(RESPONSE_FIELDS, rawHeaders), stream: response }
   } catch (error) {
-    if (ended.signal.aborted) return ERROR_RESPONSES.timeout
+    if (ended.signal.aborted) return ERROR_REPLIES.timeout
     const failure = explainTlsFailure(error as Error, tls?.hasCertificate ?? false)
     const reason = failure ?? describeError(error)
     logger.warn('could not forward to the admin port of another node', { address, reason })
-    return ERROR_RESPONSES.unreachable
+    return ERROR_REPLIES.unreachable
   } finally {
     clearTimeout(timer)
   }

@@ -1,7 +1,7 @@
 import type { AdminScope } from '../../auth/grant.ts'
 import type { Identity } from '../../auth/port-gate.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 
 /** Tells the dashboard how to sign in. It needs no token. */
 export const SIGN_IN_PATH = '/ui/sign-in.json'
@@ -29,8 +29,8 @@ export interface LoggedIn {
 /** The way in which a feature admits browsers to the admin port, beside tokens. */
 export interface AdminLogin {
   /** Replies to the paths of the login itself. */
-  ownPath(request: LocalRequest, url: URL): ErrorResponse | Promise<ErrorResponse> | undefined
+  ownPath(request: LocalRequest, url: URL): LocalReply | Promise<LocalReply> | undefined
   /** Undefined: the request has no session. */
-  admit(request: LocalRequest, scope: AdminScope): LoggedIn | ErrorResponse | undefined
+  admit(request: LocalRequest, scope: AdminScope): LoggedIn | LocalReply | undefined
   describe(request: LocalRequest): LoginDocument
 }

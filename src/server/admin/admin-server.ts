@@ -9,7 +9,7 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import type { LocalRequest, Reply } from '../../net/edge/local-request.ts'
 import { LocalServer, type ConnectionGuard } from '../../net/edge/local-server.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
-import { jsonReply, localReply, requestError } from '../../net/http/error-response.ts'
+import { jsonReply, localReply, requestError } from '../../net/http/local-reply.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { PAGES_PATH, TO_PAGES, type StaticPages } from '../../net/http/static-pages.ts'
 import type { Introduction } from '../../net/limits/connection-limits.ts'
@@ -54,7 +54,7 @@ export interface AdminServerOptions {
 interface Guard extends ConnectionGuard {
   attach(server: Server, silenceMs: () => number, introduce?: Introduction): void
   /** Closes the connection if its address has sent too many bad tokens; whether it did. */
-  cutsOff(socket: Socket, errorResponse: object): boolean
+  cutsOff(socket: Socket, reply: object): boolean
 }
 
 const NOT_FOUND = localReply(404)

@@ -2,7 +2,7 @@ import type { AffinityMode } from '../../announcement/affinity-mode.ts'
 import type { EndpointListeners, ListenerTarget } from '../../cluster/listener-table.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Fields } from '../../http/fields.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import { tagCookie, withMcpTag } from './session-fields.ts'
 import type { SessionTags } from './session-tags.ts'
 
@@ -71,7 +71,7 @@ export class ListenerChoice {
  * The response to a request of an MCP session whose listener is gone. A client that gets it begins
  * a new session (Model Context Protocol, transports, session management).
  */
-export const SESSION_GONE: ErrorResponse = {
+export const SESSION_GONE: LocalReply = {
   status: 404,
   error: 'the listener of the session is gone',
   kind: 'request',

@@ -35,7 +35,7 @@ function world() {
   const told = new Map<string, string>()
   const notices = new ListenerNotices({
     registry,
-    rules: new BalancingRules({ affinity: [], routes: [] }),
+    balancingRules: new BalancingRules({ affinity: [], routes: [] }),
     table,
     membership: {
       advertise: (key, value) => {

@@ -12,7 +12,7 @@ import { routedLabels } from './label-route.ts'
 
 export interface ListenerNoticesOptions {
   readonly registry: EndpointRegistry
-  readonly rules: BalancingRules
+  readonly balancingRules: BalancingRules
   readonly table: ClusterTable
   readonly membership: {
     advertise(key: string, value: string): void
@@ -51,7 +51,7 @@ export class ListenerNotices {
 
   /** The rules of the configuration have changed. */
   configure(settings: BalancingSettings): void {
-    this.options.rules.configure(settings)
+    this.options.balancingRules.configure(settings)
     for (const [routeKey] of this.options.registry.counts()) this.update(routeKey)
   }
 
@@ -65,10 +65,10 @@ export class ListenerNotices {
   }
 
   private isNeeded(routeKey: RouteKey, upstreams: readonly LocalUpstream[]): boolean {
-    const { rules, table } = this.options
-    const rule = rules.affinityOf(routeKey)
+    const { balancingRules, table } = this.options
+    const rule = balancingRules.affinityOf(routeKey)
     if (rule !== undefined && rule.kind !== 'none') return true
-    if (rules.routesOf(routeKey).length > 0) return true
+    if (balancingRules.routesOf(routeKey).length > 0) return true
     return (
       upstreams.some((upstream) => asksForMore(this.traitsOf(upstream))) ||
       table.listeners.othersAskForMore(routeKey, table.localNode.id)
@@ -79,7 +79,7 @@ export class ListenerNotices {
     routeKey: RouteKey,
     upstreams: readonly LocalUpstream[],
   ): ReadonlyMap<string, string> {
-    const routes = this.options.rules.routesOf(routeKey)
+    const routes = this.options.balancingRules.routesOf(routeKey)
     return new Map(
       upstreams.map((upstream) => {
         const labels = routedLabels(routes, upstream.agent.labels)

@@ -33,7 +33,7 @@ function shares(
     {
       registry: { upstreamsOf: () => members },
       table,
-      rules: new BalancingRules({ affinity: [], routes: [], ...rules }),
+      balancingRules: new BalancingRules({ affinity: [], routes: [], ...rules }),
     },
     SHOP,
   )

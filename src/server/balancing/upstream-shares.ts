@@ -11,7 +11,7 @@ import { affinityModeOf } from './listener-choices.ts'
 
 export interface UpstreamSharesOptions {
   readonly registry: Pick<EndpointRegistry, 'upstreamsOf'>
-  readonly rules: BalancingRules
+  readonly balancingRules: BalancingRules
   readonly table: ClusterTable
 }
 
@@ -27,17 +27,17 @@ export interface UpstreamShare {
 
 /** The affinity of an endpoint, as operators write it, and its upstreams on this node. */
 export function upstreamShares(
-  { registry, rules, table }: UpstreamSharesOptions,
+  { registry, balancingRules, table }: UpstreamSharesOptions,
   routeKey: RouteKey,
 ): { readonly affinity: string; readonly upstreams: readonly UpstreamShare[] } {
   const listeners = table.listeners.of(routeKey)
-  const mode = affinityModeOf(rules.affinityOf(routeKey), listeners)
+  const mode = affinityModeOf(balancingRules.affinityOf(routeKey), listeners)
   const members = registry.upstreamsOf(routeKey)
   const affinity = formatAffinityMode(mode)
   const equal = members.map((upstream) => ({ upstream, share: 1 / members.length }))
   if (listeners === undefined) return { affinity, upstreams: equal }
   const hasKey = mode.kind === 'client' || mode.kind === 'header'
-  const isOpen = listenersFor(rules.routesOf(routeKey), [])
+  const isOpen = listenersFor(balancingRules.routesOf(routeKey), [])
   const isLocal = ({ nodes }: ListenerTarget): boolean => nodes.includes(table.localNode)
   const meant = preferred(listeners.targets, isOpen)
   const targets = listeners.isUniform && !hasKey ? preferred(meant, isLocal) : meant

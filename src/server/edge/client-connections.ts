@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import { PerTurnQueue, throttled } from '../../net/limits/per-turn-queue.ts'
 import type { Ticking } from '../../net/loop/coarse-timer.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
@@ -32,7 +32,7 @@ export interface ClientConnectionsHandler
   /** A request has arrived, in either protocol. */
   request(request: ClientRequest): void
   /** The response to a head that did not arrive in time. */
-  late(socket: Socket): ErrorResponse
+  late(socket: Socket): LocalReply
 }
 
 export interface ClientConnectionsOptions {
@@ -56,7 +56,7 @@ export class ClientConnections implements Ticking {
     this.settings = settings
     // Thousands of heads may be late at the same moment, and their clients connect again at once.
     const late = new PerTurnQueue((connection: Http1Connection) => {
-      if (connection.isReadingHead) connection.refuse(handler.late(connection.socket))
+      if (connection.isReadingHead) connection.replyAndClose(handler.late(connection.socket))
     }, throttled)
     this.http1 = new Http1Connections({
       headBytesMax: settings.http.maxHeaderBytes,

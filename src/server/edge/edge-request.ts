@@ -9,7 +9,7 @@ import {
   type RequestViolation,
 } from '../../http/request-rules.ts'
 import type { ClientProtocol, ReceivedHead, Expectation } from '../../net/edge/client-request.ts'
-import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
+import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import {
   isRequestId,
   isRequestIdField,
@@ -70,7 +70,7 @@ export const LOOP_FIELD = ['CDN-Loop', 'piko'] as const
 /** A service may call other endpoints with the fields of its request, so one pass is no loop. */
 const PASSES_MAX = 10
 
-const TCP_NEEDS_UPGRADE: ErrorResponse = {
+const TCP_NEEDS_UPGRADE: LocalReply = {
   status: 426,
   error: 'connections are opened with a WebSocket',
   kind: 'request',
@@ -153,15 +153,15 @@ function bodyOf(deciding: DecidingFields, hasBody: boolean | undefined): EdgeReq
 export function refusalOf(
   { isTcp, fields }: EdgeRequest,
   expectation: Expectation,
-): ErrorResponse | undefined {
-  if (expectation === 'unknown') return ERROR_RESPONSES.unknownExpectation
+): LocalReply | undefined {
+  if (expectation === 'unknown') return ERROR_REPLIES.unknownExpectation
   return isTcp ? TCP_NEEDS_UPGRADE : loopRefusal(fields)
 }
 
 /** The response to a request that runs in a circle (RFC 9110 §7.6). */
-export function loopRefusal(fields: Readonly<Fields>): ErrorResponse | undefined {
+export function loopRefusal(fields: Readonly<Fields>): LocalReply | undefined {
   const passes = listMembers(fields, 'cdn-loop').filter((member) => member === LOOP_FIELD[1])
-  return passes.length >= PASSES_MAX ? ERROR_RESPONSES.loop : undefined
+  return passes.length >= PASSES_MAX ? ERROR_REPLIES.loop : undefined
 }
 
 /** A refused request, for the access log. */

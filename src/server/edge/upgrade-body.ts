@@ -2,7 +2,7 @@ import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { Fields } from '../../http/fields.ts'
 import type { InFlight } from '../../net/edge/client-request.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
-import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
+import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import type { EdgeRequest } from './edge-request.ts'
 import { forwardedTrailers } from './forwarded-head.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
@@ -18,7 +18,7 @@ export interface UpgradeBodyOptions {
   readonly read: (body: Uint8Array) => void
   /** Called when the body is too large. It can be read again from its start. */
   readonly tooLarge: () => void
-  readonly refused: (errorResponse: ErrorResponse) => void
+  readonly refused: (reply: LocalReply) => void
 }
 
 /**
@@ -54,9 +54,9 @@ export class UpgradeBody implements InFlight, BodyHandler {
     clearTimeout(this.timer)
   }
 
-  refuse(errorResponse: ErrorResponse): void {
+  reply(reply: LocalReply): void {
     this.clientDone()
-    this.request.refuse(errorResponse)
+    this.request.replyAndClose(reply)
   }
 
   data(bytes: Uint8Array): void {
@@ -82,6 +82,6 @@ export class UpgradeBody implements InFlight, BodyHandler {
   }
 
   private readonly late = (): void => {
-    this.options.refused(ERROR_RESPONSES.requestTimeout)
+    this.options.refused(ERROR_REPLIES.requestTimeout)
   }
 }

@@ -3,14 +3,14 @@ import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import type { ResponseHandler } from '../../http1/response-reader.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { ResponseWriter, ResponseWriterHandler } from '../../net/edge/client-request.ts'
 import type { BodyObserver } from '../routing/client-exchange.ts'
 import { reportedFailure } from '../routing/failure.ts'
 
 export interface ClientResponseHandler {
   /** The agent reports that its service gave no response. */
-  failed(errorResponse: ErrorResponse): void
+  failed(reply: LocalReply): void
   /** The response begins. Returns the fields that the client gets. */
   responding(head: ResponseHead): Fields
   /** The client takes bytes again. */
@@ -73,15 +73,15 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   }
 
   /** Sends a response of Piko's own; no other has begun. */
-  sendErrorResponse(errorResponse: ErrorResponse): void {
-    const { status, fields, byteCount } = this.writer.sendErrorResponse(errorResponse)
+  sendReply(reply: LocalReply): void {
+    const { status, fields, byteCount } = this.writer.sendReply(reply)
     this.status = status
     this.fields = fields
     this.byteCount = byteCount
   }
 
   /** Breaks off a response that will not be completed. */
-  truncate(why: ErrorResponse): void {
+  truncate(why: LocalReply): void {
     this.writer.abort(why)
   }
 

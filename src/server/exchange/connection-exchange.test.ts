@@ -230,7 +230,7 @@ test('TCP: a stop breaks the connection off, and the service gets what was sent'
 
 test('TCP: a connection that is refused before its search is closed', async () => {
   const { client, exchange, upstream } = asked({}, fakeUpstream({ confirms: true }))
-  exchange.refuse({ status: 400, error: 'malformed', kind: 'request' })
+  exchange.reply({ status: 400, error: 'malformed', kind: 'request' })
   upstream.stream.confirmed()
   await settled()
   expect(client.sent).toContain('HTTP/1.1 400')

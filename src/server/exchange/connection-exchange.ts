@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import type { ConnectionCounters, CountedConnection } from '../../metrics/connection-metrics.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type { InFlight } from '../../net/edge/client-request.ts'
-import { type ErrorResponse, errorResponseBytes } from '../../net/http/error-response.ts'
+import { type LocalReply, replyBytes } from '../../net/http/local-reply.ts'
 import { ofProxyPort } from '../../net/http/port-routes.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
@@ -103,8 +103,8 @@ export class ConnectionExchange
     this.attempts.start(route)
   }
 
-  refuse(errorResponse: ErrorResponse): void {
-    this.attempts.refuse(errorResponse)
+  reply(reply: LocalReply): void {
+    this.attempts.reply(reply)
   }
 
   disappear(): void {
@@ -127,12 +127,12 @@ export class ConnectionExchange
     stream.flushOpen()
   }
 
-  sendErrorResponse(errorResponse: ErrorResponse): void {
-    const { status } = errorResponse
+  sendReply(reply: LocalReply): void {
+    const { status } = reply
     this.status = status
     // A fatal alert is the only response that a TLS client can read.
     const alert = Buffer.of(21, 3, 3, 0, 2, 2, ALERTS.get(status) ?? INTERNAL_ERROR)
-    this.socket.write(this.isTls ? alert : errorResponseBytes(ofProxyPort(errorResponse)))
+    this.socket.write(this.isTls ? alert : replyBytes(ofProxyPort(reply)))
     this.waiting.close()
   }
 

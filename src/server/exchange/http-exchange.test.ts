@@ -447,7 +447,7 @@ describe('upload', () => {
 
   test('HttpExchange: a malformed rest of the request ends it', async () => {
     const { client, upstream, exchange } = await exchanged(`${CHUNKED}3\r\nabc\r\n`)
-    exchange.refuse({ status: 400, error: 'malformed chunk', kind: 'request' })
+    exchange.reply({ status: 400, error: 'malformed chunk', kind: 'request' })
     await settled()
     expect(upstream.stream.calls).toEqual(['reset'])
     expect(client.sent).toContain('HTTP/1.1 400')

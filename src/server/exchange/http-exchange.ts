@@ -3,7 +3,7 @@ import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
 import type { BufferBudget } from '../../mux/buffer-budget.ts'
-import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
+import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
@@ -102,8 +102,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     this.attempts.start(route)
   }
 
-  refuse(errorResponse: ErrorResponse): void {
-    this.attempts.refuse(errorResponse)
+  reply(reply: LocalReply): void {
+    this.attempts.reply(reply)
   }
 
   // Called by Attempts.
@@ -140,12 +140,12 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     return true
   }
 
-  sendErrorResponse(errorResponse: ErrorResponse): void {
-    this.response.sendErrorResponse(errorResponse)
+  sendReply(reply: LocalReply): void {
+    this.response.sendReply(reply)
     this.discardUpload()
   }
 
-  breakOff(why: ErrorResponse): void {
+  breakOff(why: LocalReply): void {
     this.response.truncate(why)
   }
 
@@ -161,7 +161,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     if (attempts.isOver) {
       if (rest.length > 0) attempts.receivedBehind(rest)
     } else if (reader.violation !== undefined) {
-      this.refuse(malformedResponse(reader.violation))
+      this.reply(malformedResponse(reader.violation))
     } else if (!response.isBlocked) {
       this.drained()
     }
@@ -169,7 +169,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
 
   end(): void {
     if (this.attempts.isOver || this.reader.finish() !== 'truncated') return
-    this.refuse(TRUNCATED_RESPONSE)
+    this.reply(TRUNCATED_RESPONSE)
   }
 
   drain(): void {
@@ -182,8 +182,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
 
   // Called by the response.
 
-  failed(errorResponse: ErrorResponse): void {
-    this.refuse(errorResponse)
+  failed(reply: LocalReply): void {
+    this.reply(reply)
   }
 
   responding(head: ResponseHead): Fields {
@@ -215,7 +215,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
 
   /** The client's body came too slowly. */
   tooSlow(): void {
-    this.refuse(ERROR_RESPONSES.requestTimeout)
+    this.reply(ERROR_REPLIES.requestTimeout)
   }
 
   /** The response is over, or its connection. */

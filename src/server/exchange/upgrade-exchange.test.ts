@@ -303,7 +303,7 @@ test('UpgradeExchange: a client that leaves during a response keeps its status',
 
 test('UpgradeExchange: a request that was refused is over', async () => {
   const { client, exchange, upstream } = asked()
-  exchange.refuse({ status: 400, error: 'malformed', kind: 'request' })
+  exchange.reply({ status: 400, error: 'malformed', kind: 'request' })
   exchange.data(Buffer.from(SWITCH))
   exchange.end()
   await settled()

@@ -7,11 +7,7 @@ import { wantsUpgrade, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { type ResponseHandler, ResponseReader } from '../../http1/response-reader.ts'
 import type { InFlight } from '../../net/edge/client-request.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
-import {
-  type ErrorResponse,
-  errorResponseBytes,
-  renderErrorResponse,
-} from '../../net/http/error-response.ts'
+import { type LocalReply, replyBytes, renderReply } from '../../net/http/local-reply.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
@@ -101,8 +97,8 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     this.attempts.start(route)
   }
 
-  refuse(errorResponse: ErrorResponse): void {
-    this.attempts.refuse(errorResponse)
+  reply(reply: LocalReply): void {
+    this.attempts.reply(reply)
   }
 
   get hasClientEnded(): boolean {
@@ -132,11 +128,11 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     if (body.length > 0) stream.write(body)
   }
 
-  sendErrorResponse(errorResponse: ErrorResponse): void {
-    this.status = errorResponse.status
-    this.responseFields = renderErrorResponse(errorResponse).fields
+  sendReply(reply: LocalReply): void {
+    this.status = reply.status
+    this.responseFields = renderReply(reply).fields
     this.state = { kind: 'closing' }
-    this.socket.write(errorResponseBytes(errorResponse))
+    this.socket.write(replyBytes(reply))
     this.waiting.close()
   }
 
@@ -154,13 +150,13 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     this.owedBytes += bytes.length
     const rest = reader.push(bytes)
     if (reader.upgraded) this.splice(attempts.stream as Stream, rest)
-    else if (reader.violation !== undefined) this.refuse(malformedResponse(reader.violation))
+    else if (reader.violation !== undefined) this.reply(malformedResponse(reader.violation))
     else if (!this.socket.writableNeedDrain) this.repay()
   }
 
   end(): void {
     if (this.attempts.isOver || this.reader.finish() !== 'truncated') return
-    this.refuse(TRUNCATED_RESPONSE)
+    this.reply(TRUNCATED_RESPONSE)
   }
 
   drain(): void {
@@ -187,7 +183,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
 
   private respond(head: ResponseHead, framing: BodyFraming): void {
     const failure = reportedFailure(head)
-    if (failure !== undefined) return this.refuse(failure)
+    if (failure !== undefined) return this.reply(failure)
     this.responseFields = this.attempts.responding(head)
     this.status = head.status
     const { mayKeep, upgrade } = this.options

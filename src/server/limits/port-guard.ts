@@ -1,7 +1,7 @@
 import type { Server, Socket } from 'node:net'
 import { refusesBadToken } from '../../auth/denial.ts'
 import { DescriptorReserve } from '../../net/limits/descriptor-reserve.ts'
-import { errorResponseBytes } from '../../net/http/error-response.ts'
+import { replyBytes } from '../../net/http/local-reply.ts'
 import { Bans, type BannedAddress } from '../../net/limits/bans.ts'
 import {
   ConnectionLimits,
@@ -43,7 +43,7 @@ export interface PortGuard {
   /** Whether the address has sent so many malformed heads that it gets no response any more. */
   sentMalformed(socket: Socket): boolean
   /** Closes the connection if its address has sent too many bad tokens; whether it did. */
-  cutsOff(socket: Socket, errorResponse: object | undefined): boolean
+  cutsOff(socket: Socket, reply: object | undefined): boolean
   /** Resolves when the port has no connection. */
   untilEmpty(): Promise<void>
   /** Closes the connections of banned addresses, and those that have sent nothing yet. */
@@ -61,7 +61,7 @@ export interface PortLimits {
 const HELD_MAX = 8_192
 const HELD_SHARE = 8
 
-const REFUSAL = errorResponseBytes({
+const REFUSAL = replyBytes({
   status: 429,
   error: 'too many connections from this address',
   kind: 'request',
@@ -131,8 +131,8 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
       exceeded.note('flood', address)
       bans.ban(address)
     },
-    cutsOff: (socket, errorResponse) => {
-      if (!refusesBadToken(errorResponse)) return false
+    cutsOff: (socket, reply) => {
+      if (!refusesBadToken(reply)) return false
       const address = peerAddress(socket)
       if (!bans.sentBadToken(address)) return false
       exceeded.note('bad_tokens', address)

@@ -1,7 +1,7 @@
 import { AccessLog } from '../../log/access-log.ts'
 import type { Logger } from '../../log/logger.ts'
 import { ConnectionMetrics } from '../../metrics/connection-metrics.ts'
-import { oncePerTurn } from '../../net/loop/once-per-turn.ts'
+import { oncePerMicrotask } from '../../net/loop/once-per-microtask.ts'
 import { ListenerChoices } from '../balancing/listener-choices.ts'
 import { ListenerNotices } from '../balancing/listener-notices.ts'
 import { SessionTags } from '../balancing/session-tags.ts'
@@ -47,7 +47,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   }
   readonly notices = new ListenerNotices({
     registry: this.registry,
-    rules: this.rules,
+    balancingRules: this.balancingRules,
     table: this.table,
     membership: this.ownKeys,
   })
@@ -80,7 +80,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     gone: (id) => this.relays.drop(id),
   }
 
-  readonly endRefusedTunnels = oncePerTurn(() => {
+  readonly endRefusedTunnels = oncePerMicrotask(() => {
     const { policies, upstream, logger } = this
     const refused = [...upstream.tunnels.all()].filter(
       ({ routeKey }) => policies.listenerRefusal(routeKey) !== undefined,
@@ -94,7 +94,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   /** Hands the events of the routing to the parts that handle them. */
   constructor(config: ServerConfig, logger: Logger, processes: NodeProcesses) {
     super(config, logger, processes)
-    const { registry, table, router, rules, policies, notices, ownKeys: membership } = this
+    const { registry, table, router, balancingRules, policies, notices, ownKeys: membership } = this
     const tlsNotices = new TlsNotices({ registry, membership, lingerMs: config.proxy.holdMs })
     // Other nodes learn how many upstreams an endpoint has here; requests that wait for it go on.
     registry.watch((routeKey, upstreamCount) => {
@@ -112,7 +112,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       router.appeared(routeKey)
     })
     table.tlsEndpoints.watch((routeKey) => policies.changed(routeKey))
-    this.relays.calls.handle(upstreamsHandler({ registry, table, rules }))
+    this.relays.calls.handle(upstreamsHandler({ registry, table, balancingRules }))
     this.relays.calls.handle(networksHandler(registry))
   }
 

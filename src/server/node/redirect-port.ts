@@ -1,6 +1,6 @@
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import { LocalServer } from '../../net/edge/local-server.ts'
-import { badRequest, type ErrorResponse } from '../../net/http/error-response.ts'
+import { badRequest, type LocalReply } from '../../net/http/local-reply.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import { hostNameOf, isHostOrWildcard } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
@@ -43,7 +43,7 @@ export function redirectPort(options: RedirectPortOptions): LocalServer {
   })
 }
 
-function responseTo({ url, headers }: LocalRequest, options: RedirectPortOptions): ErrorResponse {
+function responseTo({ url, headers }: LocalRequest, options: RedirectPortOptions): LocalReply {
   const name = hostNameOf(headers.host ?? '')
   if (!isHost(name)) return badRequest('invalid host')
   if (!url.startsWith('/')) return badRequest('invalid target')

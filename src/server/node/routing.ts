@@ -56,10 +56,10 @@ export class Routing extends Foundation {
     tenantOf: (host) => this.authentication.proxy.tenantOf(host),
   })
   readonly accessRules = new AccessRules(this.config.proxy.access)
-  readonly rules = new BalancingRules(this.config.proxy)
+  readonly balancingRules = new BalancingRules(this.config.proxy)
   readonly policies = new EndpointPolicies({
     table: this.table,
-    rules: this.rules,
+    balancingRules: this.balancingRules,
     isServed: (routeKey) => this.router.isServed(routeKey),
   })
 

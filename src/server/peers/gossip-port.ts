@@ -2,7 +2,7 @@ import { createServer as createTcpServer, Socket, type AddressInfo, type Server 
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import type { HostPort } from '../../std/host-port.ts'
 import type { KeyRing } from './key-ring.ts'
-import { errorResponseBytes } from '../../net/http/error-response.ts'
+import { replyBytes } from '../../net/http/local-reply.ts'
 import { GOSSIP_PORT_RESPONSE } from '../../net/http/port-routes.ts'
 import { adoptConnection, listen } from '../../net/socket/listen.ts'
 import { connectionBelow } from '../../net/socket/socket-below-tls.ts'
@@ -191,7 +191,7 @@ export class GossipPort {
     const server = createTlsServer(options, (socket) => this.accepted(socket))
     return server.on('tlsClientError', (error, socket) => {
       if (errorCode(error) !== 'ERR_SSL_HTTP_REQUEST') return
-      connectionBelow(socket)?.write(errorResponseBytes(GOSSIP_PORT_RESPONSE))
+      connectionBelow(socket)?.write(replyBytes(GOSSIP_PORT_RESPONSE))
     })
   }
 
@@ -230,7 +230,7 @@ export class GossipPort {
   /** A program that was configured with the wrong port learns which port this is. */
   private refuseUnknown(socket: Socket, chunk: Buffer): void {
     if (HTTP_METHOD.test(chunk.toString('latin1', 0, HTTP_METHOD_BYTES))) {
-      socket.write(errorResponseBytes(GOSSIP_PORT_RESPONSE))
+      socket.write(replyBytes(GOSSIP_PORT_RESPONSE))
     }
     this.tarpit.hold(socket, DECLARE_MS)
   }

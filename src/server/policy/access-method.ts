@@ -1,5 +1,5 @@
 import type { Fields } from '../../http/fields.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { AccessRule, Admission } from './access-settings.ts'
 import type { FilteredRequest, Verdict } from './request-filter.ts'
 
@@ -33,7 +33,7 @@ export interface Identified {
 }
 
 /** Undefined: the request has no credentials of this kind. */
-export type Identification = Identified | ErrorResponse | undefined
+export type Identification = Identified | LocalReply | undefined
 
 /**
  * A way to be admitted that a feature offers to the rules of `proxy.access`. It sees requests and
@@ -51,18 +51,18 @@ export interface AccessMethod {
    * The reply to a request without credentials, or with revoked ones. Of several methods the first
    * reply that is no 401 counts; otherwise their WWW-Authenticate fields are joined.
    */
-  challenge(asked: FilteredRequest, rule: AccessRule): ErrorResponse | Promise<ErrorResponse>
+  challenge(asked: FilteredRequest, rule: AccessRule): LocalReply | Promise<LocalReply>
   /**
    * Replies to Piko's own paths before any rule applies. It is asked at endpoints with a rule that
    * allows this method; `rules` are all those of the endpoint, in order.
    */
   ownPath?(asked: FilteredRequest, rules: readonly AccessRule[]): Verdict | Promise<Verdict>
   /** A reply of its own for a caller that lacks the rule's claims. */
-  denial?(asked: FilteredRequest, caller: RequestCaller): ErrorResponse | undefined
+  denial?(asked: FilteredRequest, caller: RequestCaller): LocalReply | undefined
 }
 
 /** A request whose endpoint is not known yet. */
 export type HostRequest = Pick<FilteredRequest, 'request' | 'clientAddress' | 'isSecure'>
 
 /** Replies to requests for a host that has no endpoint, before any token. Undefined: go on. */
-export type OwnHost = (asked: HostRequest) => Verdict | Promise<ErrorResponse>
+export type OwnHost = (asked: HostRequest) => Verdict | Promise<LocalReply>

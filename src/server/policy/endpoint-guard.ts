@@ -2,7 +2,7 @@ import type { Denied } from '../../auth/denial.ts'
 import type { Identity } from '../../auth/port-gate.ts'
 import type { Credentials } from '../../auth/credentials.ts'
 import type { Fields } from '../../http/fields.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { FilteredRequest } from './request-filter.ts'
 
@@ -11,13 +11,13 @@ export interface ExaminedToken {
   readonly credentials: Credentials
   readonly outcome: Identity | Denied
   /** Counts a refusal, and gives its reply. */
-  readonly refuse: (denied: Denied) => ErrorResponse
+  readonly refuse: (denied: Denied) => LocalReply
 }
 
 /** The request as the service and the log get it, and its refusal, if any. */
 export interface Guarded {
   readonly request: EdgeRequest
-  readonly errorResponse?: ErrorResponse | undefined
+  readonly reply?: LocalReply | undefined
   /** Added to the response of the service. */
   readonly responseFields?: Readonly<Fields> | undefined
 }

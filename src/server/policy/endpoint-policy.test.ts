@@ -10,9 +10,12 @@ const WIKI = asRouteKey('wiki')
 /** Endpoints have upstreams unless their names begin with `made-up`. */
 function policiesOf(...sources: FilterSource[]) {
   const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
-  const rules = new BalancingRules({ affinity: [{ endpoint: 'mcp-*', mode: 'mcp' }], routes: [] })
+  const balancingRules = new BalancingRules({
+    affinity: [{ endpoint: 'mcp-*', mode: 'mcp' }],
+    routes: [],
+  })
   const isServed = (routeKey: string) => !routeKey.startsWith('made-up')
-  const policies = new EndpointPolicies({ table, rules, isServed })
+  const policies = new EndpointPolicies({ table, balancingRules, isServed })
   for (const source of sources) policies.add(source)
   return { table, policies }
 }

@@ -26,7 +26,7 @@ export type GuardSource = (routeKey: RouteKey) => EndpointGuard | undefined
 
 export interface EndpointPoliciesOptions {
   readonly table: Pick<ClusterTable, 'tlsEndpoints' | 'listeners'>
-  readonly rules: BalancingRules
+  readonly balancingRules: BalancingRules
   /** Whether the endpoint has upstreams, here or on another node. */
   readonly isServed: (routeKey: RouteKey) => boolean
 }
@@ -81,9 +81,9 @@ export class EndpointPolicies {
   }
 
   private gather(routeKey: RouteKey): EndpointPolicy {
-    const { table, rules, isServed } = this.options
-    const affinity = rules.affinityOf(routeKey)
-    const routes = rules.routesOf(routeKey)
+    const { table, balancingRules, isServed } = this.options
+    const affinity = balancingRules.affinityOf(routeKey)
+    const routes = balancingRules.routesOf(routeKey)
     const isBalanced = affinity !== undefined || routes.length > 0 || table.listeners.has(routeKey)
     const policy = {
       guard: this.guardFor?.(routeKey),

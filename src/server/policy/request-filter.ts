@@ -1,6 +1,6 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Fields } from '../../http/fields.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import { describeError } from '../../std/errors.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 
@@ -21,7 +21,7 @@ export interface FilteredRequest {
 }
 
 /** Undefined: go on. Otherwise the reply: an error of Piko's, or any other (`localReply`). */
-export type Verdict = ErrorResponse | undefined
+export type Verdict = LocalReply | undefined
 
 /** The part of a feature that decides over the traffic of an endpoint. */
 export interface RequestFilter {
@@ -54,6 +54,6 @@ export function verdictOf(
 }
 
 /** The reply when a promise of a feature rejects. */
-export function failure(error: unknown): ErrorResponse {
+export function failure(error: unknown): LocalReply {
   return { status: 500, error: 'internal error', kind: 'request', detail: describeError(error) }
 }

@@ -6,7 +6,7 @@ import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import { DENIALS, type Denied as DeniedIdentity, notPermitted } from '../../auth/denial.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { type Fields, withoutField } from '../../http/fields.ts'
-import { ERROR_RESPONSES, badRequest, type ErrorResponse } from '../../net/http/error-response.ts'
+import { ERROR_REPLIES, badRequest, type LocalReply } from '../../net/http/local-reply.ts'
 import { ofProxyPort, wrongPortResponse } from '../../net/http/port-routes.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
 import type { OwnHost } from '../policy/access-method.ts'
@@ -39,7 +39,7 @@ export interface Allowed {
   readonly policy: EndpointPolicy
   /** The request as the filters know it; undefined without filters. */
   readonly filtered: FilteredRequest | undefined
-  readonly errorResponse?: undefined
+  readonly reply?: undefined
   /** Ends the request's part of the tenant's quota. */
   readonly release: Release
   /** Limits its bytes together with those of the tenant's other requests; undefined: no limit. */
@@ -53,7 +53,7 @@ export interface Denied {
   readonly request: EdgeRequest
   /** The endpoint that the client may use, but not now, or not so. */
   readonly routeKey?: RouteKey
-  readonly errorResponse: ErrorResponse
+  readonly reply: LocalReply
   readonly release?: undefined
 }
 
@@ -75,7 +75,7 @@ export interface AccessControlOptions {
 }
 
 /** RFC 9110 §15.5.20: the client repeats the request on a connection of its own. */
-const MISDIRECTED: ErrorResponse = {
+const MISDIRECTED: LocalReply = {
   status: 421,
   error: 'this endpoint takes TLS connections that pass through',
   kind: 'request',
@@ -100,14 +100,14 @@ export class AccessControl {
       const reply = ownHost({ request: received, clientAddress, isSecure })
       if (reply === undefined) continue
       const safe = reply instanceof Promise ? reply.catch(failure) : reply
-      return whenKnown(safe, (errorResponse) => ({ request: received, errorResponse }))
+      return whenKnown(safe, (reply) => ({ request: received, reply }))
     }
     const target = received.isNamedByHost ? this.options.hosts.find(received.host) : undefined
     const request = target === undefined ? received : withTarget(received, target)
     const isOfTenant = (target?.tenantId ?? '') !== '' || namesTenant(request.fields)
     if (this.options.gate.isOpen && !isOfTenant) {
       const resolved = this.resolved(request, '')
-      if (resolved === undefined) return { request, errorResponse: ERROR_RESPONSES.ambiguous }
+      if (resolved === undefined) return { request, reply: ERROR_REPLIES.ambiguous }
       return this.admitted(resolved, '', client)
     }
     const credentials = findCredentials(request.fields, client.namedAddress)
@@ -169,7 +169,7 @@ export class AccessControl {
     if (resolved?.endpointId === undefined) return undefined
     const routeKey = routeKeyOf(tenants.namespaceOf(tenantId), resolved.endpointId)
     if (policies.of(routeKey).guard === undefined) return undefined
-    const refuse = (why: DeniedIdentity): ErrorResponse => this.denied(resolved, why).errorResponse
+    const refuse = (why: DeniedIdentity): LocalReply => this.denied(resolved, why).reply
     return this.admitted(resolved, tenantId, client, { credentials, outcome, refuse })
   }
 
@@ -181,10 +181,10 @@ export class AccessControl {
     if ('refused' in identity) return this.denied(request, identity)
     const { grant, tenantId, field } = identity
     const resolved = this.resolved(request, tenantId)
-    if (resolved === undefined) return { request, errorResponse: ERROR_RESPONSES.ambiguous }
+    if (resolved === undefined) return { request, reply: ERROR_REPLIES.ambiguous }
     const { endpointId } = resolved
     if (endpointId === undefined) {
-      return { request: resolved, errorResponse: ERROR_RESPONSES.missingEndpoint }
+      return { request: resolved, reply: ERROR_REPLIES.missingEndpoint }
     }
     if (grant !== undefined && !allows(grant, 'connect', endpointId)) {
       return this.denied(resolved, notPermitted(grant, 'connect', endpointId))
@@ -217,12 +217,12 @@ export class AccessControl {
     const { tenants, policies } = this.options
     const { endpointId } = request
     if (endpointId === undefined) {
-      return { request, errorResponse: ERROR_RESPONSES.missingEndpoint }
+      return { request, reply: ERROR_REPLIES.missingEndpoint }
     }
     const namespace = tenants.namespaceOf(tenantId)
     // A path can hold any name, also the route key of another tenant's endpoint.
     const error = endpointIdError(endpointId, namespace)
-    if (error !== undefined) return { request, errorResponse: badRequest(error) }
+    if (error !== undefined) return { request, reply: badRequest(error) }
     const routeKey = routeKeyOf(namespace, endpointId)
     const policy = policies.of(routeKey)
     const { guard, filters } = policy
@@ -236,14 +236,14 @@ export class AccessControl {
     if (!(guarding instanceof Promise)) return this.guarded(asked, policy, guarding)
     return guarding.then(
       async (guarded) => this.guarded(asked, policy, guarded),
-      (cause: unknown) => ({ request, errorResponse: failure(cause) }),
+      (cause: unknown) => ({ request, reply: failure(cause) }),
     )
   }
 
   /** A stranger's request has no route key, so it counts for no endpoint and no tenant. */
   private guarded(asked: FilteredRequest, policy: EndpointPolicy, guarded: Guarded): Deciding {
-    const { request, errorResponse, responseFields } = guarded
-    if (errorResponse !== undefined) return { request, errorResponse }
+    const { request, reply, responseFields } = guarded
+    if (reply !== undefined) return { request, reply }
     const { routeKey, tenantId, clientAddress, isSecure } = asked
     const deciding = this.filtered({ request, routeKey, tenantId, clientAddress, isSecure }, policy)
     if (responseFields === undefined) return deciding
@@ -253,10 +253,10 @@ export class AccessControl {
   private filtered(filtered: FilteredRequest, policy: EndpointPolicy): Deciding {
     if (policy.filters.length === 0) return this.counted(filtered, policy)
     const { request, routeKey } = filtered
-    return whenKnown(verdictOf(policy.filters, filtered), (errorResponse) =>
-      errorResponse === undefined
+    return whenKnown(verdictOf(policy.filters, filtered), (reply) =>
+      reply === undefined
         ? this.counted(forService(filtered, policy), policy, filtered)
-        : { request, routeKey, errorResponse },
+        : { request, routeKey, reply },
     )
   }
 
@@ -268,9 +268,9 @@ export class AccessControl {
   ): Decision {
     const { quotas } = this.options
     // A browser sends such a request on a connection to another name with the same certificate.
-    if (policy.passesTls && !request.isTcp) return { request, routeKey, errorResponse: MISDIRECTED }
+    if (policy.passesTls && !request.isTcp) return { request, routeKey, reply: MISDIRECTED }
     const release = quotas.beginRequest(tenantId)
-    if (typeof release === 'string') return { request, routeKey, errorResponse: tooMany(release) }
+    if (typeof release === 'string') return { request, routeKey, reply: tooMany(release) }
     const named = tenantId === '' ? request : { ...request, tenantId }
     return { request: named, routeKey, policy, filtered, release, rate: quotas.rateOf(tenantId) }
   }
@@ -279,7 +279,7 @@ export class AccessControl {
   private denied(request: EdgeRequest, refusal: DeniedIdentity): Denied {
     const denial = DENIALS[this.options.gate.refuse(refusal).refused]
     const mayBeMisled = wrongPortResponse('proxy', request.target) !== undefined
-    return { request, errorResponse: mayBeMisled ? ofProxyPort(denial) : denial }
+    return { request, reply: mayBeMisled ? ofProxyPort(denial) : denial }
   }
 }
 
@@ -296,6 +296,6 @@ function withTarget(request: EdgeRequest, { endpointId, hasLabel }: HostTarget):
   return { ...request, endpointId, isNamedByHost: hasLabel }
 }
 
-function tooMany(limit: TenantLimit): ErrorResponse {
+function tooMany(limit: TenantLimit): LocalReply {
   return { status: 429, error: `too many ${limit} of the tenant`, kind: 'request' }
 }

@@ -2,7 +2,7 @@ import { TARGET_FIELD } from '../../announcement/header-fields.ts'
 import { parseTarget, TARGET_FORMS } from '../../announcement/target.ts'
 import type { TargetHeader } from '../../announcement/target-header.ts'
 import { fieldValue } from '../../http/fields.ts'
-import { badRequest, type ErrorResponse, requestError } from '../../net/http/error-response.ts'
+import { badRequest, type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import { AllowList } from '../../net/limits/allow-list.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
@@ -14,7 +14,7 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 export function askedTarget(
   { fields, grant, caller }: EdgeRequest,
   clientAddress: string,
-): TargetHeader | ErrorResponse | undefined {
+): TargetHeader | LocalReply | undefined {
   const written = fieldValue(fields, TARGET_FIELD)
   if (written === undefined) return undefined
   const target = parseTarget(written)

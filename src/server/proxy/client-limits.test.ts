@@ -30,7 +30,7 @@ function limited(connectionsMax = 10) {
 }
 
 const outcomeOf = (deciding) =>
-  deciding instanceof Promise ? 'waits' : (deciding.errorResponse?.status ?? 'goes on')
+  deciding instanceof Promise ? 'waits' : (deciding.reply?.status ?? 'goes on')
 
 test('ClientLimits: bounds the requests of a client in flight', () => {
   const { ask, noted } = limited()

@@ -1,6 +1,6 @@
 import { requestHeadBytes } from '../../http/fields.ts'
 import { type BufferBudget, CENSUS_MS } from '../../mux/buffer-budget.ts'
-import { type ErrorResponse, requestError } from '../../net/http/error-response.ts'
+import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
@@ -71,7 +71,7 @@ export class ClientLimits {
     const count = this.counts.get(client) ?? 0
     if (count >= Math.max(REQUESTS_MIN, connectionsMax() || Infinity) && !isExempt(address)) {
       exceeded.note('requests_per_address', address)
-      return { request, errorResponse: TOO_MANY }
+      return { request, reply: TOO_MANY }
     }
     const costlyBytes = headWork(request) - ORDINARY_HEAD_BYTES
     const waitMs = costlyBytes <= 0 || isExempt(address) ? 0 : this.charge(client, costlyBytes)
@@ -79,8 +79,8 @@ export class ClientLimits {
     this.counts.set(client, count + 1)
     const deciding =
       waitMs > 0 || (budget.isCrowding(address) && !isExempt(address))
-        ? this.waited(address, waitMs).then(async (errorResponse) =>
-            errorResponse === undefined ? decide() : { request, errorResponse },
+        ? this.waited(address, waitMs).then(async (reply) =>
+            reply === undefined ? decide() : { request, reply },
           )
         : decide()
     if (deciding instanceof Promise) return deciding.then((made) => this.counted(client, made))
@@ -103,7 +103,7 @@ export class ClientLimits {
     return waitMs
   }
 
-  private async waited(address: string, waitMs: number): Promise<ErrorResponse | undefined> {
+  private async waited(address: string, waitMs: number): Promise<LocalReply | undefined> {
     const { budget, exceeded } = this.options
     // A refusal waits too. Else the client would send its next costly head at once.
     if (waitMs > 0) await SYSTEM_TIMERS.wait(Math.min(waitMs, HEAD_WAIT_MS_MAX))
@@ -117,7 +117,7 @@ export class ClientLimits {
   }
 
   private counted(client: string, decision: Decision): Decision {
-    if (decision.errorResponse !== undefined) {
+    if (decision.reply !== undefined) {
       this.uncount(client)
       return decision
     }

@@ -8,7 +8,7 @@ import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import { Http1Request } from '../../net/edge/http1-request.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
@@ -60,7 +60,7 @@ export interface DispatchOptions {
   readonly isLeaving: () => boolean
 }
 
-const NEEDS_HTTP1: ErrorResponse = {
+const NEEDS_HTTP1: LocalReply = {
   status: 426,
   error: 'listeners connect with a WebSocket over HTTP/1.1',
   kind: 'request',
@@ -68,7 +68,7 @@ const NEEDS_HTTP1: ErrorResponse = {
 
 interface Exchange {
   start(route: Route): void
-  refuse(errorResponse: ErrorResponse): void
+  reply(reply: LocalReply): void
 }
 
 /**
@@ -122,7 +122,7 @@ export class Dispatch {
       timeoutMs: this.options.config().http.readTimeoutMs,
       read,
       tooLarge: ordinary,
-      refused: (errorResponse) => this.refuse(asked, errorResponse),
+      refused: (reply) => this.refuse(asked, reply),
     })
   }
 
@@ -130,11 +130,10 @@ export class Dispatch {
    * A TLS connection whose ClientHello is in the socket. If its host leads to no service with a
    * certificate, it gets `otherwise`; without that, the result is false and the socket untouched.
    */
-  tls(socket: Socket, request: EdgeRequest, otherwise: ErrorResponse | undefined): boolean {
+  tls(socket: Socket, request: EdgeRequest, otherwise: LocalReply | undefined): boolean {
     const client = this.options.routes.clientOf(socket, request.fields)
     const decision =
-      this.options.access.decideTls(request, client) ??
-      (otherwise && { request, errorResponse: otherwise })
+      this.options.access.decideTls(request, client) ?? (otherwise && { request, reply: otherwise })
     if (decision === undefined) return false
     socket.allowHalfOpen = true
     if (decision instanceof Promise) void this.carryTlsLater(client, decision)
@@ -142,9 +141,9 @@ export class Dispatch {
     return true
   }
 
-  private refuse(asked: ClientRequest, errorResponse: ErrorResponse): void {
-    this.options.refused.request(asked.head, asked.socket, errorResponse)
-    asked.refuse(errorResponse)
+  private refuse(asked: ClientRequest, reply: LocalReply): void {
+    this.options.refused.request(asked.head, asked.socket, reply)
+    asked.replyAndClose(reply)
   }
 
   private decide(
@@ -155,8 +154,8 @@ export class Dispatch {
     const { routes, access, limits, guard } = this.options
     const client = routes.clientOf(asked.socket, request.fields)
     const goOn = (decided: Decision): void => {
-      const { errorResponse } = decided
-      if (errorResponse !== undefined && guard.cutsOff(client.socket, errorResponse)) return
+      const { reply } = decided
+      if (reply !== undefined && guard.cutsOff(client.socket, reply)) return
       carry(client, decided)
     }
     const decision = limits.admit(client.namedAddress, request, () =>
@@ -174,7 +173,7 @@ export class Dispatch {
       upgrade === undefined
         ? decided
         : this.options.tokenConnections.add(decided, 'websocket', () =>
-            exchange.refuse(DENIALS['revoked-token']),
+            exchange.reply(DENIALS['revoked-token']),
           )
     const attempts = this.attemptsOf(
       client,
@@ -237,11 +236,11 @@ export class Dispatch {
     asked.begin(exchange)
     const foreign = origins.refusal(request)
     if (foreign !== undefined) {
-      return exchange.refuse({ status: 403, error: foreign, kind: 'request' })
+      return exchange.reply({ status: 403, error: foreign, kind: 'request' })
     }
-    if (decision.errorResponse !== undefined) return exchange.refuse(decision.errorResponse)
+    if (decision.reply !== undefined) return exchange.reply(decision.reply)
     const wanted = handshakeRefusal(request) ?? askedTarget(decision.request, client.namedAddress)
-    if (wanted !== undefined && 'error' in wanted) return exchange.refuse(wanted)
+    if (wanted !== undefined && 'error' in wanted) return exchange.reply(wanted)
     const targetHeader = wanted && encodeTargetHeader(wanted)
     exchange.start({ ...routes.of(client, decision, undefined), targetHeader })
   }
@@ -275,7 +274,7 @@ export class Dispatch {
   }
 
   private start(exchange: Exchange, client: Client, decision: Decision, upgrade?: string): void {
-    if (decision.errorResponse !== undefined) exchange.refuse(decision.errorResponse)
+    if (decision.reply !== undefined) exchange.reply(decision.reply)
     else exchange.start(this.options.routes.of(client, decision, upgrade))
   }
 }
@@ -294,9 +293,9 @@ async function onceDecided(
     clientDone: () => {
       isOver = true
     },
-    refuse: (errorResponse) => {
+    reply: (reply) => {
       isOver = true
-      asked.refuse(errorResponse)
+      asked.replyAndClose(reply)
     },
   })
   const decided = await decision

@@ -3,7 +3,7 @@ import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import { type Histogram, LATENCY_BUCKETS } from '../../metrics/histogram.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import { ERROR_CAUSES, type ErrorCause } from '../../net/http/error-response.ts'
+import { ERROR_CAUSES, type ErrorCause } from '../../net/http/local-reply.ts'
 import { shownName } from '../tenants/route-key.ts'
 
 /** The label of all endpoints that have no series of their own. */

@@ -7,7 +7,7 @@ import type { HttpViolationCode } from '../../http1/head/violation.ts'
 import type { Cause } from '../../http2/cause.ts'
 import type { ReceivedHead } from '../../net/edge/client-request.ts'
 import { receivedHead } from '../../net/edge/http1-request.ts'
-import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
+import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { ExceededLimits, Limit } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
@@ -28,7 +28,7 @@ const LIMITS: Partial<Record<HttpViolationCode, Limit>> = {
 }
 
 /** The status and the reason of a refusal. */
-export type Refusal = Pick<ErrorResponse, 'status' | 'error'>
+export type Refusal = Pick<LocalReply, 'status' | 'error'>
 
 export interface RefusedRequestsOptions {
   readonly telemetry: RequestTelemetry
@@ -80,27 +80,27 @@ export class RefusedRequests {
    * The response to a request that is not HTTP, or too large; undefined when the client has sent
    * too many of them.
    */
-  malformed({ socket, violation, head }: MalformedRequest): ErrorResponse | undefined {
+  malformed({ socket, violation, head }: MalformedRequest): LocalReply | undefined {
     const { exceeded, guard } = this.options
     const { code } = violation
-    const errorResponse = violationResponse(code)
+    const reply = violationResponse(code)
     if (head !== undefined) {
-      this.request(receivedHead(head), socket, errorResponse)
+      this.request(receivedHead(head), socket, reply)
     } else {
       const limit = LIMITS[code]
       const address = peerAddress(socket)
       if (limit !== undefined) exceeded.note(limit, address)
-      this.count(errorResponse.error, address, limit === undefined)
+      this.count(reply.error, address, limit === undefined)
     }
-    return guard.sentMalformed(socket) ? undefined : errorResponse
+    return guard.sentMalformed(socket) ? undefined : reply
   }
 
   /** The response to a head that did not arrive in time. */
-  late(socket: Socket): ErrorResponse {
+  late(socket: Socket): LocalReply {
     const address = peerAddress(socket)
     this.options.exceeded.note('proxy.http.read_header_timeout', address)
-    this.count(ERROR_RESPONSES.requestTimeout.error, address, false)
-    return ERROR_RESPONSES.requestTimeout
+    this.count(ERROR_REPLIES.requestTimeout.error, address, false)
+    return ERROR_REPLIES.requestTimeout
   }
 
   /** Counts an HTTP/2 request or connection that the core refused. None of them leads to a ban. */

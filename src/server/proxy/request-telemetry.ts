@@ -6,7 +6,7 @@ import { LATENCY_BUCKETS } from '../../metrics/histogram.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { type RequestCounters, RequestMetrics } from '../../metrics/request-metrics.ts'
 import type { ClientProtocol } from '../../net/edge/client-request.ts'
-import { ERROR_CAUSES, type ErrorCause } from '../../net/http/error-response.ts'
+import { ERROR_CAUSES, type ErrorCause } from '../../net/http/local-reply.ts'
 import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-exchange.ts'
 import { EndpointMetrics, StatusCounts, type TrafficTotals } from './endpoint-metrics.ts'
 

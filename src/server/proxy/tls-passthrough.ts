@@ -1,6 +1,6 @@
 import type { Server, Socket } from 'node:net'
 import { type ClientHello, ClientHelloReader } from '../../first-bytes/client-hello.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import { addFirstStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
 import { type EdgeRequest, endpointOfHost, isAgentHost } from '../edge/edge-request.ts'
 import type { EndpointPolicies } from '../policy/endpoint-policy.ts'
@@ -18,7 +18,7 @@ export interface TlsPassthroughOptions {
 }
 
 /** The name is unknown, and this port has no certificate for it. */
-const UNKNOWN_NAME: ErrorResponse = {
+const UNKNOWN_NAME: LocalReply = {
   status: 421,
   error: 'no endpoint with a certificate of its own has this name',
   kind: 'request',

@@ -33,11 +33,11 @@ export class TokenConnections implements Iterable<TokenConnection> {
     const { request } = decision
     const { caller, tenantId = '' } = request
     const grant = caller ?? request.grant
-    if (decision.errorResponse !== undefined || grant === undefined) return decision
+    if (decision.reply !== undefined || grant === undefined) return decision
     // The token may have been revoked while a filter waited.
     if (this.revoked.has(grant, tenantId)) {
       decision.release()
-      return { request, errorResponse: DENIALS['revoked-token'] }
+      return { request, reply: DENIALS['revoked-token'] }
     }
     const end = (): void => {
       this.open.delete(connection)

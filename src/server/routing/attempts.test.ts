@@ -7,7 +7,7 @@ import {
   routeTo,
 } from '../../../test/support/fake-upstream.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { YamuxErrorCode } from '../../yamux/errors.ts'
 import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
 import { ByteRate } from '../upstreams/rate-limiter.ts'
@@ -33,7 +33,7 @@ afterEach(() => {
 class NotingCarrier implements ClientExchange {
   readonly attempts: Attempts
   readonly calls: string[] = []
-  readonly errorResponses: ErrorResponse[] = []
+  readonly replies: LocalReply[] = []
   canRewind = true
   status = 0
   readonly responseFields = []
@@ -60,11 +60,11 @@ class NotingCarrier implements ClientExchange {
   rewind = (): boolean => this.canRewind
   expired = (): void => {
     this.calls.push('expired')
-    this.attempts.refuse({ status: 504, error: 'upstream timeout', kind: 'gateway' })
+    this.attempts.reply({ status: 504, error: 'upstream timeout', kind: 'gateway' })
   }
-  sendErrorResponse = (errorResponse: ErrorResponse): void => {
-    this.status = errorResponse.status
-    this.errorResponses.push(errorResponse)
+  sendReply = (reply: LocalReply): void => {
+    this.status = reply.status
+    this.replies.push(reply)
   }
   breakOff = (): void => void this.calls.push('broken off')
   data = (): void => this.attempts.received()
@@ -105,7 +105,7 @@ test('Attempts: upstreams that take no stream are picked a few times, not for ev
   full.canOpen = false
   const { port, exchange } = started([full])
   expect(port.healthyOnly.length).toBeLessThan(20)
-  expect(exchange.errorResponses).toMatchObject([{ status: 502, error: 'no available upstreams' }])
+  expect(exchange.replies).toMatchObject([{ status: 502, error: 'no available upstreams' }])
 })
 
 test('Attempts: bytes of a request with a rate are paid for', () => {
@@ -118,7 +118,7 @@ test('Attempts: bytes of a request with a rate are paid for', () => {
 
 test('Attempts: without an upstream, now or a moment ago, the response is 502 at once', () => {
   const { port, exchange, attempts } = started([undefined])
-  expect(exchange.errorResponses).toMatchObject([{ status: 502, error: 'no available upstreams' }])
+  expect(exchange.replies).toMatchObject([{ status: 502, error: 'no available upstreams' }])
   attempts.close()
   expect(port.outcomes).toMatchObject([
     { status: 502, attempts: 0, reason: 'no available upstreams' },
@@ -139,7 +139,7 @@ describe('what an upstream did not act on, or may be done twice, is sent again',
     const { exchange } = started([first, second], { method })
     first.stream.fail(code)
     expect(second.streams.length).toBe(isSentAgain ? 1 : 0)
-    expect(exchange.errorResponses.length).toBe(isSentAgain ? 0 : 1)
+    expect(exchange.replies.length).toBe(isSentAgain ? 0 : 1)
   })
 })
 
@@ -149,7 +149,7 @@ test('Attempts: a request of which a byte of the response has come is not sent a
   first.stream.send('HTTP/1.1 2')
   first.stream.fail('reset')
   expect(second.streams).toEqual([])
-  expect(exchange.errorResponses).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
+  expect(exchange.replies).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
 })
 
 test('Attempts: a request whose bytes are not all kept is not sent again', () => {
@@ -158,7 +158,7 @@ test('Attempts: a request whose bytes are not all kept is not sent again', () =>
   exchange.canRewind = false
   first.stream.fail('refused')
   expect(second.streams).toEqual([])
-  expect(exchange.errorResponses).toHaveLength(1)
+  expect(exchange.replies).toHaveLength(1)
 })
 
 test('Attempts: a request is handed to four upstreams at most', () => {
@@ -166,7 +166,7 @@ test('Attempts: a request is handed to four upstreams at most', () => {
   const { port, exchange, attempts } = started(upstreams)
   for (const { stream } of upstreams.slice(0, 4)) stream.fail('reset')
   expect(upstreams.map(({ streams }) => streams.length)).toEqual([1, 1, 1, 1, 0])
-  expect(exchange.errorResponses).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
+  expect(exchange.replies).toMatchObject([{ status: 502, error: 'upstream unreachable' }])
   attempts.close()
   expect(port.outcomes).toMatchObject([{ attempts: 4 }])
 })
@@ -177,7 +177,7 @@ test('Attempts: a retry that the budget denies is none', () => {
   port.retriesLeft = 0
   first.stream.fail('declined')
   expect(second.streams).toEqual([])
-  expect(exchange.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
+  expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
 })
 
 test('Attempts: behind an unreachable service only healthy upstreams are picked, at once', () => {
@@ -186,7 +186,7 @@ test('Attempts: behind an unreachable service only healthy upstreams are picked,
   first.stream.fail('declined')
   expect(port.healthyOnly).toEqual([false, true])
   // The endpoint is there, and its service is not: to wait would not help.
-  expect(exchange.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
+  expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
 })
 
 describe('waiting for an endpoint', () => {
@@ -206,7 +206,7 @@ describe('waiting for an endpoint', () => {
     exchange.attempts.start(routeTo(HEAD))
     const upstream = fakeUpstream()
     vi.advanceTimersByTime(HOLD_MS - 1)
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
     port.appear(upstream)
     expect(upstream.stream.written).toBe(HEAD)
   })
@@ -216,7 +216,7 @@ describe('waiting for an endpoint', () => {
     vi.advanceTimersByTime(HOLD_MS - 1)
     port.appear(second)
     expect(second.stream.written).toBe(HEAD)
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
   })
 
   test('Attempts: nodes that failed before a wait are tried again behind it', () => {
@@ -240,13 +240,13 @@ describe('waiting for an endpoint', () => {
     const third = fakeUpstream()
     port.appear(third)
     expect(third.streams).toHaveLength(1)
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
   })
 
   test('Attempts: a node that has no upstream after all ends no wait', () => {
     const { port, exchange, second } = lost()
     port.appear(undefined)
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
     port.appear(second)
     expect(second.streams).toHaveLength(1)
   })
@@ -258,11 +258,9 @@ describe('waiting for an endpoint', () => {
     port.appear(undefined)
     second.stream.fail('reset')
     vi.advanceTimersByTime(HOLD_MS / 2 - 1)
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
     vi.advanceTimersByTime(1)
-    expect(exchange.errorResponses).toMatchObject([
-      { status: 502, error: 'no available upstreams' },
-    ])
+    expect(exchange.replies).toMatchObject([{ status: 502, error: 'no available upstreams' }])
   })
 
   test('Attempts: a request that has waited as long as it may is not held again', () => {
@@ -276,7 +274,7 @@ describe('waiting for an endpoint', () => {
     vi.advanceTimersByTime(1)
     port.appear(undefined)
     upstream.stream.fail('reset')
-    expect(exchange.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
+    expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
   })
 
   test('Attempts: a client that left while its request waited gets no upstream', () => {
@@ -317,7 +315,7 @@ describe('logins that belong to the connection', () => {
     const { ends, pinning: pinnedRequest } = pinning(true)
     const { exchange } = started([undefined], {}, { pinning: pinnedRequest })
     expect(ends).toEqual([true])
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
   })
 
   test('Attempts: a pinned request whose service is unreachable goes nowhere else', () => {
@@ -325,7 +323,7 @@ describe('logins that belong to the connection', () => {
     const { exchange } = started([first, second], {}, { pinning: pinning(true).pinning })
     first.stream.fail('declined')
     expect(second.streams).toEqual([])
-    expect(exchange.errorResponses).toMatchObject([{ error: 'upstream unreachable' }])
+    expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
   })
 
   test('Attempts: a login that no agent of a served endpoint can keep is refused as such', () => {
@@ -333,7 +331,7 @@ describe('logins that belong to the connection', () => {
     port.served = true
     const exchange = new NotingCarrier(port)
     exchange.attempts.start(routeTo(HEAD, { pinning: pinning(false).pinning }))
-    expect(exchange.errorResponses).toMatchObject([
+    expect(exchange.replies).toMatchObject([
       { error: expect.stringContaining('takes no NTLM or Negotiate login') },
     ])
   })
@@ -344,7 +342,7 @@ describe('logins that belong to the connection', () => {
     port.served = true
     port.appear(undefined)
     first.stream.fail('reset')
-    expect(exchange.errorResponses).toMatchObject([
+    expect(exchange.replies).toMatchObject([
       { error: expect.stringContaining('takes no NTLM or Negotiate login') },
     ])
   })
@@ -355,9 +353,9 @@ describe('deadline', () => {
     const upstream = fakeUpstream()
     const { port, exchange, attempts } = started([upstream])
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
     vi.advanceTimersByTime(200)
-    expect(exchange.errorResponses).toMatchObject([{ status: 504 }])
+    expect(exchange.replies).toMatchObject([{ status: 504 }])
     expect(upstream.stream.calls).toEqual(['reset'])
     expect(port.waiting.size).toBe(0)
     attempts.close()
@@ -370,7 +368,7 @@ describe('deadline', () => {
     vi.advanceTimersByTime(TIMEOUT_MS / 2)
     first.stream.fail('reset')
     vi.advanceTimersByTime(TIMEOUT_MS / 2 + 200)
-    expect(exchange.errorResponses).toMatchObject([{ status: 504 }])
+    expect(exchange.replies).toMatchObject([{ status: 504 }])
   })
 
   test('Attempts: a request that is still coming has its time anew', () => {
@@ -378,9 +376,9 @@ describe('deadline', () => {
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
     attempts.renewDeadline()
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
     vi.advanceTimersByTime(200)
-    expect(exchange.errorResponses).toHaveLength(1)
+    expect(exchange.replies).toHaveLength(1)
   })
 
   test('Attempts: a response that has begun may take for ever', () => {
@@ -456,7 +454,7 @@ describe('end', () => {
   test('Attempts: another reason to break a response off is named', () => {
     const { port, attempts } = started([fakeUpstream()])
     attempts.responding(OK)
-    attempts.refuse({ status: 400, error: 'malformed chunk', kind: 'request' })
+    attempts.reply({ status: 400, error: 'malformed chunk', kind: 'request' })
     attempts.close()
     expect(port.outcomes).toMatchObject([{ reason: 'malformed chunk' }])
   })
@@ -466,19 +464,19 @@ describe('end', () => {
     const { exchange, attempts } = started([first, second])
     attempts.responding(OK)
     attempts.done()
-    attempts.refuse({ status: 502, error: 'late', kind: 'gateway' })
+    attempts.reply({ status: 502, error: 'late', kind: 'gateway' })
     first.stream.fail('refused')
-    expect(exchange.errorResponses).toEqual([])
+    expect(exchange.replies).toEqual([])
     expect(exchange.calls).toEqual([])
     expect(second.streams).toEqual([])
   })
 
   test('Attempts: a request that was refused before its search is accounted', () => {
     const port = new FakePort()
-    const { attempts, errorResponses } = new NotingCarrier(port)
-    attempts.refuse({ status: 401, error: 'missing token', kind: 'request' })
+    const { attempts, replies } = new NotingCarrier(port)
+    attempts.reply({ status: 401, error: 'missing token', kind: 'request' })
     attempts.close()
-    expect(errorResponses).toHaveLength(1)
+    expect(replies).toHaveLength(1)
     expect(port.outcomes).toMatchObject([{ status: 401, attempts: 0, reason: 'missing token' }])
   })
 })
@@ -506,7 +504,7 @@ describe('the code for an HTTP/2 client', () => {
     exchange.canRewind = canRewind
     for (const end of ends) upstream.stream.fail(...end)
     expect(upstream.streams).toHaveLength(ends.length)
-    expect(exchange.errorResponses).toMatchObject([{ status: 502, resetCode }])
+    expect(exchange.replies).toMatchObject([{ status: 502, resetCode }])
   })
 
   test('a refusal behind a byte of the response is neither retried nor passed on', () => {
@@ -515,6 +513,6 @@ describe('the code for an HTTP/2 client', () => {
     upstream.stream.send('HTTP/1.1 100')
     upstream.stream.fail(...refusal)
     expect(upstream.streams).toHaveLength(1)
-    expect(exchange.errorResponses).toMatchObject([{ status: 502, resetCode: undefined }])
+    expect(exchange.replies).toMatchObject([{ status: 502, resetCode: undefined }])
   })
 })

@@ -9,13 +9,13 @@ import { ErrorCode } from '../../http2/frame/frame.ts'
 import { forClient } from '../../net/http/browser-page.ts'
 import {
   CLIENT_CLOSED,
-  ERROR_RESPONSES,
+  ERROR_REPLIES,
   type ErrorCause,
-  type ErrorResponse,
-  type ErrorResponseFields,
+  type LocalReply,
+  type ReplyFields,
   requestError,
   UPSTREAM_BROKE_OFF,
-} from '../../net/http/error-response.ts'
+} from '../../net/http/local-reply.ts'
 import type { InFlightSet, Timed } from '../../net/loop/in-flight-set.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
@@ -39,7 +39,7 @@ export interface UpstreamSource {
   /** Whether an upstream for the request was there a moment ago, and is likely to be back soon. */
   mayAppear(search: BalancedSearch): boolean
   /** The response to a request for which there is no upstream. */
-  whyNone(search: BalancedSearch): ErrorResponse
+  whyNone(search: BalancedSearch): LocalReply
   /** A client connection is over that had logged in to the endpoint. */
   pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void
   /** Whether the endpoint has upstreams, whatever they can carry. */
@@ -228,7 +228,7 @@ export class Attempts implements Timed {
   /** The stream was reset: tries another upstream if that is allowed. */
   failed(error: YamuxError): void {
     if (this.isOver) return
-    if (error.code === 'forbidden') return this.refuse(requestError(403, error.message))
+    if (error.code === 'forbidden') return this.reply(requestError(403, error.message))
     const isWaiting = this.state === 'waiting'
     // An agent may have sent an idempotent request on an old connection before it declined.
     const mayBeSent = error.code === 'declined' && isIdempotent(this.options.request.method)
@@ -242,28 +242,26 @@ export class Attempts implements Timed {
       if (this.retry(error)) return
     }
     const resetCode = this.resetCodeOf(error, isKept)
-    this.refuse({ ...lostStream(error, this.upstream?.nodeId), resetCode })
+    this.reply({ ...lostStream(error, this.upstream?.nodeId), resetCode })
   }
 
   /** Ends the request with a response of Piko's own, or breaks off the one that has begun. */
-  refuse(errorResponse: ErrorResponse): void {
+  reply(reply: LocalReply): void {
     if (this.isOver) return
     const hasBegun = this.state === 'responding'
     this.done()
-    const { status, error, detail, cause = 'refused' } = errorResponse
-    const isBroken = hasBegun && error === ERROR_RESPONSES.unreachable.error
+    const { status, error, detail, cause = 'refused' } = reply
+    const isBroken = hasBegun && error === ERROR_REPLIES.unreachable.error
     const text = isBroken ? UPSTREAM_BROKE_OFF : error
     // A filter's redirect or page is no error.
     this.cause = status < 400 ? undefined : cause
     this.reason = detail === undefined ? text : `${text}: ${detail}`
     this.stream?.reset(this.reason)
-    if (hasBegun) return this.exchange.breakOff?.(errorResponse)
+    if (hasBegun) return this.exchange.breakOff?.(reply)
     const { shared, request } = this.options
     const showsDetail = shared.showsDetail?.() === true
-    const fields = { ...errorResponse.fields, ...idField(request) }
-    this.exchange.sendErrorResponse(
-      forClient({ ...errorResponse, showsDetail, fields }, request.fields),
-    )
+    const fields = { ...reply.fields, ...idField(request) }
+    this.exchange.sendReply(forClient({ ...reply, showsDetail, fields }, request.fields))
   }
 
   /** The request is still coming: the time runs anew, unless a response has begun. */
@@ -283,7 +281,7 @@ export class Attempts implements Timed {
       return
     }
     this.options.shared.waiting.remove(this)
-    if (this.exchange.expired?.() !== true) this.refuse(lateResponse(this.options.timeoutMs))
+    if (this.exchange.expired?.() !== true) this.reply(lateResponse(this.options.timeoutMs))
   }
 
   private get trace(): RequestTrace | undefined {
@@ -374,7 +372,7 @@ export class Attempts implements Timed {
     for (let picks = 0; picks < PICKS_MAX && upstream !== undefined; picks++) {
       // Of a relayed request, the owner decides.
       if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
-        this.refuse(requestError(403, targetMismatch(hasTarget)))
+        this.reply(requestError(403, targetMismatch(hasTarget)))
         return true
       }
       const opener: Upstream = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
@@ -423,7 +421,7 @@ export class Attempts implements Timed {
   }
 
   private giveUp(route: Route): void {
-    this.refuse(this.options.shared.upstreams.whyNone(route))
+    this.reply(this.options.shared.upstreams.whyNone(route))
   }
 
   private account(): void {
@@ -452,6 +450,6 @@ export class Attempts implements Timed {
 }
 
 /** Clients can name a failed request by its id. */
-function idField({ requestId }: EdgeRequest): ErrorResponseFields {
+function idField({ requestId }: EdgeRequest): ReplyFields {
   return requestId === undefined ? {} : { 'X-Request-Id': requestId.id }
 }

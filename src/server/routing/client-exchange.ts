@@ -1,6 +1,6 @@
 import type { Fields } from '../../http/fields.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import type { ErrorCause, ErrorResponse } from '../../net/http/error-response.ts'
+import type { ErrorCause, LocalReply } from '../../net/http/local-reply.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
@@ -22,9 +22,9 @@ export interface ClientExchange extends StreamHandler {
    */
   expired?(): boolean
   /** Sends the client a response of Piko's own; no other has begun. */
-  sendErrorResponse(errorResponse: ErrorResponse): void
+  sendReply(reply: LocalReply): void
   /** Ends the response that has begun so that the client cannot take it for a whole one. */
-  breakOff?(why: ErrorResponse): void
+  breakOff?(why: LocalReply): void
 
   /** Of the response that the client was sent; 0 without one. */
   readonly status: number

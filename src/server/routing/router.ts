@@ -4,7 +4,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import { ERROR_RESPONSES, type ErrorResponse } from '../../net/http/error-response.ts'
+import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import { SESSION_GONE } from '../balancing/listener-choice.ts'
 import { DISREGARD, type ConnectionPin } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
@@ -89,10 +89,10 @@ export class Router {
   }
 
   /** See UpstreamSource. */
-  whyNone({ routeKey, pinning, choice }: BalancedSearch): ErrorResponse {
-    if (!this.isServed(routeKey)) return ERROR_RESPONSES.noUpstream
-    if (pinning !== undefined) return ERROR_RESPONSES.sharedLogin
-    if (choice?.isBound !== true) return ERROR_RESPONSES.noUpstream
+  whyNone({ routeKey, pinning, choice }: BalancedSearch): LocalReply {
+    if (!this.isServed(routeKey)) return ERROR_REPLIES.noUpstream
+    if (pinning !== undefined) return ERROR_REPLIES.sharedLogin
+    if (choice?.isBound !== true) return ERROR_REPLIES.noUpstream
     this.listeners.lost(choice)
     return SESSION_GONE
   }

@@ -9,7 +9,7 @@ import type { Http1Connection } from '../../net/edge/http1-connection.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import { LocalServer } from '../../net/edge/local-server.ts'
-import type { ErrorResponse } from '../../net/http/error-response.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { isEnrollmentPath } from '../../net/http/port-routes.ts'
 import { moveConnection } from '../../net/socket/moved-connection.ts'
@@ -86,7 +86,7 @@ export interface UpstreamPortOptions {
 /** Responds to agents that enroll, or want their next token (announcement/enrollment.ts). */
 export interface EnrollmentRoute {
   /** Never rejects. */
-  respond(request: LocalRequest): Promise<ErrorResponse>
+  respond(request: LocalRequest): Promise<LocalReply>
 }
 
 const PASSES_NO_TLS = 'clients of this node get no TLS connections: proxy.tls.passthrough is off'
@@ -234,8 +234,11 @@ export class UpstreamPort {
   }
 
   /** The connection may have come from the proxy port, where its next request would belong. */
-  private respondLast(request: LocalRequest, response: ErrorResponse): void {
-    request.refuse({ ...response, fields: { ...response.fields, ...this.placement.fields() } })
+  private respondLast(request: LocalRequest, response: LocalReply): void {
+    request.replyAndClose({
+      ...response,
+      fields: { ...response.fields, ...this.placement.fields() },
+    })
   }
 
   private dialled(request: LocalRequest): undefined {
@@ -304,7 +307,7 @@ export class UpstreamPort {
     if (request.asksForUpgrade) this.logRefusal(request, refusal)
     const { status, error } = refusal
     const fields = { ...refusal.fields, ...this.placement.fields() }
-    request.refuse({ status, error, kind: error === '' ? 'empty' : 'request', fields })
+    request.replyAndClose({ status, error, kind: error === '' ? 'empty' : 'request', fields })
   }
 
   /** Lets the operator of the node help that of the agent. The line never has the token. */

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { expect, onTestFinished } from 'vitest'
 import { listen } from '../../../src/client/index.ts'
-import { ERROR_RESPONSES } from '../../../src/net/http/error-response.ts'
+import { ERROR_REPLIES } from '../../../src/net/http/local-reply.ts'
 import { knowsEndpoint } from '../cluster.ts'
 import { NtlmService, ntlmMessage } from '../ntlm-service.ts'
 import { startAgent, startTcpAgent } from '../piko.ts'
@@ -127,7 +127,7 @@ export const LOGIN_CASES: ExchangeCases = {
     await knowsEndpoint(other, owner.id, { endpointId })
     expect(await get({ 'x-piko-endpoint': endpointId })).toMatchObject({ status: 200, body: 'ok' })
     const login = { 'x-piko-endpoint': endpointId, ...step(1) }
-    const refused = errorResponse(502, ERROR_RESPONSES.sharedLogin.error)
+    const refused = errorResponse(502, ERROR_REPLIES.sharedLogin.error)
     expect(await get(login)).toMatchObject(refused)
     expect(await get({ ...login, ...VIA })).toMatchObject(refused)
     expect(await send(WEBSOCKET, login).response()).toMatchObject(refused)

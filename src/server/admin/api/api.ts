@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream'
 import type { Identity } from '../../../auth/port-gate.ts'
 import type { Logger } from '../../../log/logger.ts'
 import type { LocalRequest, Reply } from '../../../net/edge/local-request.ts'
-import { ERROR_RESPONSES, jsonReply, requestError } from '../../../net/http/error-response.ts'
+import { ERROR_REPLIES, jsonReply, requestError } from '../../../net/http/local-reply.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import { describeError } from '../../../std/errors.ts'
 import { callerFields, callerError, type CallerRules } from './api-caller.ts'
@@ -151,7 +151,7 @@ async function readJson(request: LocalRequest): Promise<unknown> {
     return new ApiError(415, 'send JSON with content-type: application/json')
   }
   const body = await request.readBody(BODY_BYTES_MAX)
-  if (body === 'cut') return new ApiError(400, ERROR_RESPONSES.cutBody.error)
+  if (body === 'cut') return new ApiError(400, ERROR_REPLIES.cutBody.error)
   if (body === 'too-large') {
     return new ApiError(413, `the body is longer than ${BODY_BYTES_MAX} bytes`)
   }

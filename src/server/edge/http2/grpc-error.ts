@@ -1,5 +1,5 @@
 import type { Fields } from '../../../http/fields.ts'
-import type { ErrorResponse } from '../../../net/http/error-response.ts'
+import type { LocalReply } from '../../../net/http/local-reply.ts'
 
 /** The gRPC status of each HTTP status with which Piko refuses requests. */
 const GRPC_STATUSES: ReadonlyMap<number, number> = new Map([
@@ -19,12 +19,12 @@ const UNKNOWN = 2
  * An error response in the form that gRPC clients read: a head that is also the trailers, with
  * status 200 (the "Trailers-Only" of the gRPC protocol over HTTP/2).
  */
-export function grpcErrorFields(errorResponse: ErrorResponse): Fields {
-  return ['content-type', 'application/grpc', ...grpcStatusFields(errorResponse)]
+export function grpcErrorFields(reply: LocalReply): Fields {
+  return ['content-type', 'application/grpc', ...grpcStatusFields(reply)]
 }
 
 /** An error response as the trailers of a response that has begun. */
-export function grpcStatusFields({ status, error }: ErrorResponse): Fields {
+export function grpcStatusFields({ status, error }: LocalReply): Fields {
   const grpcStatus = String(GRPC_STATUSES.get(status) ?? UNKNOWN)
   return ['grpc-status', grpcStatus, 'grpc-message', percentEncoded(error)]
 }

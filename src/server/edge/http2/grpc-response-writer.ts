@@ -3,7 +3,7 @@ import { isGrpc } from '../../../http/grpc.ts'
 import type { BodyFraming } from '../../../http1/body/body-framing.ts'
 import type { ResponseHead } from '../../../http2/message.ts'
 import type { SentResponse } from '../../../net/edge/client-request.ts'
-import type { ErrorResponse } from '../../../net/http/error-response.ts'
+import type { LocalReply } from '../../../net/http/local-reply.ts'
 import { grpcErrorFields, grpcStatusFields } from './grpc-error.ts'
 import { GrpcMessages } from './grpc-messages.ts'
 import { Http2ResponseWriter } from './http2-response-writer.ts'
@@ -41,16 +41,16 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
     super.end(trailers)
   }
 
-  override sendErrorResponse(errorResponse: ErrorResponse): SentResponse {
-    const { status, resetCode } = errorResponse
+  override sendReply(reply: LocalReply): SentResponse {
+    const { status, resetCode } = reply
     if (resetCode !== undefined) return this.sendReset(status, resetCode)
-    const fields = grpcErrorFields(errorResponse)
+    const fields = grpcErrorFields(reply)
     super.head({ status: 200, fields })
     super.end([])
     return { status, fields, byteCount: 0 }
   }
 
-  override abort(why?: ErrorResponse): void {
+  override abort(why?: LocalReply): void {
     const mayTrail = this.messages !== undefined && this.missingBytes <= 0
     if (!mayTrail || why === undefined || why.resetCode !== undefined) super.abort(why)
     else super.end(grpcStatusFields(why))

@@ -12,7 +12,7 @@ import type { Fields } from '../../../http/fields.ts'
 import { HeaderDecoder } from '../../../http2/hpack/header-decoder.ts'
 import { BufferBudget } from '../../../mux/buffer-budget.ts'
 import type { ClientRequest } from '../../../net/edge/client-request.ts'
-import { ERROR_RESPONSES } from '../../../net/http/error-response.ts'
+import { ERROR_REPLIES } from '../../../net/http/local-reply.ts'
 import { TurnShare } from '../../../net/loop/turn-share.ts'
 import { TurnFlush } from '../../../net/loop/turn-flush.ts'
 import { Http2Connection } from './http2-connection.ts'
@@ -83,7 +83,7 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
           requests.push(request)
           request.begin({
             clientDone: () => void heard.push('done'),
-            refuse: ({ error }) => void heard.push(`ended: ${error}`),
+            reply: ({ error }) => void heard.push(`ended: ${error}`),
           })
         },
         refused: (_socket, { detail }) => void heard.push(`refused: ${detail}`),
@@ -160,7 +160,7 @@ test('Http2Connection: the end of a response waits for the window with its bytes
 test('Http2Connection: a refusal has no body for HEAD, and stops an upload', async () => {
   const { send, sent, last } = connected()
   await send(frames.head(1, http2Head('HEAD', '/')))
-  last().refuse(ERROR_RESPONSES.missingEndpoint)
+  last().replyAndClose(ERROR_REPLIES.missingEndpoint)
   expect(await sent()).toEqual([expect.stringMatching(/:status 400 .* END$/), 'RST 1 0'])
 })
 

@@ -9,7 +9,7 @@ import type { Stream } from '../../../http2/stream/stream.ts'
 import { CENSUS_MS } from '../../../mux/buffer-budget.ts'
 import type { ClientRequest } from '../../../net/edge/client-request.ts'
 import { violationResponse } from '../../../net/edge/violation-response.ts'
-import { badRequest, renderErrorResponse } from '../../../net/http/error-response.ts'
+import { badRequest, renderReply } from '../../../net/http/local-reply.ts'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
 import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
 import type { TurnShare } from '../../../net/loop/turn-share.ts'
@@ -199,7 +199,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     this.handler.refused(this.socket, { kind: 'malformed', detail: rule })
     const refusal = badRequest(text)
     if (isGrpc(list)) return stream.respond({ status: 200, fields: grpcErrorFields(refusal) }, true)
-    const { fields, body } = renderErrorResponse(refusal)
+    const { fields, body } = renderReply(refusal)
     const isHead = fieldValue(list, ':method') === 'HEAD'
     stream.respond({ status: refusal.status, fields: withDate(fields) }, isHead)
     if (!isHead) stream.end([], body)

@@ -14,10 +14,10 @@ import type {
 import { violationResponse } from '../../../net/edge/violation-response.ts'
 import {
   badRequest,
-  ERROR_RESPONSES,
+  ERROR_REPLIES,
   requestError,
-  type ErrorResponse,
-} from '../../../net/http/error-response.ts'
+  type LocalReply,
+} from '../../../net/http/local-reply.ts'
 import type { Flushable } from '../../../net/loop/turn-flush.ts'
 import { GrpcResponseWriter } from './grpc-response-writer.ts'
 import { readHttp2Head } from './http2-head.ts'
@@ -50,8 +50,8 @@ const ENDINGS = {
   flood: requestError(429, 'flood'),
   'held-too-much': requestError(503, 'too many buffered bytes'),
   stalled: { ...requestError(408, 'write timeout'), cause: 'client_timeout' },
-  local: ERROR_RESPONSES.requestTimeout,
-} as const satisfies Record<CauseKind, ErrorResponse | undefined>
+  local: ERROR_REPLIES.requestTimeout,
+} as const satisfies Record<CauseKind, LocalReply | undefined>
 
 /** A request on an HTTP/2 stream. */
 export class Http2Request implements ClientRequest, Flushable {
@@ -59,7 +59,7 @@ export class Http2Request implements ClientRequest, Flushable {
   private readonly stream: Stream
   private readonly fieldsMax: number
   private inFlight: InFlight | undefined
-  private ending: ErrorResponse | undefined
+  private ending: LocalReply | undefined
   readonly head: ReceivedHead
   readonly body: Http2RequestBody
   readonly response: Http2ResponseWriter
@@ -105,14 +105,14 @@ export class Http2Request implements ClientRequest, Flushable {
     if (this.isOver) this.connection.later(this)
   }
 
-  refuse(errorResponse: ErrorResponse): void {
-    this.response.sendErrorResponse(errorResponse)
+  replyAndClose(reply: LocalReply): void {
+    this.response.sendReply(reply)
     this.body.discard()
   }
 
   /** Reports the end. It waits for this call, since the exchange's own write may have caused it. */
   flushTurn(): void {
-    if (this.ending !== undefined) this.inFlight?.refuse(this.ending)
+    if (this.ending !== undefined) this.inFlight?.reply(this.ending)
     const { cause } = this.stream
     this.inFlight?.clientDone(cause && passedCode(cause))
     this.response.closed()

@@ -7,7 +7,7 @@ import type {
   ResponseWriterHandler,
   SentResponse,
 } from '../../../net/edge/client-request.ts'
-import { renderErrorResponse, type ErrorResponse } from '../../../net/http/error-response.ts'
+import { renderReply, type LocalReply } from '../../../net/http/local-reply.ts'
 import type { Flushable } from '../../../net/loop/turn-flush.ts'
 
 /** A piece up to this size waits for the end of the turn: its frame may be the last one. */
@@ -72,18 +72,18 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     stream.finish()
   }
 
-  sendErrorResponse(errorResponse: ErrorResponse): SentResponse {
-    const { status, resetCode = ErrorCode.internal } = errorResponse
+  sendReply(reply: LocalReply): SentResponse {
+    const { status, resetCode = ErrorCode.internal } = reply
     // INTERNAL_ERROR says no more than a 502, which browsers can show.
     if (resetCode !== ErrorCode.internal) return this.sendReset(status, resetCode)
-    const { fields, body } = renderErrorResponse(errorResponse)
+    const { fields, body } = renderReply(reply)
     this.head({ status, fields })
     if (!this.options.isHead) this.data(body)
     this.end([])
     return { status, fields, byteCount: body.length }
   }
 
-  abort(why?: ErrorResponse): void {
+  abort(why?: LocalReply): void {
     this.flushTurn()
     this.options.reset(why?.resetCode ?? ErrorCode.internal)
   }

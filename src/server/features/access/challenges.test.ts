@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { localReply, requestError } from '../../../net/http/error-response.ts'
+import { localReply, requestError } from '../../../net/http/local-reply.ts'
 import { joinChallenges } from './challenges.ts'
 
 const asking = (challenge?: string) => ({

@@ -1,4 +1,4 @@
-import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 
 const CHALLENGE = /^www-authenticate$/i
 
@@ -6,7 +6,7 @@ const CHALLENGE = /^www-authenticate$/i
  * One reply from those of all methods of a rule: the first that is no 401, such as a redirect to a
  * login; otherwise the first, with the challenges of all (RFC 9110 §11.6.1).
  */
-export function joinChallenges(replies: readonly ErrorResponse[]): ErrorResponse {
+export function joinChallenges(replies: readonly LocalReply[]): LocalReply {
   const [first = requestError(401, 'missing authorization'), second] = replies
   const other = replies.find(({ status }) => status !== 401)
   if (other !== undefined || second === undefined) return other ?? first
@@ -20,7 +20,7 @@ export function joinChallenges(replies: readonly ErrorResponse[]): ErrorResponse
 }
 
 /** A 401 of Piko's that names none asks for a bearer token. */
-function challengesOf({ fields = {} }: ErrorResponse): string[] {
+function challengesOf({ fields = {} }: LocalReply): string[] {
   const named = Object.entries(fields).filter(([name]) => CHALLENGE.test(name))
   return named.length === 0 ? ['Bearer'] : named.flatMap(([, values]) => values)
 }

@@ -3,7 +3,7 @@ import { allows, type Grant } from '../../../auth/grant.ts'
 import { whenKnown } from '../../../auth/port-gate.ts'
 import type { RevokedTokens } from '../../../auth/revoked-tokens.ts'
 import { fieldValue } from '../../../http/fields.ts'
-import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { NetworkSet } from '../../../net/limits/network-set.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type {
@@ -33,7 +33,7 @@ export interface Asking {
 
 /** `caller` is for the log. */
 export interface Refused {
-  readonly errorResponse: ErrorResponse
+  readonly reply: LocalReply
   readonly caller?: RequestCaller | undefined
 }
 
@@ -48,8 +48,8 @@ interface Prepared {
 
 export const ANONYMOUS: Identified = { caller: undefined }
 
-const NOBODY = { errorResponse: requestError(403, 'access denied') }
-const OTHER_NETWORK = { errorResponse: requestError(403, 'access denied from this address') }
+const NOBODY = { reply: requestError(403, 'access denied') }
+const OTHER_NETWORK = { reply: requestError(403, 'access denied from this address') }
 const OTHER_CLAIMS = requestError(403, 'access denied to this caller')
 
 /** Decides whether a request meets one rule, apart from its rate. */
@@ -69,7 +69,7 @@ export class RuleCheck {
     if (rule.allow.includes('public')) {
       // Its tenant is unknown, so the request may be meant for another endpoint of this name.
       const isDoubtful = token !== undefined && 'refused' in token.outcome && mayBeOwn(token)
-      return isDoubtful ? { errorResponse: token.refuse(token.outcome) } : ANONYMOUS
+      return isDoubtful ? { reply: token.refuse(token.outcome) } : ANONYMOUS
     }
     if (rule.preflight && isPreflight(asked.request)) return ANONYMOUS
     if (rule.allow.length === 0 || asked.request.protocol === 'TLS') return NOBODY
@@ -80,9 +80,8 @@ export class RuleCheck {
     const way = asking.rule.allow[index]
     if (way === undefined) return refused ?? this.challenge(asking)
     return whenKnown(this.identify(way, asking), (found): Checking => {
-      const checked =
-        found && ('status' in found ? { errorResponse: found } : this.vet(way, found, asking))
-      if (checked !== undefined && !('errorResponse' in checked)) return checked
+      const checked = found && ('status' in found ? { reply: found } : this.vet(way, found, asking))
+      if (checked !== undefined && !('reply' in checked)) return checked
       return this.tryFrom(index + 1, asking, refused ?? checked)
     })
   }
@@ -115,18 +114,18 @@ export class RuleCheck {
     )
     if (hasAll) return found
     const own = caller && this.options.methods.get(way)?.denial?.(asked, caller)
-    return { errorResponse: own ?? OTHER_CLAIMS, caller }
+    return { reply: own ?? OTHER_CLAIMS, caller }
   }
 
   private challenge({ asked, token, rule }: Asking): Checking {
     const denied = token && rule.allow.includes('token') && tokenRefusal(token, asked.request)
     const ofToken = denied ? [token.refuse(denied)] : []
-    if (denied && !isMissing(token)) return { errorResponse: joinChallenges(ofToken) }
+    if (denied && !isMissing(token)) return { reply: joinChallenges(ofToken) }
     const replies = rule.allow.flatMap(
       (way) => this.options.methods.get(way)?.challenge(asked, rule) ?? [],
     )
-    const join = (all: readonly ErrorResponse[]): Refused => ({
-      errorResponse: joinChallenges([...all, ...ofToken]),
+    const join = (all: readonly LocalReply[]): Refused => ({
+      reply: joinChallenges([...all, ...ofToken]),
     })
     if (replies.length === 0) return join([])
     return Promise.all(replies.map(async (reply) => reply)).then(join)
@@ -154,7 +153,7 @@ export function tokenRefusal(
 }
 
 /** A rule that was made at run time can name what the settings of this node lack. */
-function notSetUp(way: Admission): ErrorResponse {
+function notSetUp(way: Admission): LocalReply {
   return requestError(503, `the rule of this endpoint allows ${way}, which this node lacks`)
 }
 

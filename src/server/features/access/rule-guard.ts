@@ -1,6 +1,6 @@
 import { whenKnown } from '../../../auth/port-gate.ts'
 import { type Fields, fieldValue, withoutField } from '../../../http/fields.ts'
-import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { AccessMethod, Identified } from '../../policy/access-method.ts'
 import type { AccessRule } from '../../policy/access-settings.ts'
@@ -56,7 +56,7 @@ export class RuleGuard implements EndpointGuard {
   admit(asked: FilteredRequest, token: ExaminedToken | undefined): Guarding {
     const { request } = asked
     const choice = chooseRules(this.rules, request)
-    if (choice.why === 'http-only') return { request, errorResponse: HTTP_ONLY }
+    if (choice.why === 'http-only') return { request, reply: HTTP_ONLY }
     return this.ownPathFrom(0, { asked, token, choice })
   }
 
@@ -65,14 +65,12 @@ export class RuleGuard implements EndpointGuard {
     const { request } = asked
     const method = this.methods[index]
     if (method !== undefined) {
-      return whenKnown(method.ownPath?.(asked, this.rules), (errorResponse) =>
-        errorResponse === undefined
-          ? this.ownPathFrom(index + 1, trial)
-          : { request, errorResponse },
+      return whenKnown(method.ownPath?.(asked, this.rules), (reply) =>
+        reply === undefined ? this.ownPathFrom(index + 1, trial) : { request, reply },
       )
     }
     const denied = choice.fallsBack && token !== undefined && tokenRefusal(token, request)
-    if (denied) return { request, errorResponse: token.refuse(denied) }
+    if (denied) return { request, reply: token.refuse(denied) }
     return this.checkFrom(0, trial, ANONYMOUS)
   }
 
@@ -81,10 +79,9 @@ export class RuleGuard implements EndpointGuard {
     const rule = choice.rules[index]
     if (rule === undefined) return this.admitted(trial, soFar)
     return whenKnown(this.options.check.run({ asked, token, rule }), (checked): Guarding => {
-      if (!('errorResponse' in checked))
-        return this.checkFrom(index + 1, trial, both(soFar, checked))
-      const { errorResponse, caller } = checked
-      return { request: { ...asked.request, caller }, errorResponse }
+      if (!('reply' in checked)) return this.checkFrom(index + 1, trial, both(soFar, checked))
+      const { reply, caller } = checked
+      return { request: { ...asked.request, caller }, reply }
     })
   }
 
@@ -95,7 +92,7 @@ export class RuleGuard implements EndpointGuard {
       if (rule.rate === '') continue
       const waitMs = this.options.rates.take(rule, asked.routeKey, performance.now())
       if (waitMs === 0) continue
-      return { request: { ...asked.request, caller }, errorResponse: tooMany(waitMs) }
+      return { request: { ...asked.request, caller }, reply: tooMany(waitMs) }
     }
     const outcome = token?.outcome
     const grant = outcome !== undefined && 'grant' in outcome ? outcome.grant : undefined
@@ -168,7 +165,7 @@ function both(earlier: Identified, later: Identified): Identified {
   }
 }
 
-function tooMany(waitMs: number): ErrorResponse {
+function tooMany(waitMs: number): LocalReply {
   const fields = { 'Retry-After': String(Math.ceil(waitMs / 1_000)) }
   return { ...requestError(429, 'too many requests'), fields }
 }

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import { DENIALS } from '../../../auth/denial.ts'
-import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { keptConnections, readBytes, sendRequest } from '../../../net/outbound/http-request.ts'
 import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
@@ -34,7 +34,7 @@ class ForwardAuth implements AccessMethod {
 
   async identify(asked: FilteredRequest, { forwardUrl }: AccessRule): Promise<Identification> {
     const url = new URL(forwardUrl)
-    const failed = (reason: string): ErrorResponse => ({
+    const failed = (reason: string): LocalReply => ({
       ...DENIALS.unavailable,
       error: 'the forward server failed',
       detail: `${url.host}: ${reason}`,
@@ -56,7 +56,7 @@ class ForwardAuth implements AccessMethod {
   }
 
   /** The server decides about every request, so this is for a revoked caller. */
-  challenge(): ErrorResponse {
+  challenge(): LocalReply {
     return requestError(403, DENIALS['revoked-token'].error)
   }
 

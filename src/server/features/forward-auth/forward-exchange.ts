@@ -1,7 +1,7 @@
 import { type Fields, fieldValue, fieldValues } from '../../../http/fields.ts'
 import { withoutHopByHop } from '../../../http/hop-by-hop.ts'
 import { ENDPOINT_FIELD, TENANT_FIELD } from '../../../announcement/header-fields.ts'
-import type { ErrorResponse } from '../../../net/http/error-response.ts'
+import type { LocalReply } from '../../../net/http/local-reply.ts'
 import { fieldKind } from '../../edge/identity-fields.ts'
 import type { Identified } from '../../policy/access-method.ts'
 import type { FilteredRequest } from '../../policy/request-filter.ts'
@@ -48,7 +48,7 @@ export function questionFields(asked: FilteredRequest, host: string): Record<str
 }
 
 /** 2xx admits. The client gets a redirect or a refusal as it is. Undefined: the server failed. */
-export function decisionOf(response: ForwardResponse): Identified | ErrorResponse | undefined {
+export function decisionOf(response: ForwardResponse): Identified | LocalReply | undefined {
   const { status, fields, body } = response
   if (status >= 200 && status < 300) return identified(fields)
   if (![301, 302, 303, 307, 308, 401, 403, 429].includes(status)) return undefined

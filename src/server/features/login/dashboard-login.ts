@@ -1,6 +1,6 @@
 import type { AdminScope, Grant } from '../../../auth/grant.ts'
 import type { LocalRequest } from '../../../net/edge/local-request.ts'
-import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
+import { requestError, type LocalReply } from '../../../net/http/local-reply.ts'
 import { PAGES_PATH } from '../../../net/http/static-pages.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import type { AdminLogin, LoggedIn, LoginDocument } from '../../admin/admin-login.ts'
@@ -40,7 +40,7 @@ export class DashboardLogin implements AdminLogin {
   ownPath(
     { rawHeaders, socket }: LocalRequest,
     { pathname, searchParams }: URL,
-  ): ErrorResponse | Promise<ErrorResponse> | undefined {
+  ): LocalReply | Promise<LocalReply> | undefined {
     const { flow, site } = this
     switch (pathname) {
       case LOGIN_PATH:
@@ -56,7 +56,7 @@ export class DashboardLogin implements AdminLogin {
     }
   }
 
-  admit(request: LocalRequest, scope: AdminScope): LoggedIn | ErrorResponse | undefined {
+  admit(request: LocalRequest, scope: AdminScope): LoggedIn | LocalReply | undefined {
     const { method, rawHeaders } = request
     const session = this.sessionOf(request)
     if (session === undefined) return undefined

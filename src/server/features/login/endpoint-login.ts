@@ -2,7 +2,7 @@ import type { RouteKey } from '../../../cluster/route-key.ts'
 import { isField } from '../../../http/fields.ts'
 import { withoutQuery } from '../../../log/field-selection.ts'
 import { browserPage, isPageNavigation } from '../../../net/http/browser-page.ts'
-import { requestError, type ErrorResponse } from '../../../net/http/error-response.ts'
+import { requestError, type LocalReply } from '../../../net/http/local-reply.ts'
 import { hostNameOf } from '../../../std/host-name.ts'
 import type {
   AccessMethod,
@@ -57,10 +57,7 @@ export class EndpointLogin implements AccessMethod {
   }
 
   /** No service responds at the callback host: its service worker could read the codes. */
-  readonly ownHost = ({
-    request,
-    clientAddress,
-  }: HostRequest): Verdict | Promise<ErrorResponse> => {
+  readonly ownHost = ({ request, clientAddress }: HostRequest): Verdict | Promise<LocalReply> => {
     const { host, target, method } = request
     const { callbackHost } = this
     if (!isField(host.slice(0, callbackHost.length), callbackHost)) return undefined
@@ -86,7 +83,7 @@ export class EndpointLogin implements AccessMethod {
     return { caller: session, fields: withoutOwnCookies(fields), responseFields }
   }
 
-  challenge(asked: FilteredRequest): ErrorResponse | Promise<ErrorResponse> {
+  challenge(asked: FilteredRequest): LocalReply | Promise<LocalReply> {
     const { method, fields, target } = asked.request
     const site = this.siteOf(asked)
     if (site === undefined || !isSecureUrl(new URL(site.url))) return UNKNOWN_HOST
@@ -104,7 +101,7 @@ export class EndpointLogin implements AccessMethod {
     return this.flow.handOff(site, queryOf(target), fields)
   }
 
-  denial({ request }: FilteredRequest, caller: RequestCaller): ErrorResponse | undefined {
+  denial({ request }: FilteredRequest, caller: RequestCaller): LocalReply | undefined {
     if (!isPageNavigation(request.method, request.fields)) return undefined
     const text = `You are signed in as ${caller.email ?? caller.subject}, who has no access here.`
     const link = { href: LOGOUT_PATH, text: 'Sign out' }

@@ -4,7 +4,7 @@ import type { Logger } from '../../../log/logger.ts'
 import type { Counter } from '../../../metrics/counter.ts'
 import type { Family } from '../../../metrics/family.ts'
 import { browserPage, type BrowserPage } from '../../../net/http/browser-page.ts'
-import { localReply, type ErrorResponse } from '../../../net/http/error-response.ts'
+import { localReply, type LocalReply } from '../../../net/http/local-reply.ts'
 import type { LoginConfig } from '../../policy/login-settings.ts'
 import { Cookie } from './cookies.ts'
 import { isOfOtherOrigin } from './other-origins.ts'
@@ -93,7 +93,7 @@ export class LoginFlow {
   }
 
   /** Sends the browser to the provider, and later back to `target`. */
-  async begin(site: Site, target: string, fields: Readonly<Fields>): Promise<ErrorResponse> {
+  async begin(site: Site, target: string, fields: Readonly<Fields>): Promise<LocalReply> {
     const sent = this.nonce.read(fields) ?? ''
     const nonce = /^[\w-]{43}$/.test(sent) ? sent : randomText()
     const path = returnPath(target)
@@ -111,7 +111,7 @@ export class LoginFlow {
     return redirect(url.href, [this.nonce.set(nonce, ATTEMPT_MS + HAND_OFF_MS)])
   }
 
-  async callback(callback: Callback): Promise<ErrorResponse> {
+  async callback(callback: Callback): Promise<LocalReply> {
     const attempt = this.attempts.open(callback.query.get('state') ?? '', '')
     if (attempt === undefined) return browserPage(NO_ATTEMPT)
     const { site, path, browser, verifier } = attempt
@@ -130,7 +130,7 @@ export class LoginFlow {
     return redirect(`${site.url}${HAND_OFF_PATH}?ticket=${ticket}`)
   }
 
-  handOff(site: Site, query: URLSearchParams, fields: Readonly<Fields>): ErrorResponse {
+  handOff(site: Site, query: URLSearchParams, fields: Readonly<Fields>): LocalReply {
     const { sessions, options } = this
     const handOff = this.handOffs.open(query.get('ticket') ?? '', placeOf(site))
     if (handOff === undefined) return browserPage(NO_ATTEMPT)
@@ -148,7 +148,7 @@ export class LoginFlow {
   }
 
   /** Ends in a page: a redirect to the site would begin the next login. */
-  logout(site: Site, fields: Readonly<Fields>): ErrorResponse {
+  logout(site: Site, fields: Readonly<Fields>): LocalReply {
     if (isOfOtherOrigin(fields, new URL(site.url).origin)) {
       const link = { href: site.url + LOGOUT_PATH, text: 'Sign out' }
       return browserPage({ status: 403, title: 'Sign out?', text: ASKED_BY_OTHER, link })
@@ -164,13 +164,13 @@ export class LoginFlow {
     this.options.logins.with(this.options.port, outcome).inc()
   }
 
-  private expiredPage(back: string): ErrorResponse {
+  private expiredPage(back: string): LocalReply {
     this.count('expired')
     const text = 'The sign-in took too long.'
     return browserPage({ status: 400, title: 'Sign-in expired', text, link: tryAgain(back) })
   }
 
-  private failurePage({ failure, reason }: ProviderFailure, back: string): ErrorResponse {
+  private failurePage({ failure, reason }: ProviderFailure, back: string): LocalReply {
     this.count(failure)
     // The reason of an outage has internal addresses.
     const note = failure === 'unavailable' ? {} : { note: reason }
@@ -224,11 +224,11 @@ export function returnPath(target: string): string {
   return shorter.find((path) => path.startsWith('/') && path.length <= PATH_MAX) ?? '/'
 }
 
-function withCookies(reply: ErrorResponse, cookies: readonly string[]): ErrorResponse {
+function withCookies(reply: LocalReply, cookies: readonly string[]): LocalReply {
   return { ...reply, fields: { ...reply.fields, 'Set-Cookie': cookies } }
 }
 
-function redirect(location: string, cookies: readonly string[] = []): ErrorResponse {
+function redirect(location: string, cookies: readonly string[] = []): LocalReply {
   const fields = { Location: location, 'Cache-Control': 'no-store' }
   return withCookies(localReply(302, { ...fields, 'Referrer-Policy': 'no-referrer' }), cookies)
 }

@@ -4,7 +4,7 @@ import { UNKNOWN_ISSUER } from '../../../auth/issuer-verifiers.ts'
 import type { TokenVerifier } from '../../../auth/jwt-verifier.ts'
 import { whenKnown } from '../../../auth/port-gate.ts'
 import { fieldValue, withoutField } from '../../../http/fields.ts'
-import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { ClientTlsFiles } from '../../../net/tls/client-tls-files.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { AccessMethod, Identification } from '../../policy/access-method.ts'
@@ -59,7 +59,7 @@ class OAuthMethod implements AccessMethod {
     })
   }
 
-  challenge(asked: FilteredRequest, rule: AccessRule): ErrorResponse {
+  challenge(asked: FilteredRequest, rule: AccessRule): LocalReply {
     // Without it a page never sees the 401. It opens nothing while all callers need a token.
     const needsToken = rule.allow.every((way) => way === 'oauth' || way === 'token')
     if (needsToken && isPreflight(asked.request)) return PREFLIGHT_REPLY
@@ -98,7 +98,7 @@ class OAuthMethod implements AccessMethod {
     return { caller, fields }
   }
 
-  private refuse(denied: Denied, resource: ProtectedResource): ErrorResponse {
+  private refuse(denied: Denied, resource: ProtectedResource): LocalReply {
     const { refused } = this.node.authentication.proxy.refuse(denied)
     const reply = DENIALS[refused]
     if (reply.status === 401) return resource.challenge(reply, 'invalid_token')

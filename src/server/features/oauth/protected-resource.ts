@@ -1,5 +1,5 @@
 import { withoutQuery } from '../../../log/field-selection.ts'
-import { type ErrorResponse, localReply } from '../../../net/http/error-response.ts'
+import { type LocalReply, localReply } from '../../../net/http/local-reply.ts'
 import type { AccessRule } from '../../policy/access-settings.ts'
 
 /** RFC 9728 §3.1: it stands between the host and the path of a resource. */
@@ -42,7 +42,7 @@ export class ProtectedResource {
   }
 
   /** RFC 9728 §3.2; undefined without an origin. */
-  metadata(issuer: string): ErrorResponse | undefined {
+  metadata(issuer: string): LocalReply | undefined {
     const { origin, path, rule } = this
     if (origin === undefined) return undefined
     const document = {
@@ -60,7 +60,7 @@ export class ProtectedResource {
   }
 
   /** The refusal with the challenge of RFC 6750 §3 and RFC 9728 §5.1. */
-  challenge(refusal: ErrorResponse, error?: 'invalid_token' | 'insufficient_scope'): ErrorResponse {
+  challenge(refusal: LocalReply, error?: 'invalid_token' | 'insufficient_scope'): LocalReply {
     const { origin, path, rule } = this
     const metadata = origin && origin + WELL_KNOWN + path
     const parameters = Object.entries({
@@ -75,7 +75,7 @@ export class ProtectedResource {
   }
 }
 
-export function forAnyOrigin(reply: ErrorResponse): ErrorResponse {
+export function forAnyOrigin(reply: LocalReply): LocalReply {
   const exposed = { 'Access-Control-Expose-Headers': 'WWW-Authenticate, Retry-After' }
   return { ...reply, fields: { ...reply.fields, ...ANY_ORIGIN, ...exposed } }
 }

@@ -4,7 +4,7 @@ import { readUsersFile } from '../../../auth/users-file.ts'
 import { FileWatch } from '../../../config/reload/file-watch.ts'
 import { fieldValue, withoutField } from '../../../http/fields.ts'
 import type { Logger } from '../../../log/logger.ts'
-import { type ErrorResponse, requestError } from '../../../net/http/error-response.ts'
+import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { describeError } from '../../../std/errors.ts'
 import type { AccessMethod, Identification } from '../../policy/access-method.ts'
 import type { AccessRules } from '../../policy/access-rules.ts'
@@ -67,7 +67,7 @@ class Passwords implements AccessMethod {
     })
   }
 
-  challenge(): ErrorResponse {
+  challenge(): LocalReply {
     return { ...requestError(401, 'missing authorization'), fields: CHALLENGE }
   }
 

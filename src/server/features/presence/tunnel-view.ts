@@ -128,7 +128,7 @@ class TunnelView implements TunnelSource {
   }
 
   private endpointHere(routeKey: string): readonly TunnelDocument[] {
-    const carrier = this.node.table.carriers.get(asRouteKey(routeKey))
+    const carrier = this.node.table.networkOf.get(asRouteKey(routeKey))
     return Array.from(this.node.upstream.tunnels.all())
       .filter((tunnel) => tunnel.routeKey === routeKey || tunnel.routeKey === carrier)
       .map((tunnel) => this.documentOf(tunnel))

@@ -1,5 +1,5 @@
 import type { Revocable } from '../../../auth/revoked-tokens.ts'
-import { oncePerTurn } from '../../../net/loop/once-per-turn.ts'
+import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { defineCall, handler, textBody } from '../../calls/call.ts'
 import { gather, type MissingNode, reachableIds } from '../../calls/gather.ts'
 import type { NodeServices } from '../feature.ts'
@@ -31,7 +31,7 @@ export class RevokedConnections {
   /** A tunnel stays listed until its connection has closed. */
   private readonly endedTunnels = new WeakSet<object>()
 
-  private readonly review = oncePerTurn(() => {
+  private readonly review = oncePerMicrotask(() => {
     const { proxy, upstream, logger } = this.node
     const ended = sum([])
     // Clients first: the end of a tunnel ends its connections, too.

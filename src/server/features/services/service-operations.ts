@@ -156,11 +156,11 @@ async function put(
   if (via === id || records.get(SERVICE, network) !== undefined) {
     return new ApiError(400, 'via must be the endpoint of a network agent, not a service')
   }
-  const hasListener = !table.carriers.has(routeKey) && table.servedBy(routeKey).length > 0
+  const hasListener = !table.networkOf.has(routeKey) && table.servedBy(routeKey).length > 0
   if (hasListener || upstreams.countOf(routeKey) > 0) {
     return new ApiError(409, `${JSON.stringify(id)} is the endpoint of a listener`)
   }
-  if (table.carriers.get(routeKey) !== network && upstreams.countOf(network) >= PER_NETWORK_MAX) {
+  if (table.networkOf.get(routeKey) !== network && upstreams.countOf(network) >= PER_NETWORK_MAX) {
     return new ApiError(409, `a network has at most ${PER_NETWORK_MAX} services`)
   }
   const value = { via, target: formatHostPort(target), protocol, sinceMs: Date.now() }

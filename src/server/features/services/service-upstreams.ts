@@ -44,7 +44,7 @@ export class ServiceUpstreams {
   set(routeKey: RouteKey, service: Service | undefined): void {
     const old = this.entries.get(routeKey)
     this.entries.delete(routeKey)
-    this.node.table.carriers.delete(routeKey)
+    this.node.table.networkOf.delete(routeKey)
     if (service !== undefined) this.add(routeKey, service)
     if (old === undefined) return
     const siblings = this.byNetwork.get(old.network)
@@ -58,7 +58,7 @@ export class ServiceUpstreams {
     const entry: Entry = { routeKey, network, target, upstreams: new Map() }
     this.entries.set(routeKey, entry)
     this.byNetwork.set(network, (this.byNetwork.get(network) ?? new Set()).add(entry))
-    this.node.table.carriers.set(routeKey, network)
+    this.node.table.networkOf.set(routeKey, network)
     this.follow(entry)
   }
 

@@ -9,7 +9,7 @@ import {
 } from '../../../auth/settings.ts'
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
-import { oncePerTurn } from '../../../net/loop/once-per-turn.ts'
+import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { shaped } from '../../../std/shape.ts'
 import { unknownTenant } from '../../admin/api/members.ts'
 import { ApiError } from '../../admin/api/operation.ts'
@@ -47,7 +47,7 @@ class TenantRecords {
   private readonly deleted = new Set<string>()
 
   /** Ends the tunnels of deleted tenants, and those with claims that are no longer permitted. */
-  private readonly reviewTunnels = oncePerTurn(() => {
+  private readonly reviewTunnels = oncePerMicrotask(() => {
     const { upstream, tenants, logger } = this.node
     const refused = [...upstream.tunnels.all()].filter(({ tenantId, hosts }) => {
       if (tenantId === '') return false

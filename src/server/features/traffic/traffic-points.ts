@@ -1,6 +1,6 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { LATENCY_BUCKETS } from '../../../metrics/histogram.ts'
-import { ERROR_CAUSES } from '../../../net/http/error-response.ts'
+import { ERROR_CAUSES } from '../../../net/http/local-reply.ts'
 import type { TrafficPointDocument } from './traffic-operations.ts'
 import { STATUS_CLASSES, type TrafficTotals } from '../../proxy/endpoint-metrics.ts'
 import { STEP_MS, STEPS, type TrafficStep } from './traffic-history.ts'

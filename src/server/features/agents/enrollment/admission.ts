@@ -1,5 +1,5 @@
 import { matches } from '../../../../auth/grant.ts'
-import type { ErrorResponse } from '../../../../net/http/error-response.ts'
+import type { LocalReply } from '../../../../net/http/local-reply.ts'
 import { agentKey } from '../agent-record.ts'
 import { type JoinKey, joinKeyId, listenOf } from './join-key.ts'
 import type { Enrolled, Roster } from './roster.ts'
@@ -14,7 +14,7 @@ export interface Applicant {
 }
 
 /** Why an agent gets no token. With Retry-After, it is to ask again; otherwise to give up. */
-export type Refusal = Pick<ErrorResponse, 'status' | 'error' | 'fields'>
+export type Refusal = Pick<LocalReply, 'status' | 'error' | 'fields'>
 
 export function passingRefusal(status: number, error: string, retryAfterS = 1): Refusal {
   return { status, error, fields: { 'Retry-After': String(retryAfterS) } }

@@ -1,4 +1,4 @@
-import { oncePerTurn } from '../../../../net/loop/once-per-turn.ts'
+import { oncePerMicrotask } from '../../../../net/loop/once-per-microtask.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { recordHandler } from '../../../records/record-kind.ts'
 import type { ServerConfig } from '../../../settings.ts'
@@ -41,7 +41,7 @@ class Enrollment implements FeatureParts {
   private readonly registrar: Registrar | undefined
   private timer: NodeJS.Timeout | undefined
 
-  private readonly endShutOutTunnels = oncePerTurn(() => {
+  private readonly endShutOutTunnels = oncePerMicrotask(() => {
     for (const tunnel of Array.from(this.node.upstream.tunnels.all())) {
       const name = enrolledAgentOf(tunnel.grant)
       if (name === undefined) continue

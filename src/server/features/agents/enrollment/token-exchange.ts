@@ -1,6 +1,6 @@
 import { ENROLLMENT_BYTES_MAX } from '../../../../announcement/enrollment.ts'
 import type { LocalRequest } from '../../../../net/edge/local-request.ts'
-import { type ErrorResponse, jsonReply } from '../../../../net/http/error-response.ts'
+import { type LocalReply, jsonReply } from '../../../../net/http/local-reply.ts'
 import { peerAddress } from '../../../../net/socket/peer-address.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { RepeatFilter } from '../../../../std/repeat-filter.ts'
@@ -57,7 +57,7 @@ export class TokenExchange {
   }
 
   /** Never rejects. */
-  async respond(request: LocalRequest): Promise<ErrorResponse> {
+  async respond(request: LocalRequest): Promise<LocalReply> {
     const outcome = request.method === 'POST' ? await this.post(request) : this.get(request)
     if (!('error' in outcome)) return jsonReply(outcome)
     this.note(outcome, peerAddress(request.socket))

@@ -1,8 +1,8 @@
 import { STATUS_CODES } from 'node:http'
 import { fieldValue } from '../../http/fields.ts'
 
-/** A response that Piko sends itself, in place of one from an upstream or a service. */
-export interface ErrorResponse {
+/** A response that Piko makes itself: an error, a redirect, a page or a document. */
+export interface LocalReply {
   readonly status: number
   readonly error: string
   /**
@@ -22,11 +22,11 @@ export interface ErrorResponse {
   /** With the kind `empty`: a body of any type, which `fields` name. */
   readonly body?: string | Uint8Array
   /** Additional fields. */
-  readonly fields?: ErrorResponseFields
+  readonly fields?: ReplyFields
 }
 
 /** A field with several values is sent once for each. */
-export type ErrorResponseFields = Readonly<Record<string, string | readonly string[]>>
+export type ReplyFields = Readonly<Record<string, string | readonly string[]>>
 
 /**
  * Every cause for which a request does not get the whole response of its service. They are the
@@ -55,7 +55,7 @@ export const ERROR_CAUSES = [
 export type ErrorCause = (typeof ERROR_CAUSES)[number]
 
 /** Clients of the Go Piko rely on status, text and form. */
-export const ERROR_RESPONSES = {
+export const ERROR_REPLIES = {
   missingEndpoint: { status: 400, error: 'missing endpoint id', kind: 'request' },
   cutBody: {
     status: 400,
@@ -94,29 +94,29 @@ export const ERROR_RESPONSES = {
     error: 'the request has passed Piko 10 times: a listener forwards to Piko itself',
     kind: 'request',
   },
-} as const satisfies Record<string, ErrorResponse>
+} as const satisfies Record<string, LocalReply>
 
 /** A response with any status, fields and body. The caller makes sure that the fields are valid. */
 export function localReply(
   status: number,
-  fields: ErrorResponseFields = {},
+  fields: ReplyFields = {},
   body: string | Uint8Array = '',
-): ErrorResponse {
+): LocalReply {
   return { status, error: 'local reply', kind: 'empty', fields, body }
 }
 
 /** A 200 with a JSON document that is not to be cached. */
-export function jsonReply(document: unknown): ErrorResponse {
+export function jsonReply(document: unknown): LocalReply {
   const fields = { 'content-type': 'application/json; charset=utf-8', 'cache-control': 'no-store' }
   return localReply(200, fields, JSON.stringify(document))
 }
 
 /** The refusal of a request, with the reason as JSON. */
-export function requestError(status: number, error: string): ErrorResponse {
+export function requestError(status: number, error: string): LocalReply {
   return { status, error, kind: 'request' }
 }
 
-export function badRequest(error: string): ErrorResponse {
+export function badRequest(error: string): LocalReply {
   return requestError(400, error)
 }
 
@@ -124,7 +124,7 @@ export function badRequest(error: string): ErrorResponse {
  * Whether the connection closes after the response: the request was malformed, or its body may
  * still arrive, so that the next request cannot be found.
  */
-export function closesConnection({ status }: ErrorResponse): boolean {
+export function closesConnection({ status }: LocalReply): boolean {
   switch (status) {
     case 400:
     case 408:
@@ -142,38 +142,38 @@ export function closesConnection({ status }: ErrorResponse): boolean {
 }
 
 /** The fields (in Node's raw form) and the body of a response. */
-export function renderErrorResponse(answer: ErrorResponse): { fields: string[]; body: Buffer } {
-  const more = Object.entries(answer.fields ?? {}).flatMap(([name, values]) =>
+export function renderReply(reply: LocalReply): { fields: string[]; body: Buffer } {
+  const more = Object.entries(reply.fields ?? {}).flatMap(([name, values]) =>
     [values].flat().flatMap((value) => [name, value]),
   )
   // RFC 9110 §8.6: these have neither a body nor its length.
-  if (answer.status === 204 || answer.status === 304) return { fields: more, body: Buffer.alloc(0) }
-  if (answer.kind === 'empty') {
-    const body = Buffer.from(answer.body ?? '')
+  if (reply.status === 204 || reply.status === 304) return { fields: more, body: Buffer.alloc(0) }
+  if (reply.kind === 'empty') {
+    const body = Buffer.from(reply.body ?? '')
     return { fields: ['Content-Length', String(body.length), ...more], body }
   }
-  const reason = answer.showsDetail === true ? answer.detail : undefined
-  const json = JSON.stringify(answer.json ?? { error: answer.error, reason })
-  const gateway = answer.kind === 'gateway'
+  const reason = reply.showsDetail === true ? reply.detail : undefined
+  const json = JSON.stringify(reply.json ?? { error: reply.error, reason })
+  const gateway = reply.kind === 'gateway'
   const body = Buffer.from(gateway ? `${json}\n` : json)
   const fields = ['Content-Type', gateway ? 'application/json' : 'application/json; charset=utf-8']
   if (gateway) fields.push('X-Content-Type-Options', 'nosniff')
   // RFC 9110 §15.5.2: a 401 names the required scheme.
-  if (answer.status === 401 && fieldValue(more, 'www-authenticate') === undefined) {
+  if (reply.status === 401 && fieldValue(more, 'www-authenticate') === undefined) {
     fields.push('WWW-Authenticate', 'Bearer')
   }
   // RFC 9110 §15.5.22: a 426 names the required protocol.
-  if (answer.status === 426) fields.push('Connection', 'close, upgrade', 'Upgrade', 'websocket')
+  if (reply.status === 426) fields.push('Connection', 'close, upgrade', 'Upgrade', 'websocket')
   fields.push('Content-Length', String(body.length))
   fields.push(...more)
   return { fields, body }
 }
 
 /** The response as bytes for a plain socket, which closes after it. */
-export function errorResponseBytes(answer: ErrorResponse): Buffer {
-  const { fields, body } = renderErrorResponse(answer)
-  if (answer.status !== 426) fields.push('Connection', 'close')
-  let head = `HTTP/1.1 ${answer.status} ${STATUS_CODES[answer.status] ?? ''}\r\n`
+export function replyBytes(reply: LocalReply): Buffer {
+  const { fields, body } = renderReply(reply)
+  if (reply.status !== 426) fields.push('Connection', 'close')
+  let head = `HTTP/1.1 ${reply.status} ${STATUS_CODES[reply.status] ?? ''}\r\n`
   for (let i = 0; i < fields.length; i += 2) head += `${fields[i]}: ${fields[i + 1]}\r\n`
   return Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), body])
 }

@@ -1,5 +1,5 @@
 /** Many calls of the returned function, such as one for each changed record, make one of `act`. */
-export function oncePerTurn(act: () => void): () => void {
+export function oncePerMicrotask(act: () => void): () => void {
   let isPlanned = false
   return () => {
     if (isPlanned) return
