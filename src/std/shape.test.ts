@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { shaped } from './shape.ts'
+import { jsonOf, shaped } from './shape.ts'
 
 const parse = shaped({ id: 'text', count: 'integer?', items: 'list?', data: 'object?' })
 
@@ -18,3 +18,8 @@ test.each([
   [{ id: 'a', items: {} }],
   [{ id: 'a', data: [] }],
 ])('shaped: %j has not', (value) => expect(parse(value)).toBeUndefined())
+
+test('jsonOf: text that is not JSON is undefined, and null stays null', () => {
+  const texts = ['{"a":[1]}', 'null', '', '{"secret']
+  expect(texts.map((text) => jsonOf(text))).toEqual([{ a: [1] }, null, undefined, undefined])
+})

@@ -44,3 +44,12 @@ export function shaped<const Of extends Shape>(
 export function isObject(value: unknown): value is Types['object'] {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
+
+/** Undefined for text that is not JSON. The parser's error would quote it, and it may be secret. */
+export function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}

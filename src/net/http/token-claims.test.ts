@@ -1,0 +1,13 @@
+import { expect, test } from 'vitest'
+import { unverifiedClaims } from './token-claims.ts'
+
+const tokenOf = (payload: string) => `e30.${Buffer.from(payload).toString('base64url')}.c2ln`
+
+test.each(['{"sub":"jörg"}', '\uFEFF{"sub":"jörg"}'])('unverifiedClaims: reads %j', (payload) => {
+  expect(unverifiedClaims(tokenOf(payload))).toEqual({ sub: 'jörg' })
+})
+
+test.each(['', 'opaque', tokenOf('{"sub'), tokenOf('null'), tokenOf('["sub"]')])(
+  'unverifiedClaims: %j has none',
+  (token) => expect(unverifiedClaims(token)).toEqual({}),
+)

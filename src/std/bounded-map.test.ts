@@ -1,0 +1,33 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { BoundedMap, BoundedSet } from './bounded-map.ts'
+
+test('BoundedMap: a new key drops the oldest, and a key that is set again keeps its place', () => {
+  const map = new BoundedMap<string, number>(2)
+  map.set('a', 1).set('b', 2).set('a', 3)
+  expect(Object.fromEntries(map)).toEqual({ a: 3, b: 2 })
+  map.set('c', 4)
+  expect([...map.keys()]).toEqual(['b', 'c'])
+})
+
+test('BoundedMap: holds what a Map holds whose first key is dropped by hand', () => {
+  const action = fc.constantFrom('set', 'set', 'set', 'set', 'delete', 'delete', 'clear')
+  const steps = fc.array(fc.tuple(action, fc.nat(11)), { size: 'large' })
+  fc.assert(
+    fc.property(fc.nat(6), steps, (sizeMax, list) => {
+      const [map, naive] = [new BoundedMap<number, number>(sizeMax), new Map<number, number>()]
+      for (const [index, [name, key]] of list.entries()) {
+        for (const each of [map, naive]) each[name](key, index)
+        if (naive.size > sizeMax) naive.delete([...naive.keys()][0] as number)
+        expect([...map].join()).toBe([...naive].join())
+      }
+    }),
+  )
+})
+
+test('BoundedSet: a key is new again once it was dropped', () => {
+  const set = new BoundedSet<string>(2)
+  const isNew = ['a', 'b', 'a', 'c', 'a'].map((key) => set.add(key))
+  expect(isNew).toEqual([true, true, false, true, true])
+  expect(['a', 'b', 'c'].filter((key) => set.has(key))).toEqual(['a', 'c'])
+})
