@@ -1,4 +1,4 @@
-import { isObject } from '../std/shape.ts'
+import { unverifiedClaims } from '../net/http/token-claims.ts'
 import { ClaimMapping } from './claim-mapping.ts'
 import { namesOf } from './grant.ts'
 import type { MappingConfig } from './issuer-settings.ts'
@@ -60,11 +60,6 @@ export function mappedGrants(configured: readonly MappingConfig[]): GrantReader 
 /** '' for a token without an issuer, and for what is not a token. */
 function issuerOf(token: string): string {
   if (token.length > TOKEN_CHARACTERS_MAX) return ''
-  const payload = token.slice(token.indexOf('.') + 1, token.lastIndexOf('.'))
-  try {
-    const claims: unknown = JSON.parse(Buffer.from(payload, 'base64url').toString())
-    return isObject(claims) && typeof claims['iss'] === 'string' ? claims['iss'] : ''
-  } catch {
-    return ''
-  }
+  const { iss } = unverifiedClaims(token)
+  return typeof iss === 'string' ? iss : ''
 }

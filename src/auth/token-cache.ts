@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto'
+import { BoundedMap } from '../std/bounded-map.ts'
 import type { Grant } from './grant.ts'
 
 interface Entry {
@@ -11,12 +12,11 @@ interface Entry {
  * Holds hashes, never tokens; evicts the least recently used entry.
  */
 export class TokenCache {
-  private readonly entriesMax: number
   /** In the order of their use, the most recent last. */
-  private readonly entries = new Map<string, Entry>()
+  private readonly entries: BoundedMap<string, Entry>
 
   constructor(entriesMax: number) {
-    this.entriesMax = entriesMax
+    this.entries = new BoundedMap(entriesMax)
   }
 
   get size(): number {
@@ -35,9 +35,6 @@ export class TokenCache {
 
   set(hashed: string, grant: Grant, keysVersion: number): void {
     this.entries.set(hashed, { grant, keysVersion })
-    if (this.entries.size <= this.entriesMax) return
-    const [oldest] = this.entries.keys()
-    this.entries.delete(oldest as string)
   }
 }
 

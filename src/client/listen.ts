@@ -20,6 +20,7 @@ import { parseHostPattern } from '../net/http/host-pattern.ts'
 import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
 import { RECONNECT_BACKOFF } from '../std/backoff.ts'
 import type { BackoffOptions } from '../std/backoff.ts'
+import { DAY_MS } from '../std/duration.ts'
 import { describeError } from '../std/errors.ts'
 import { onAbort } from './connect/abort-hooks.ts'
 import type { ListenOptions } from './connect/connect-options.ts'
@@ -39,7 +40,7 @@ const DEFAULT_URL = 'http://localhost:8001'
 
 const FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 
-const BACKOFF_MAX_MS = 24 * 60 * 60 * 1_000
+const BACKOFF_MAX_MS = DAY_MS
 
 /** Shared by the tunnels of all listeners of a process: one timer, and memory to send from. */
 const MUX_SHARED = new MuxShared()

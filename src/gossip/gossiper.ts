@@ -1,4 +1,5 @@
 import { assert } from '../std/assert.ts'
+import { BoundedSet } from '../std/bounded-map.ts'
 import { randomBelow, type Random } from '../std/prng.ts'
 import { AddressProof } from './address-proof.ts'
 import { AwakeClock } from './awake-clock.ts'
@@ -68,7 +69,7 @@ export class Gossiper {
   /** Join addresses that were contacted and belong to no known peer. */
   private sought: readonly string[] = []
   /** Join addresses that lead back to this node, through the address translation of a service. */
-  private readonly reflecting = new Set<string>()
+  private readonly reflecting = new BoundedSet<string>(REFLECTING_MAX)
   private nextTick = 0
   private syncUntil = -1
   /** When the last datagram of another node arrived. */
@@ -278,9 +279,7 @@ export class Gossiper {
     const { nowMs } = this.clock
     const address = this.sought.find((sought) => this.proof.accepts(sought, proof, nowMs))
     if (address === undefined) return false
-    if (this.reflecting.size >= REFLECTING_MAX) this.reflecting.clear()
-    if (!this.reflecting.has(address)) {
-      this.reflecting.add(address)
+    if (this.reflecting.add(address)) {
       this.host.event({ type: 'reflected', id: self.id, address })
     }
     return true

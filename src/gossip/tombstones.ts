@@ -1,3 +1,4 @@
+import { BoundedMap } from '../std/bounded-map.ts'
 import { TOMBSTONES_MAX } from './config.ts'
 import { compareIncarnations, isOver, type Ended, type Incarnation } from './incarnation.ts'
 
@@ -15,7 +16,7 @@ export interface Tombstone extends Ended {
 /** The latest tombstone of each node id. At the maximum number the oldest is removed. */
 export class Tombstones {
   /** Ordered by `since`, oldest first: a changed tombstone moves to the end. */
-  private readonly byId = new Map<string, Tombstone>()
+  private readonly byId = new BoundedMap<string, Tombstone>(TOMBSTONES_MAX)
 
   get size(): number {
     return this.byId.size
@@ -42,7 +43,6 @@ export class Tombstones {
     const left = tombstone.left || (known?.left === true && isOver(tombstone, known))
     this.byId.delete(tombstone.id)
     this.byId.set(tombstone.id, { ...tombstone, left })
-    if (this.byId.size > TOMBSTONES_MAX) this.dropOldest()
   }
 
   /** Forgets tombstones older than `before`. */
@@ -50,13 +50,6 @@ export class Tombstones {
     for (const tombstone of this.byId.values()) {
       if (tombstone.since >= before) return
       this.byId.delete(tombstone.id)
-    }
-  }
-
-  private dropOldest(): void {
-    for (const id of this.byId.keys()) {
-      this.byId.delete(id)
-      return
     }
   }
 }

@@ -29,5 +29,6 @@ test('BoundedSet: a key is new again once it was dropped', () => {
   const set = new BoundedSet<string>(2)
   const isNew = ['a', 'b', 'a', 'c', 'a'].map((key) => set.add(key))
   expect(isNew).toEqual([true, true, false, true, true])
+  expect([...set.values()]).toEqual(['c', 'a'])
   expect(['a', 'b', 'c'].filter((key) => set.has(key))).toEqual(['a', 'c'])
 })

@@ -38,20 +38,25 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
 
 /** Remembers the last `sizeMax` different keys that were added. */
 export class BoundedSet<Key> {
-  private readonly keys: BoundedMap<Key, true>
+  private readonly map: BoundedMap<Key, true>
 
   constructor(sizeMax: number) {
-    this.keys = new BoundedMap(sizeMax)
+    this.map = new BoundedMap(sizeMax)
   }
 
   has(key: Key): boolean {
-    return this.keys.has(key)
+    return this.map.has(key)
   }
 
   /** Returns whether the key is new. */
   add(key: Key): boolean {
-    if (this.keys.has(key)) return false
-    this.keys.set(key, true)
+    if (this.map.has(key)) return false
+    this.map.set(key, true)
     return true
+  }
+
+  /** The oldest first. */
+  values(): Iterable<Key> {
+    return this.map.keys()
   }
 }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { CoalescedWrites, SerialQueue } from './serial-queue.ts'
 
+// oxlint-disable-next-line no-restricted-globals -- all promises that can settle have by then
 const nextTurn = async () => new Promise((resolve) => void setImmediate(resolve))
 
 /** Tasks that end when the test says so. */

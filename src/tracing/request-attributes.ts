@@ -1,4 +1,5 @@
 import { detached } from '../log/detached.ts'
+import { BoundedMap } from '../std/bounded-map.ts'
 import { knownMethodsOf } from './environment.ts'
 import type { SpanAttributes } from './span.ts'
 
@@ -25,7 +26,7 @@ export class RequestAttributes {
   /** The attributes of all spans. */
   private readonly program: SpanAttributes
   private readonly methods = knownMethodsOf()
-  private readonly known = new Map<string, KnownRequest>()
+  private readonly known = new BoundedMap<string, KnownRequest>(KNOWN_MAX)
   /** Several spans of a request ask for the same. */
   private last: KnownRequest | undefined
 
@@ -53,7 +54,6 @@ export class RequestAttributes {
     const key = `${status} ${request.method} ${request.endpointId}`
     const known = this.known.get(key)
     if (known !== undefined) return known
-    if (this.known.size >= KNOWN_MAX) this.known.clear()
     const [endpointId, method] = [detached(request.endpointId), detached(request.method)]
     const attributes: SpanAttributes = {
       ...this.program,

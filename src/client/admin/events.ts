@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as wait } from 'node:timers/promises'
 import { Backoff, RECONNECT_BACKOFF } from '../../std/backoff.ts'
+import { BoundedSet } from '../../std/bounded-map.ts'
 import { abortedBy } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { adminTarget, type AdminOptions } from './admin-options.ts'
@@ -63,7 +64,7 @@ export async function* followEvents(
 ): AsyncGenerator<PikoEvent, void, undefined> {
   const query = { types: types?.join(',') || undefined, tenant: tenantId, subject, last }
   const backoff = new Backoff(RECONNECT_BACKOFF, Math.random)
-  const known = new Set<string>()
+  const known = new BoundedSet<string>(KNOWN_MAX)
   let lastId = after
   for (;;) {
     let reason = new PikoError('connection-lost')
@@ -76,7 +77,7 @@ export async function* followEvents(
         // The node closes this connection: the program has read too slowly.
         if (data === '' || type === 'slow') continue
         const event = JSON.parse(data) as PikoEvent
-        if (isKnown(event.id, known)) continue
+        if (!known.add(event.id)) continue
         yield event
       }
     } catch (error) {
@@ -111,12 +112,4 @@ async function* sentEvents(
   } finally {
     response.destroy()
   }
-}
-
-function isKnown(id: string, known: Set<string>): boolean {
-  if (known.has(id)) return true
-  known.add(id)
-  const [oldest] = known
-  if (known.size > KNOWN_MAX) known.delete(oldest as string)
-  return false
 }

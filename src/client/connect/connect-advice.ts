@@ -1,3 +1,4 @@
+import { unverifiedClaims } from '../../net/http/token-claims.ts'
 import type { PikoError } from './piko-error.ts'
 
 /** The settings of a program that connects to Piko, as far as a refusal can concern them. */
@@ -40,7 +41,7 @@ export function adviceField(
  */
 export function adviceOn(reason: PikoError, credentials: Credentials): string | undefined {
   const { token, tenantId, endpointId } = credentials
-  const claims = claimsOf(token)
+  const claims: ShownClaims = unverifiedClaims(token)
   const text = reason.message.replace(/^\d+: /, '')
   if (credentials.isEnrolled === true && text !== 'unknown tenant') {
     if (text !== 'endpoint not permitted') return undefined
@@ -102,15 +103,4 @@ function permittedText({ piko }: ShownClaims): string {
   return lists
     .map(([words, list]) => (Array.isArray(list) ? `${words} ${JSON.stringify(list)}` : ''))
     .join('')
-}
-
-/** The claims of a JSON Web Token (RFC 7519 §3); none when it is malformed. */
-export function claimsOf(token: string): ShownClaims {
-  try {
-    const text = Buffer.from(token.split('.')[1] ?? '', 'base64url').toString()
-    const claims: unknown = JSON.parse(text)
-    return typeof claims === 'object' && claims !== null ? claims : {}
-  } catch {
-    return {}
-  }
 }

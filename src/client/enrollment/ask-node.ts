@@ -4,6 +4,7 @@ import { refusal } from '../../net/outbound/dial-error.ts'
 import { readText, sendRequest } from '../../net/outbound/http-request.ts'
 import { networkError, type RouteTarget } from '../../net/outbound/route.ts'
 import { toError } from '../../std/errors.ts'
+import { jsonOf } from '../../std/shape.ts'
 import { connectError } from '../connect/connect-error.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
@@ -57,13 +58,4 @@ async function refusalOf(response: IncomingMessage, url: URL): Promise<PikoError
   }
   const isDenied = isFromNode && status === 403
   return isDenied ? new PikoError('unauthorized', message, { status }) : connectError(error, url)
-}
-
-/** The parser's error would quote the text, which may hold a token. */
-function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }

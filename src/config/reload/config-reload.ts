@@ -1,4 +1,5 @@
 import { describeError } from '../../std/errors.ts'
+import { SerialQueue } from '../../std/serial-queue.ts'
 import { FileWatch } from './file-watch.ts'
 import { ConfigError, type ConfigDiagnostic } from '../diagnostics/diagnostic.ts'
 import { isReloaded } from '../schema/reload.ts'
@@ -68,7 +69,7 @@ export class ConfigReload<Root extends Section> {
   private readonly initial: ConfigOf<Root>
   private current: ConfigOf<Root>
   /** The last reload: reloads run one after another. */
-  private last: Promise<void> = Promise.resolve()
+  private readonly attempts = new SerialQueue()
   /** Whether the configuration that was read last is in force. */
   isLastSuccessful = true
   /** When it was read; Unix time. */
@@ -92,8 +93,7 @@ export class ConfigReload<Root extends Section> {
 
   /** Loads the configuration again; `cause` is logged. Never rejects. */
   async reload(cause: Readonly<Record<string, unknown>>): Promise<void> {
-    this.last = this.last.then(async () => this.attempt(cause))
-    return this.last
+    return this.attempts.run(async () => this.attempt(cause))
   }
 
   close(): void {

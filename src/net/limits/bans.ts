@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { BoundedMap } from '../../std/bounded-map.ts'
 import type { NetworkSet } from './network-set.ts'
 import { Tarpit } from './tarpit.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
@@ -147,7 +148,7 @@ export class BanList {
   /** How long a first ban lasts. */
   firstMs: number
   /** By address, in the order of the bans. */
-  private readonly bans = new Map<string, Ban>()
+  private readonly bans = new BoundedMap<string, Ban>(REMEMBERED_MAX)
 
   constructor(firstMs: number) {
     this.firstMs = firstMs
@@ -165,9 +166,6 @@ export class BanList {
         : Math.min(2 * last.lengthMs, LENGTH_FACTOR_MAX * this.firstMs)
     this.bans.delete(address)
     this.bans.set(address, { untilMs: nowMs + lengthMs, lengthMs })
-    if (this.bans.size <= REMEMBERED_MAX) return
-    const [first] = this.bans.keys()
-    this.bans.delete(first as string)
   }
 
   /** The time that is left of the address's ban; 0 without one. */

@@ -1,4 +1,5 @@
 import { BlockList, isIP } from 'node:net'
+import { BoundedMap } from '../../std/bounded-map.ts'
 
 /** How many addresses a set remembers. */
 const KNOWN_MAX = 1_024
@@ -8,7 +9,7 @@ export class NetworkSet {
   private networks = new BlockList()
   private isEmpty = true
   /** Results by address: a lookup in the networks costs several microseconds. */
-  private readonly known = new Map<string, boolean>()
+  private readonly known = new BoundedMap<string, boolean>(KNOWN_MAX)
 
   /** `networks` are addresses, or networks as `10.0.0.0/8`; they are valid (see `isNetwork`). */
   constructor(networks: readonly string[]) {
@@ -33,7 +34,6 @@ export class NetworkSet {
     const known = this.known.get(address)
     if (known !== undefined) return known
     const isIncluded = this.networks.check(address, familyOf(address))
-    if (this.known.size >= KNOWN_MAX) this.known.clear()
     this.known.set(address, isIncluded)
     return isIncluded
   }

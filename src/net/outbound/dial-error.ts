@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { NODE_FIELD, PORT_FIELD } from '../../announcement/header-fields.ts'
 import { CodedError } from '../../std/errors.ts'
+import { isObject, jsonOf } from '../../std/shape.ts'
 
 /**
  * `network`: no response, or one that is not a WebSocket handshake. `status`: the server responded
@@ -71,11 +72,6 @@ export function namesProxyPort({ headers }: IncomingMessage): boolean {
 
 /** The member `error` of a JSON body, by which Piko says why it refuses. */
 export function errorText(body: string): string | undefined {
-  try {
-    const parsed: unknown = JSON.parse(body)
-    if (typeof parsed !== 'object' || parsed === null || !('error' in parsed)) return undefined
-    return typeof parsed.error === 'string' ? parsed.error : undefined
-  } catch {
-    return undefined
-  }
+  const parsed = jsonOf(body)
+  return isObject(parsed) && typeof parsed['error'] === 'string' ? parsed['error'] : undefined
 }

@@ -7,6 +7,7 @@ import {
   type Socket,
   type TcpSocketConnectOpts,
 } from 'node:net'
+import { BoundedMap } from '../../std/bounded-map.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 
 /** The options of the dialled socket; the dialer adds the address. */
@@ -89,7 +90,7 @@ const SYSTEM: DialerHost = {
 export class SocketDialer {
   private readonly host: DialerHost
   /** By address: until when it is tried last. */
-  private readonly avoided = new Map<string, number>()
+  private readonly avoided = new BoundedMap<string, number>(AVOIDED_MAX)
 
   constructor(host: DialerHost = SYSTEM) {
     this.host = host
@@ -158,8 +159,6 @@ export class SocketDialer {
   private avoid(address: string): void {
     this.avoided.delete(address)
     this.avoided.set(address, performance.now() + AVOID_MS)
-    const [oldest] = this.avoided.keys()
-    if (this.avoided.size > AVOIDED_MAX && oldest !== undefined) this.avoided.delete(oldest)
   }
 }
 

@@ -1,3 +1,5 @@
+import { jsonOf } from '../../std/shape.ts'
+
 /** Part of a sorted list, and where it goes on. */
 export interface Page<Item> {
   readonly items: readonly Item[]
@@ -57,12 +59,8 @@ function cursorOf(key: SortKey): string {
 
 /** A cursor that is none begins at the start. */
 function readCursor(cursor: string): SortKey | undefined {
-  try {
-    const key: unknown = JSON.parse(Buffer.from(cursor, 'base64url').toString())
-    if (!Array.isArray(key)) return undefined
-    const [number, text] = key as unknown[]
-    return typeof number === 'number' && typeof text === 'string' ? [number, text] : undefined
-  } catch {
-    return undefined
-  }
+  const key = jsonOf(Buffer.from(cursor, 'base64url').toString())
+  if (!Array.isArray(key)) return undefined
+  const [number, text] = key as unknown[]
+  return typeof number === 'number' && typeof text === 'string' ? [number, text] : undefined
 }

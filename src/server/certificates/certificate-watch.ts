@@ -1,6 +1,5 @@
+import { DAY_MS } from '../../std/duration.ts'
 import { eventId, type EventBus } from '../events/event-bus.ts'
-
-const DAY_MS = 86_400_000
 
 /** An event is reported when so many days are left. */
 const WARNED_DAYS = [14, 7, 1]

@@ -1,5 +1,6 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
+import { BoundedMap } from '../../std/bounded-map.ts'
 import type { BalancingRules, EndpointBalancing } from '../balancing/balancing-rules.ts'
 import type { EndpointGuard } from './endpoint-guard.ts'
 import type { RequestFilter, Verdict } from './request-filter.ts'
@@ -41,7 +42,7 @@ export class EndpointPolicies {
   private readonly options: EndpointPoliciesOptions
   private readonly sources: FilterSource[] = []
   private guardFor: GuardSource | undefined
-  private readonly known = new Map<RouteKey, EndpointPolicy>()
+  private readonly known = new BoundedMap<RouteKey, EndpointPolicy>(REMEMBERED_MAX)
 
   constructor(options: EndpointPoliciesOptions) {
     this.options = options
@@ -92,7 +93,6 @@ export class EndpointPolicies {
       balancing: isBalanced ? { affinity, routes } : undefined,
     }
     if (!isServed(routeKey)) return policy
-    if (this.known.size >= REMEMBERED_MAX) this.known.clear()
     this.known.set(routeKey, policy)
     return policy
   }

@@ -97,9 +97,9 @@ export class AccessControl {
   decide(received: EdgeRequest, client: Client): Deciding {
     for (const ownHost of this.options.ownHosts) {
       const { namedAddress: clientAddress, isSecure } = client
-      const reply = ownHost({ request: received, clientAddress, isSecure })
-      if (reply === undefined) continue
-      const safe = reply instanceof Promise ? reply.catch(failure) : reply
+      const verdict = ownHost({ request: received, clientAddress, isSecure })
+      if (verdict === undefined) continue
+      const safe = verdict instanceof Promise ? verdict.catch(failure) : verdict
       return whenKnown(safe, (reply) => ({ request: received, reply }))
     }
     const target = received.isNamedByHost ? this.options.hosts.find(received.host) : undefined

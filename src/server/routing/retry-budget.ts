@@ -1,6 +1,7 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
+import { BoundedMap } from '../../std/bounded-map.ts'
 
 /** Retries per request in the long run: they add at most a fifth to the load. */
 const SHARE = 0.2
@@ -21,7 +22,7 @@ export class RetryAllowance {
   private readonly sent: Counter
   private readonly denied: Counter
   /** Only of endpoints that have less than SAVED_MAX. */
-  private readonly saved = new Map<RouteKey, number>()
+  private readonly saved = new BoundedMap<RouteKey, number>(ENDPOINTS_MAX)
 
   constructor(metrics: Metrics) {
     const total = metrics.counterFamily(
@@ -54,10 +55,6 @@ export class RetryAllowance {
       return false
     }
     this.saved.set(routeKey, saved - 1)
-    if (this.saved.size > ENDPOINTS_MAX) {
-      const [first] = this.saved.keys()
-      this.saved.delete(first as RouteKey)
-    }
     this.sent.inc()
     return true
   }

@@ -2,6 +2,7 @@ import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts
 import { OTHER_MACHINES_FIELD } from '../../announcement/header-fields.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
+import { BoundedSet } from '../../std/bounded-map.ts'
 
 /** The most endpoints that are remembered as logged. */
 const REMEMBERED_MAX = 1_000
@@ -14,7 +15,7 @@ export class EndpointMachines {
   private readonly logger: Logger
   /** The number of tunnels to this node by the name of the machine, for each endpoint. */
   private readonly machines = new Map<RouteKey, Map<string, number>>()
-  private readonly logged = new Set<RouteKey>()
+  private readonly logged = new BoundedSet<RouteKey>(REMEMBERED_MAX)
 
   constructor(logger: Logger) {
     this.logger = logger
@@ -65,9 +66,7 @@ export class EndpointMachines {
     machines: readonly string[],
     about: Readonly<Record<string, string>>,
   ): void {
-    if (machines.length === 1 || this.logged.has(routeKey)) return
-    if (this.logged.size >= REMEMBERED_MAX) this.logged.clear()
-    this.logged.add(routeKey)
+    if (machines.length === 1 || !this.logged.add(routeKey)) return
     this.logger.info('several machines serve the endpoint and share its requests', {
       ...about,
       machines: machines.join(', '),

@@ -1,5 +1,6 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
+import { BoundedSet } from '../../std/bounded-map.ts'
 import { isHostLabel, NO_HOST_LABEL } from '../../std/host-label.ts'
 
 /** So many endpoints that were warned about are remembered. */
@@ -19,7 +20,7 @@ export type CaseVariants = (prefix: string, endpointId: string) => readonly stri
 export class EndpointNameAdvice {
   private readonly caseVariants: CaseVariants
   private readonly logger: Logger
-  private readonly remembered = new Set<string>()
+  private readonly remembered = new BoundedSet<string>(REMEMBERED_MAX)
 
   constructor(caseVariants: CaseVariants, logger: Logger) {
     this.caseVariants = caseVariants
@@ -37,9 +38,7 @@ export class EndpointNameAdvice {
   ): void {
     const isLabel = isHostLabel(endpointId)
     const advice = isLabel ? this.adviceOnVariants(routeKey, endpointId) : NO_HOST_LABEL
-    if (advice === undefined || this.remembered.has(routeKey)) return
-    if (this.remembered.size >= REMEMBERED_MAX) this.remembered.clear()
-    this.remembered.add(routeKey)
+    if (advice === undefined || !this.remembered.add(routeKey)) return
     this.logger.warn(advice, about)
   }
 

@@ -1,6 +1,7 @@
 import type { Denied } from '../../../auth/denial.ts'
 import type { Grant } from '../../../auth/grant.ts'
 import { UNKNOWN_ISSUER } from '../../../auth/issuer-verifiers.ts'
+import { unverifiedClaims } from '../../../net/http/token-claims.ts'
 import type { RequestCaller } from '../../policy/access-method.ts'
 import type { ExaminedToken } from '../../policy/endpoint-guard.ts'
 
@@ -29,8 +30,7 @@ export function callerOf(
   token: string,
   { subject = '', tokenId, issuedAtMs }: Grant,
 ): RequestCaller {
-  const payload = Buffer.from(token.split('.')[1] ?? '', 'base64url').toString()
-  const claims = JSON.parse(payload.replace(/^\uFEFF/, '')) as Record<string, unknown>
+  const claims = unverifiedClaims(token)
   const { email, groups } = claims
   return {
     subject,

@@ -1,5 +1,5 @@
 import { asRouteKey } from '../../../cluster/route-key.ts'
-import { parseDuration } from '../../../std/duration.ts'
+import { parseDuration, DAY_MS } from '../../../std/duration.ts'
 import { shaped } from '../../../std/shape.ts'
 import { WRITTEN, ENDPOINT_PARAMETERS, endpointError } from '../../admin/api/members.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
@@ -24,7 +24,7 @@ const BLOCK = defineRecordKind({
   budget: 250_000,
 })
 
-const BLOCK_MAX_MS = 366 * 86_400_000
+const BLOCK_MAX_MS = 366 * DAY_MS
 
 const block = object('Block', 'An endpoint that no node serves for a while.', {
   endpoint_id: text('The endpoint.'),

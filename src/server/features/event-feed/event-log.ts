@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { PikoEvent } from '../../events/event.ts'
 import { interleave } from '../../events/interleave.ts'
 
@@ -14,13 +15,12 @@ const OVERLAP_MS = 10_000
 export class EventLog {
   /** Distinguishes the order of this log from that of other nodes and earlier processes. */
   private readonly name: string
-  private readonly eventsMax: number
   /** By id, oldest first. */
-  private readonly events = new Map<string, PikoEvent>()
+  private readonly events: BoundedMap<string, PikoEvent>
 
   constructor(name: string, eventsMax = EVENTS_MAX) {
     this.name = name
-    this.eventsMax = eventsMax
+    this.events = new BoundedMap(eventsMax)
   }
 
   has(id: string): boolean {
@@ -29,8 +29,6 @@ export class EventLog {
 
   add(event: PikoEvent): void {
     this.events.set(event.id, event)
-    const [oldest] = this.events.keys()
-    if (this.events.size > this.eventsMax) this.events.delete(oldest as string)
   }
 
   /** Adds what this node has missed, at its place in time. */
@@ -38,7 +36,7 @@ export class EventLog {
     const missed = events.filter(({ id }) => !this.has(id))
     const all = interleave(this.all(), missed, ({ timeMs }) => timeMs)
     this.events.clear()
-    for (const event of all.slice(-this.eventsMax)) this.events.set(event.id, event)
+    for (const event of all) this.events.set(event.id, event)
   }
 
   /** Oldest first. */

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { asRouteKey } from '../../../cluster/route-key.ts'
-import { shaped } from '../../../std/shape.ts'
+import { shaped, jsonOf } from '../../../std/shape.ts'
 import { type EndpointName, endpointError } from '../../admin/api/members.ts'
 import { timeText } from '../../admin/api/schema.ts'
 import { defineCall, handler } from '../../calls/call.ts'
@@ -177,11 +177,7 @@ function cursorOf(cursor: CaptureCursor): string {
 
 /** A text that is no cursor begins at the start. */
 function readCursor(text = ''): CaptureCursor {
-  try {
-    const parsed: unknown = JSON.parse(Buffer.from(text, 'base64url').toString())
-    const entries = Object.entries(parsed as object)
-    return Object.fromEntries(entries.filter(([, number]) => Number.isSafeInteger(number)))
-  } catch {
-    return {}
-  }
+  const parsed = jsonOf(Buffer.from(text, 'base64url').toString())
+  const entries = Object.entries(parsed ?? {})
+  return Object.fromEntries(entries.filter(([, number]) => Number.isSafeInteger(number)))
 }

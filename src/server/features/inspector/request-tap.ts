@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { RequestDocument, RequestFilter } from './request-operations.ts'
 import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
@@ -48,7 +49,7 @@ interface Viewer {
  * comparison.
  */
 export class RequestTap implements RequestWatcher {
-  private readonly viewers = new Map<string, Viewer>()
+  private readonly viewers = new BoundedMap<string, Viewer>(VIEWERS_MAX)
   private readonly documents: RequestDocuments
   isActive = false
 
@@ -61,8 +62,6 @@ export class RequestTap implements RequestWatcher {
     this.dropOld(nowMs)
     const viewer = this.viewers.get(viewerId)
     if (viewer === undefined) {
-      const [first] = this.viewers.keys()
-      if (this.viewers.size >= VIEWERS_MAX && first !== undefined) this.viewers.delete(first)
       const none = { requests: [], skipped: 0 }
       this.viewers.set(viewerId, { filter, askedMs: nowMs, matched: new WindowCounter(), ...none })
       this.isActive = true

@@ -1,4 +1,5 @@
 import type { Fields } from '../../../http/fields.ts'
+import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { LoginConfig } from '../../policy/login-settings.ts'
 import { Cookie } from './cookies.ts'
 import { Seal } from './seal.ts'
@@ -39,7 +40,7 @@ export class Sessions {
   /** Of `cluster.previous_secrets`. Its sessions are renewed at once. */
   private readonly previous: Seal<Session>
   private readonly ofPrevious = new WeakSet<Session>()
-  private readonly opened = new Map<string, Opened>()
+  private readonly opened = new BoundedMap<string, Opened>(OPENED_MAX)
 
   constructor(port: string, config: LoginConfig, secrets: readonly string[]) {
     this.config = config
@@ -87,7 +88,6 @@ export class Sessions {
     const session = current ?? this.previous.open(text, place)
     if (session === undefined) return undefined
     if (current === undefined) this.ofPrevious.add(session)
-    if (opened.size >= OPENED_MAX) opened.delete(opened.keys().next().value as string)
     // A slice would keep the whole head of its request in memory.
     const copy = Buffer.from(text, 'latin1').toString('latin1')
     opened.set(copy.slice(-KEY_LENGTH), { text: copy, place, session })

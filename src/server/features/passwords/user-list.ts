@@ -1,4 +1,5 @@
 import { hash as digest, randomBytes } from 'node:crypto'
+import { BoundedMap } from '../../../std/bounded-map.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
 import type { BcryptThread, Comparison } from './bcrypt-thread.ts'
 
@@ -74,9 +75,8 @@ export class UserList {
 
   private remember(user: string, key: string, client: string): void {
     const before = this.accepted.get(user)
-    const clients = before?.key === key ? before.clients : new Map<string, string[]>()
+    const clients =
+      before?.key === key ? before.clients : new BoundedMap<string, string[]>(USER_CLIENTS_MAX)
     this.accepted.set(user, { key, clients: clients.set(client, []) })
-    const [oldest = ''] = clients.keys()
-    if (clients.size > USER_CLIENTS_MAX) clients.delete(oldest)
   }
 }

@@ -1,5 +1,6 @@
 import type { Revocable } from '../../../auth/revoked-tokens.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
+import { BoundedMap } from '../../../std/bounded-map.ts'
 import { defineCall, handler, textBody } from '../../calls/call.ts'
 import { gather, type MissingNode, reachableIds } from '../../calls/gather.ts'
 import type { NodeServices } from '../feature.ts'
@@ -27,7 +28,7 @@ const COUNTED_AS = { tcp: 'tcp_connections', websocket: 'websockets' } as const
 export class RevokedConnections {
   readonly handler = handler(ENDED_CALL, (id) => this.counts.get(id) ?? sum([]))
   private readonly node: NodeServices
-  private readonly counts = new Map<string, Ended>()
+  private readonly counts = new BoundedMap<string, Ended>(COUNTS_MAX)
   /** A tunnel stays listed until its connection has closed. */
   private readonly endedTunnels = new WeakSet<object>()
 
@@ -86,8 +87,6 @@ export class RevokedConnections {
     counts[kind] += 1
     total[kind] += 1
     this.counts.set(id, counts)
-    const [oldest] = this.counts.keys()
-    if (this.counts.size > COUNTS_MAX) this.counts.delete(oldest as string)
     return true
   }
 }

@@ -5,6 +5,7 @@ import {
   isWeight,
   isPriority,
 } from '../../../announcement/listener-share.ts'
+import { DAY_MS } from '../../../std/duration.ts'
 import { shaped } from '../../../std/shape.ts'
 import { WRITTEN } from '../../admin/api/members.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
@@ -20,7 +21,7 @@ const SHARE = defineRecordKind({
 })
 
 /** Listeners have new ids after a restart, so that old records would add up for ever. */
-const KEPT_MS = 365 * 86_400_000
+const KEPT_MS = 365 * DAY_MS
 
 const weight = integer('Its part of the requests, relative to the others; 0 for none.', {
   minimum: 0,

@@ -1,5 +1,6 @@
 import { assert } from '../../../std/assert.ts'
 import { Backoff } from '../../../std/backoff.ts'
+import { BoundedSet } from '../../../std/bounded-map.ts'
 import type { Random } from '../../../std/prng.ts'
 import { serialOf, type PikoEvent } from '../../events/event.ts'
 import { inOrderOfNodes, interleave } from '../../events/interleave.ts'
@@ -85,7 +86,7 @@ export class WebhookQueue {
   /** Those that failed last are at the end. */
   private readonly lanes = new Map<string, Lane>()
   /** Ids that were sent or given up, here or elsewhere. Other nodes may still offer the events. */
-  private readonly done = new Set<string>()
+  private readonly done = new BoundedSet<string>(WAITING_MAX)
   private readonly pause: Backoff
   private leadsFromMs = Number.POSITIVE_INFINITY
   private pausedUntilMs = 0
@@ -112,7 +113,7 @@ export class WebhookQueue {
 
   /** The ids of the last events that wait no more. */
   settledIds(): Iterable<string> {
-    return this.done
+    return this.done.values()
   }
 
   add(event: PikoEvent, nowMs: number): void {
@@ -144,8 +145,6 @@ export class WebhookQueue {
   /** The event was sent, or given up. */
   settled(id: string): void {
     this.done.add(id)
-    const [oldest] = this.done
-    if (this.done.size > WAITING_MAX) this.done.delete(oldest as string)
     this.remove(this.waiting.get(id))
   }
 
