@@ -7,12 +7,12 @@ import type { Command } from '../command.ts'
 import { adminCommand } from './admin-commands.ts'
 import { listCommand } from './list-commands.ts'
 
-const tenant = text({ help: 'Tenant of the service and its network.' })
+const tenant = text({ help: 'Tenant of the network service and its network.' })
 
 const list = listCommand({
   word: 'services',
-  summary: 'Show the services in the networks of agents',
-  description: 'A service is online while an agent of its network is connected.',
+  summary: 'Show the network services',
+  description: 'A network service is online while an agent of its network is connected.',
   examples: ['piko status services --via site-a --output table'],
   own: section({
     via: text({ help: 'Show only those of this network.' }),
@@ -45,11 +45,11 @@ const create = adminCommand({
     via: text({ help: 'Endpoint of the network agent.', required: true }),
     target: text({ help: `Where the agent connects to: ${TARGET_FORMS}.`, required: true }),
     protocol: choice(['http', 'tcp'], {
-      help: 'Protocol of the target. A tcp service takes no HTTP requests.',
+      help: 'Protocol of the target. With tcp, it takes no HTTP requests.',
       default: 'http',
     }),
     tenant,
-    replace: flag({ help: 'Replace a service of that name.' }),
+    replace: flag({ help: 'Replace a network service of that name.' }),
   }),
   call: ({ positionals: [id = ''], own: { tenant: tenantId, replace, ...settings } }) => ({
     what: `create service ${JSON.stringify(id)}`,
@@ -63,7 +63,7 @@ const create = adminCommand({
 const remove = adminCommand({
   word: 'service delete',
   arguments: '<endpoint>',
-  summary: 'Delete a service',
+  summary: 'Delete a network service',
   description: 'Its open connections stay open.',
   examples: ['piko admin service delete acme-db'],
   own: section({ tenant }),

@@ -53,7 +53,7 @@ const service = object('Service', 'An endpoint that leads to a target in a netwo
 export type ServiceDocument = ValueOf<typeof service>
 
 const written = object('ServiceWritten', 'The change is made.', {
-  id: text('The service.'),
+  id: text('The network service.'),
   ...WRITTEN,
 })
 
@@ -62,16 +62,16 @@ const listServices = operation({
   method: 'GET',
   path: '/services',
   scope: 'read',
-  summary: 'The services, by name.',
+  summary: 'The network services, by name.',
   query: {
     via: optional(text('Only those of this network.')),
     tenant: optional(text('Only those of this tenant.')),
     limit: pageLimit,
     cursor: pageCursor,
   },
-  response: object('Services', 'Some of the services.', {
-    services: list('The services.', service),
-    next: optional(text('The `cursor` of the following services; missing at the end.')),
+  response: object('Services', 'Some of the network services.', {
+    services: list('The network services.', service),
+    next: optional(text('The `cursor` of the next page; missing at the end.')),
   }),
   respond: (source: ServiceSource, { query: { via, tenant, ...page } }) => {
     const matching = source.node.records.list(SERVICE).filter(({ key, value }) => {
@@ -90,10 +90,11 @@ const createService = operation({
   scope: 'write',
   summary: 'Makes a target in the network of an agent an endpoint, on all nodes.',
   description:
-    'The agent need not be connected, and has to allow the target. A name that a service or a ' +
-    'connected listener has is refused with 409, and so are later listeners of that name.',
+    'The agent need not be connected, and has to allow the target. A name that a network ' +
+    'service or a connected listener has is refused with 409, and so are later listeners of ' +
+    'that name.',
   query: ENDPOINT_PARAMETERS.query,
-  body: object('NewService', 'A service.', { ...ENDPOINT_PARAMETERS.params, ...SETTINGS }),
+  body: object('NewService', 'A network service.', { ...ENDPOINT_PARAMETERS.params, ...SETTINGS }),
   auditFields: ({ id, via, target }) => ({ 'endpoint-id': id, via, target }),
   response: written,
   respond: async (source: ServiceSource, { query: { tenant }, body: { id, ...settings } }) => {
@@ -111,10 +112,10 @@ const putService = operation({
   method: 'PUT',
   path: '/services/{id}',
   scope: 'write',
-  summary: 'Makes a service, or replaces it.',
+  summary: 'Makes a network service, or replaces it.',
   description: 'Open connections stay open.',
   ...ENDPOINT_PARAMETERS,
-  body: object('ServiceSettings', 'Where a service leads.', SETTINGS),
+  body: object('ServiceSettings', 'Where a network service leads.', SETTINGS),
   auditFields: ({ via, target }) => ({ via, target }),
   response: written,
   respond: async (source: ServiceSource, { params: { id }, query: { tenant }, body }) =>
@@ -126,7 +127,7 @@ const deleteService = operation({
   method: 'DELETE',
   path: '/services/{id}',
   scope: 'write',
-  summary: 'Deletes a service.',
+  summary: 'Deletes a network service.',
   description: 'Open connections stay open.',
   ...ENDPOINT_PARAMETERS,
   response: written,
