@@ -25,6 +25,12 @@ export function cpuUs(pids: readonly number[]): number {
   }, 0)
 }
 
+/** The user and system time of the children of this process that have ended. */
+export function endedChildrenCpuUs(): number {
+  const fields = statFields(process.pid)
+  return (Number(fields[13]) + Number(fields[14])) * TICK_US
+}
+
 /** The highest resident memory of a single process since `resetPeak`, in bytes. */
 export function peakRssBytes(pids: readonly number[]): number {
   return Math.max(0, ...pids.map((pid) => statusBytes(pid, 'VmHWM')))

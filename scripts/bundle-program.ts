@@ -1,9 +1,10 @@
-import { chmodSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { build, transformSync } from 'esbuild'
+import { build, type Plugin, transformSync } from 'esbuild'
 import type { BuiltPages } from '../src/built-pages.ts'
 import { buildCommit } from './build-commit.ts'
 import { buildPages } from './build-pages.ts'
+import { joinChunks } from './bundle-chunks.ts'
 import { bundleLicences, LICENCES } from './release/licences.ts'
 
 const FILE = 'piko.cjs'
@@ -13,8 +14,25 @@ const LINKS = ['piko', 'pico'] as const
 /** Runs on a thread of its own, which starts from a text. */
 const BCRYPT = 'node_modules/bcryptjs/umd/index.js'
 
-/** Node defines these globals as getters, whose calls take 1 to 2 % of the time of a request. */
-const GLOBALS = '"use strict";const{Buffer,performance}=globalThis;'
+/**
+ * Gives the program getters in place of `yaml`, which load its chunk at their first use. Every
+ * command imports it to read settings, synchronously, but most are given no file.
+ */
+const LAZY_YAML: Plugin = {
+  name: 'lazy-yaml',
+  setup(bundler) {
+    bundler.onResolve({ filter: /^yaml$/ }, ({ kind, path }) =>
+      kind === 'entry-point' ? undefined : { namespace: 'lazy', path },
+    )
+    bundler.onResolve({ filter: /./, namespace: 'lazy' }, () => ({ external: true }))
+    bundler.onLoad({ filter: /./, namespace: 'lazy' }, async () => ({
+      contents: `for (const name of ${JSON.stringify(Object.keys(await import('yaml')))}) {
+        const get = () => require('./yaml.js').default[name]
+        Object.defineProperty(exports, name, { get, enumerable: true })
+      }`,
+    }))
+  },
+}
 
 /**
  * Bundles the program into piko.cjs, a single file that needs only Node, and returns the web pages
@@ -26,28 +44,35 @@ const GLOBALS = '"use strict";const{Buffer,performance}=globalThis;'
 export async function bundleProgram(folder: string): Promise<BuiltPages> {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
   const { pages, inputs: pageInputs } = await buildPages()
-  const { metafile } = await build({
-    entryPoints: ['src/main.ts'],
-    outfile: join(folder, FILE),
+  const { metafile, outputFiles } = await build({
+    entryPoints: { main: 'src/main.ts', yaml: 'yaml' },
+    plugins: [LAZY_YAML],
+    outdir: 'chunks',
+    write: false,
+    splitting: true,
     bundle: true,
     platform: 'node',
     // Modules first: of those, only what is used gets into the bundle.
     mainFields: ['module', 'main'],
     target: 'node20.19',
-    format: 'cjs',
+    format: 'esm',
+    supported: { 'dynamic-import': false },
+    conditions: [],
     minifySyntax: true,
     minifyWhitespace: true,
-    banner: { js: GLOBALS },
     legalComments: 'none',
+    // Texts only: esbuild would make an object a module that every file imports.
     define: {
-      PIKO_BUILD: JSON.stringify({ version, commit: buildCommit() }),
-      PIKO_PAGES: JSON.stringify(pages),
+      PIKO_BUILD: JSON.stringify(JSON.stringify({ version, commit: buildCommit() })),
+      PIKO_PAGES: JSON.stringify(JSON.stringify(pages)),
       PIKO_BCRYPT: JSON.stringify(transformSync(readFileSync(BCRYPT), { minify: true }).code),
       'import.meta.url': '""',
     },
     logLevel: 'warning',
     metafile: true,
   })
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, FILE), joinChunks(outputFiles, metafile))
   chmodSync(join(folder, FILE), 0o755)
   // The list of bundled files, from which a release derives its SBOM.
   const inputs = [...new Set([...Object.keys(metafile.inputs), ...pageInputs, BCRYPT])]

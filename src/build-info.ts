@@ -7,12 +7,13 @@ export interface BuildInfo {
   readonly commit?: string
 }
 
-/** Constant of a bundle (scripts/bundle-program.ts), which has no files beside it. */
-declare const PIKO_BUILD: BuildInfo | undefined
+/** JSON in a bundle (scripts/bundle-program.ts), which has no files beside it. */
+declare const PIKO_BUILD: string | undefined
 
 /** The package's version, and in a bundle the commit that it was built from. */
 export function buildInfo(): BuildInfo {
-  return typeof PIKO_BUILD === 'undefined' ? { version: VERSION } : PIKO_BUILD
+  if (typeof PIKO_BUILD === 'undefined') return { version: VERSION }
+  return JSON.parse(PIKO_BUILD) as BuildInfo
 }
 
 /** `0.4.0 (750e6f9ae2cd)` */

@@ -15,12 +15,12 @@ export interface BuiltPages {
   readonly agent: PageFiles
 }
 
-/** Constant of a bundle (scripts/bundle-program.ts), which has no files beside it. */
-declare const PIKO_PAGES: BuiltPages | undefined
+/** JSON in a bundle (scripts/bundle-program.ts), which has no files beside it. */
+declare const PIKO_PAGES: string | undefined
 
 /** The pages; without files in a source tree that was not built. */
 export function builtPages(): BuiltPages {
-  return typeof PIKO_PAGES === 'undefined' ? pagesOfBuild() : PIKO_PAGES
+  return typeof PIKO_PAGES === 'undefined' ? pagesOfBuild() : (JSON.parse(PIKO_PAGES) as BuiltPages)
 }
 
 /** The build writes them to `dist` for a program that runs from its sources. */

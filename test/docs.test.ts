@@ -22,7 +22,7 @@ import { parseFlags } from '../src/config/read/flags.ts'
 import { configFlags, loadConfig } from '../src/config/read/load-config.ts'
 import { leavesOf } from '../src/config/schema/section.ts'
 import type { Section } from '../src/config/schema/section.ts'
-import { COMMANDS } from '../src/cli/commands.ts'
+import { allCommands } from '../src/cli/commands.ts'
 import { findCommand } from '../src/cli/find-command.ts'
 import { serverConfig } from '../src/server/settings.ts'
 
@@ -53,6 +53,8 @@ const CONFIGURED: readonly (readonly [string, Section])[] = [
   ['piko forward stdio', forwardStdioConfig],
   ['piko agent network', agentNetworkConfig],
 ]
+
+const COMMANDS = await allCommands()
 
 const allFlags = new Set(
   [configFlags, ...COMMANDS.flatMap(({ sections }) => sections)].flatMap((root) =>

@@ -1,67 +1,52 @@
-import { ACCESS_COMMANDS } from './commands/access-commands.ts'
-import { ADMIN_COMMANDS } from './commands/admin-commands.ts'
-import {
-  agentHttpCommand,
-  agentNetworkCommand,
-  agentStartCommand,
-  agentTcpCommand,
-  agentTlsCommand,
-} from './commands/agent-commands.ts'
-import { BACKUP_COMMANDS } from './commands/backup-commands.ts'
-import { benchHttpCommand } from './commands/bench-command.ts'
-import { completionCommand } from './commands/completion-command.ts'
-import { CONFIG_COMMANDS } from './commands/config-commands.ts'
 import type { Command } from './command.ts'
-import { doctorCommand, serverDoctorCommand } from './commands/doctor-commands.ts'
-import { enrollCommand, ENROLLMENT_COMMANDS } from './commands/enrollment-commands.ts'
-import { eventsCommand } from './commands/events-command.ts'
-import {
-  forwardSocksCommand,
-  forwardStartCommand,
-  forwardStdioCommand,
-  forwardTcpCommand,
-} from './commands/forward-commands.ts'
-import { initCommand } from './commands/init-command.ts'
-import { KEY_COMMANDS } from './commands/key-commands.ts'
-import { LIST_COMMANDS } from './commands/list-commands.ts'
-import { healthCommand } from './commands/health-command.ts'
-import { serverCommand } from './commands/server-command.ts'
-import { SERVICE_COMMANDS } from './commands/service-commands.ts'
-import { STATUS_COMMANDS } from './commands/status-commands.ts'
-import { testClusterCommand } from './commands/test-cluster-command.ts'
-import { TOKEN_COMMANDS } from './commands/token-commands.ts'
-import { versionCommand } from './commands/version-command.ts'
+import { beginsWith } from './spelling.ts'
 
-/** Every command, in the order in which help shows them. */
-export const COMMANDS: readonly Command[] = [
-  initCommand,
-  serverCommand,
-  agentHttpCommand,
-  agentTcpCommand,
-  agentTlsCommand,
-  agentNetworkCommand,
-  agentStartCommand,
-  enrollCommand,
-  forwardTcpCommand,
-  forwardSocksCommand,
-  forwardStdioCommand,
-  forwardStartCommand,
-  ...LIST_COMMANDS,
-  eventsCommand,
-  ...STATUS_COMMANDS,
-  ...ADMIN_COMMANDS,
-  ...ACCESS_COMMANDS,
-  ...ENROLLMENT_COMMANDS,
-  ...SERVICE_COMMANDS,
-  ...BACKUP_COMMANDS,
-  ...KEY_COMMANDS,
-  ...TOKEN_COMMANDS,
-  healthCommand,
-  doctorCommand,
-  serverDoctorCommand,
-  testClusterCommand,
-  ...CONFIG_COMMANDS,
-  benchHttpCommand,
-  completionCommand(() => COMMANDS),
-  versionCommand,
+/** A file of commands, after the words with which its commands and their aliases begin. */
+type CommandFile = readonly [
+  beginnings: readonly string[],
+  load: () => Promise<{ readonly COMMANDS: readonly Command[] }>,
 ]
+
+/** In the order in which help shows the commands. */
+const FILES: readonly CommandFile[] = [
+  [['init'], () => import('./commands/init-command.ts')],
+  [['server'], () => import('./commands/server-command.ts')],
+  [['agent', 'enroll'], () => import('./commands/agent-commands.ts')],
+  [['forward'], () => import('./commands/forward-commands.ts')],
+  [['status'], () => import('./commands/list-commands.ts')],
+  [['status'], () => import('./commands/events-command.ts')],
+  [['status', 'server status'], () => import('./commands/status-commands.ts')],
+  [['admin'], () => import('./commands/admin-commands.ts')],
+  [['status', 'admin', 'access'], () => import('./commands/access-commands.ts')],
+  [['admin'], () => import('./commands/enrollment-commands.ts')],
+  [['status', 'admin'], () => import('./commands/service-commands.ts')],
+  [['admin'], () => import('./commands/backup-commands.ts')],
+  [['key'], () => import('./commands/key-commands.ts')],
+  [['token'], () => import('./commands/token-commands.ts')],
+  [['health'], () => import('./commands/health-command.ts')],
+  [['doctor', 'server doctor'], () => import('./commands/doctor-commands.ts')],
+  [['test'], () => import('./commands/test-cluster-command.ts')],
+  [['config'], () => import('./commands/config-commands.ts')],
+  [['bench'], () => import('./commands/bench-command.ts')],
+  [
+    ['completion'],
+    async () => (await import('./commands/completion-command.ts')).completing(allCommands),
+  ],
+  [['version'], () => import('./commands/version-command.ts')],
+]
+
+/** Loads every command, for the overview of help, suggestions and completion. */
+export async function allCommands(): Promise<readonly Command[]> {
+  return commandsOf(FILES)
+}
+
+/** Loads only the commands that a line with these leading words can call. */
+export async function commandsFor(words: readonly string[]): Promise<readonly Command[]> {
+  const isCalled = (beginning: string): boolean => beginsWith(words, beginning.split(' '))
+  return commandsOf(FILES.filter(([beginnings]) => beginnings.some(isCalled)))
+}
+
+async function commandsOf(files: readonly CommandFile[]): Promise<readonly Command[]> {
+  const loaded = await Promise.all(files.map(async ([, load]) => load()))
+  return loaded.flatMap(({ COMMANDS }) => COMMANDS)
+}

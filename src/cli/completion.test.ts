@@ -3,9 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { COMMANDS } from './commands.ts'
+import { allCommands } from './commands.ts'
 import { completionScript } from './completion.ts'
 
+const COMMANDS = await allCommands()
 const folder = mkdtempSync(join(tmpdir(), 'piko-completion-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 

@@ -24,7 +24,7 @@ export function findCommand(commands: readonly Command[], words: readonly string
   const spelled = commands.flatMap((command) =>
     spellingsOf(command).map((spelling) => ({ command, spelling })),
   )
-  const known = Math.max(...spelled.map(({ spelling }) => commonLength(spelling, words)))
+  const known = Math.max(0, ...spelled.map(({ spelling }) => commonLength(spelling, words)))
   const isExact = commands.some((command) => isSame(command.words, words))
   if (!isExact && spelled.some(({ spelling }) => stopsShort(words, spelling))) {
     const aliased = spelled.find(({ spelling }) => isSame(spelling, words))

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import type { CommandContext } from './command.ts'
-import { COMMANDS } from './commands.ts'
+import { allCommands } from './commands.ts'
 import { run } from './run.ts'
+
+const COMMANDS = await allCommands()
 
 async function printed(
   argv: readonly string[],

@@ -39,7 +39,8 @@ export interface ProgramOptions<Root extends Section, Config> {
   readonly source: ConfigSource<Root>
   /** Converts the loaded settings into the program's configuration. */
   readonly read: (config: ConfigOf<Root>) => Config
-  readonly create: (config: Config, logger: Logger) => Program<Config>
+  /** Imports the code of the program, which help and a wrong command line do not need. */
+  readonly create: (config: Config, logger: Logger) => Promise<Program<Config>>
   readonly context: CommandContext
 }
 
@@ -51,7 +52,7 @@ export async function runProgram<Root extends Section, Config extends { readonly
   const config = options.read(options.config)
   const log = openLog(config.log)
   try {
-    return await serve(options.create(config, log.logger), log, options)
+    return await serve(await options.create(config, log.logger), log, options)
   } finally {
     await log.close()
   }

@@ -1,8 +1,5 @@
 import { isSea } from 'node:sea'
 import { getHeapStatistics } from 'node:v8'
-import { AgentWorker } from '../agent/agent-worker.ts'
-import { Worker } from '../server/worker.ts'
-import type { ChannelPort } from '../workers/worker-channel.ts'
 import type { WorkerProgram } from '../workers/worker-process.ts'
 import { ExitCode } from './exit-code.ts'
 import { workerHeapMib } from './heap-limit.ts'
@@ -12,14 +9,9 @@ const WORKER_VARIABLE = 'PIKO_WORKER'
 
 /** The kinds of workers; `server` and `agent` are also the commands that process lists show. */
 const WORKERS = {
-  server: (port: ChannelPort) => new Worker(port),
-  agent: (port: ChannelPort) => new AgentWorker(port),
+  server: async () => (await import('../server/worker.ts')).Worker,
+  agent: async () => (await import('../agent/agent-worker.ts')).AgentWorker,
 } as const
-
-/** Whether this process is a worker of another one. */
-export function isWorker(): boolean {
-  return process.env[WORKER_VARIABLE] !== undefined
-}
 
 /** How this program starts `count` workers. They get their settings from this process. */
 export function workerProgram(name: keyof typeof WORKERS, count: number): WorkerProgram {
@@ -48,7 +40,8 @@ export async function runWorker(): Promise<number> {
     if (!process.connected) resolve()
   })
   const name = process.env[WORKER_VARIABLE] === 'agent' ? 'agent' : 'server'
-  const worker = WORKERS[name]({
+  const Worker = await WORKERS[name]()
+  const worker = new Worker({
     send: (message) => process.send?.(message),
     onMessage: (handler) => process.on('message', handler),
   })

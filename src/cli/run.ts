@@ -3,12 +3,11 @@ import { nearest } from '../config/diagnostics/nearest.ts'
 import { ConfigError } from '../config/diagnostics/diagnostic.ts'
 import { describeError } from '../std/errors.ts'
 import { coloredHelp, coloredProblems } from './colors.ts'
-import type { CommandContext } from './command.ts'
-import { COMMANDS } from './commands.ts'
+import type { Command, CommandContext } from './command.ts'
+import { allCommands, commandsFor } from './commands.ts'
 import { ExitCode, exitCodeOf } from './exit-code.ts'
 import { findCommand } from './find-command.ts'
 import { commandHelp, fullHelp, overview } from './help.ts'
-import { isWorker, runWorker } from './run-worker.ts'
 import { spellingsOf } from './spelling.ts'
 import { UsageError } from './usage.ts'
 import { COLUMNS } from '../config/describe/wrap.ts'
@@ -17,7 +16,8 @@ import { escapeControls } from '../std/terminal-text.ts'
 /** Runs `piko` with its arguments; resolves with the exit code. Never throws. */
 export async function run(argv: readonly string[], context: CommandContext): Promise<number> {
   try {
-    return isWorker() ? await runWorker() : await dispatch(argv, context)
+    if (process.env['PIKO_WORKER'] === undefined) return await dispatch(argv, context)
+    return await (await import('./run-worker.ts')).runWorker()
   } catch (error) {
     if (error instanceof ConfigError) context.warn(`${problemText(error, context)}\n`)
     else context.warn(`piko: ${escapeControls(describeError(error))}\n`)
@@ -28,8 +28,9 @@ export async function run(argv: readonly string[], context: CommandContext): Pro
 async function dispatch(given: readonly string[], context: CommandContext): Promise<number> {
   const argv = withoutShorthand(given)
   const words = leadingWords(argv)
-  const called = findCommand(COMMANDS, words)
-  if (called.kind === 'unknown') throw unknownCommand(words, called.known)
+  let called = findCommand(await commandsFor(words), words)
+  if (called.kind === 'unknown') called = findCommand(await allCommands(), words)
+  if (called.kind === 'unknown') throw unknownCommand(await allCommands(), words, called.known)
   const { command, wordCount } = called
   const rest = argv.slice(wordCount)
   const isCall = called.kind === 'command' || (rest.length > 0 && !asksForHelp(rest))
@@ -66,13 +67,13 @@ function columnsOf({ columns = COLUMNS }: CommandContext): number {
 const COLUMNS_MIN = 60
 
 /** `piko`, `piko --help`, `piko agent`. */
-function explainGroup(
+async function explainGroup(
   argv: readonly string[],
   words: readonly string[],
   context: CommandContext,
-): number {
+): Promise<number> {
   if (argv.length > words.length && !asksForHelp(argv)) throw flagWithoutCommand(argv, words)
-  context.print(helpText(overview(COMMANDS, words, columnsOf(context)), context))
+  context.print(helpText(overview(await allCommands(), words, columnsOf(context)), context))
   return ExitCode.ok
 }
 
@@ -99,11 +100,17 @@ function flagWithoutCommand(argv: readonly string[], words: readonly string[]): 
   return new UsageError(`unknown flag ${flag}; see ${['piko', ...words].join(' ')} --help`)
 }
 
-function unknownCommand(words: readonly string[], known: number): UsageError {
+function unknownCommand(
+  commands: readonly Command[],
+  words: readonly string[],
+  known: number,
+): UsageError {
   // Aliases of one word, such as `agent`, are left out: they resemble too many mistyped words.
-  const names = COMMANDS.flatMap((command) =>
-    spellingsOf(command).filter(({ length }) => length > 1 || command.words.length === 1),
-  ).map((spelling) => spelling.join(' '))
+  const names = commands
+    .flatMap((command) =>
+      spellingsOf(command).filter(({ length }) => length > 1 || command.words.length === 1),
+    )
+    .map((spelling) => spelling.join(' '))
   // The longest beginning that resembles a command gives the best suggestion.
   const suggestion = words
     .map((_word, index) => nearest(words.slice(0, words.length - index).join(' '), names))

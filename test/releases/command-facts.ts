@@ -2,9 +2,13 @@ import type { Command } from '../../src/cli/command.ts'
 import type { childrenOf, Section } from '../../src/config/schema/section.ts'
 import type { Build } from './build.ts'
 
+/** Up to 0.3.0 the list is a constant. */
+type Listed = { COMMANDS: readonly Command[] } | { allCommands(): Promise<readonly Command[]> }
+
 /** The commands of a build in each spelling, and their flags with choices and defaults. */
-export function* commandFacts(build: Build): Generator<string> {
-  const { COMMANDS } = build.load('commands') as { COMMANDS: readonly Command[] }
+export async function commandFacts(build: Build): Promise<string[]> {
+  const listed = build.load('commands') as Listed
+  const commands = 'COMMANDS' in listed ? listed.COMMANDS : await listed.allCommands()
   const schema = build.load('section') as { childrenOf: typeof childrenOf }
 
   function* flags(parent: Section, prefix: string): Generator<string> {
@@ -22,10 +26,12 @@ export function* commandFacts(build: Build): Generator<string> {
     }
   }
 
-  for (const { words, aliases = [], sections } of COMMANDS) {
+  const facts: string[] = []
+  for (const { words, aliases = [], sections } of commands) {
     for (const command of [words, ...aliases].map((spelling) => spelling.join(' '))) {
-      yield `command ${command}`
-      for (const section of sections) yield* flags(section, `flag ${command} --`)
+      facts.push(`command ${command}`)
+      for (const section of sections) facts.push(...flags(section, `flag ${command} --`))
     }
   }
+  return facts
 }

@@ -18,7 +18,7 @@ export async function publicSurface(build: Build): Promise<string[]> {
     ...packageFacts(build),
     ...environmentFacts(build),
     ...documentedMetrics(build),
-    ...commandFacts(build),
+    ...(await commandFacts(build)),
     ...sdkFacts(build),
     ...(await runningFacts(build)),
   ]

@@ -92,4 +92,4 @@ const explain = defineCommand({
   },
 })
 
-export const ACCESS_COMMANDS: readonly Command[] = [list, setRule, deleteRule, explain]
+export const COMMANDS: readonly Command[] = [list, setRule, deleteRule, explain]

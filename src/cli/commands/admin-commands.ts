@@ -241,7 +241,7 @@ function endpointCall(id: string, tenantId: string, action: string) {
   return { path, query: { tenant: tenantId } }
 }
 
-export const ADMIN_COMMANDS: readonly Command[] = [
+export const COMMANDS: readonly Command[] = [
   drain,
   undrain,
   rebalance,

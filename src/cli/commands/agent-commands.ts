@@ -1,5 +1,4 @@
-import { Agent } from '../../agent/agent.ts'
-import { AgentGroup } from '../../agent/agent-group.ts'
+import { enrolledAgentOf } from '../../agent/enrollment-settings.ts'
 import type {
   AgentConfig,
   AgentHttpConfig,
@@ -13,6 +12,7 @@ import {
   agentHttpConfig,
   agentNetworkConfig,
   agentTcpConfig,
+  enrollConfig,
   httpAgent,
   networkAgent,
   tcpAgent,
@@ -25,13 +25,16 @@ import {
 } from '../../agent/service/service-address.ts'
 import { list, section, type Section } from '../../config/schema/section.ts'
 import type { Logger } from '../../log/logger.ts'
-import { defineCommand, type Invocation } from '../command.ts'
+import { loadClientTls } from '../../net/tls/client-tls-files.ts'
+import { inPlace } from '../../net/tls/tls-error.ts'
+import { type Command, defineCommand, type Invocation } from '../command.ts'
 import { workerCount } from '../../workers/worker-count.ts'
-import { runProgram } from '../run-program.ts'
+import { ExitCode } from '../exit-code.ts'
+import { type Program, runProgram } from '../run-program.ts'
 import { workerProgram } from '../run-worker.ts'
 import { UsageError, usageOf } from '../usage.ts'
 
-export const agentStartCommand = defineCommand({
+const agentStartCommand = defineCommand({
   words: ['agent', 'start'],
   arguments: '',
   summary: 'Register the listeners of a configuration file',
@@ -45,7 +48,7 @@ export const agentStartCommand = defineCommand({
   },
 })
 
-export const agentHttpCommand = defineCommand({
+const agentHttpCommand = defineCommand({
   words: ['agent', 'http'],
   // The first documents call it without `http`.
   aliases: [['agent']],
@@ -99,7 +102,7 @@ function servicesOf(positionals: readonly string[], endpoints: readonly string[]
   return services
 }
 
-export const agentTcpCommand = defineCommand({
+const agentTcpCommand = defineCommand({
   words: ['agent', 'tcp'],
   arguments: '<endpoint> <addr>',
   summary: 'Register one endpoint for a TCP service',
@@ -114,7 +117,7 @@ export const agentTcpCommand = defineCommand({
   run: async (input) => runTcpAgent(input, 'tcp'),
 })
 
-export const agentTlsCommand = defineCommand({
+const agentTlsCommand = defineCommand({
   words: ['agent', 'tls'],
   arguments: '<endpoint> <addr>',
   summary: 'Register one endpoint for a service with a certificate',
@@ -132,7 +135,7 @@ export const agentTlsCommand = defineCommand({
   run: async (input) => runTcpAgent(input, 'tls'),
 })
 
-export const agentNetworkCommand = defineCommand({
+const agentNetworkCommand = defineCommand({
   words: ['agent', 'network'],
   arguments: '<endpoint>',
   summary: 'Register one endpoint for the hosts of a network',
@@ -146,6 +149,25 @@ export const agentNetworkCommand = defineCommand({
     const asAgent = (changed: AgentNetworkConfig): AgentConfig =>
       networkAgent(changed, positionals[0] as string)
     return runProgram({ context, config, source, read: asAgent, create: createAgent })
+  },
+})
+
+const enrollCommand = defineCommand({
+  words: ['enroll'],
+  arguments: '',
+  summary: 'Enroll this machine, and print a token',
+  description:
+    'For agents other than "piko agent", which does this by itself. The first call needs a join ' +
+    'key. Each call prints a fresh token for the upstream port.',
+  examples: [
+    'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
+    'piko enroll --state-dir /var/lib/piko --connect.name pump-17',
+  ],
+  root: enrollConfig,
+  async run({ config, context }) {
+    const tls = inPlace('connect: tls', () => loadClientTls(config.connect.tls))
+    context.print(`${await enrolledAgentOf(config, { tls: () => tls }).enrollment()}\n`)
+    return ExitCode.ok
   },
 })
 
@@ -164,8 +186,18 @@ async function runTcpAgent(
   return runProgram({ context, config, source, read: asAgent, create: createAgent })
 }
 
-function createAgent(config: AgentConfig, logger: Logger): Agent | AgentGroup {
+async function createAgent(config: AgentConfig, logger: Logger): Promise<Program<AgentConfig>> {
   const count = workerCount(config.workers)
-  if (count === 1) return new Agent(config, logger)
+  if (count === 1) return new (await import('../../agent/agent.ts')).Agent(config, logger)
+  const { AgentGroup } = await import('../../agent/agent-group.ts')
   return new AgentGroup(config, { count, program: workerProgram('agent', count), logger })
 }
+
+export const COMMANDS: readonly Command[] = [
+  agentHttpCommand,
+  agentTcpCommand,
+  agentTlsCommand,
+  agentNetworkCommand,
+  agentStartCommand,
+  enrollCommand,
+]

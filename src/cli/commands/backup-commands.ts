@@ -177,4 +177,4 @@ function totalOf(results: readonly ImportedDocument[]): ImportedDocument {
   }
 }
 
-export const BACKUP_COMMANDS: readonly Command[] = [exportCommand, importCommand]
+export const COMMANDS: readonly Command[] = [exportCommand, importCommand]

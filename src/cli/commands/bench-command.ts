@@ -3,11 +3,11 @@ import { benchHttpConfig } from '../../bench/settings.ts'
 import { HttpBench } from '../../bench/http-bench.ts'
 import { showProgress } from '../../bench/progress-bar.ts'
 import { openLog } from '../../log/json-logger.ts'
-import { defineCommand } from '../command.ts'
+import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { stopSignal } from '../stop-signal.ts'
 
-export const benchHttpCommand = defineCommand({
+const benchHttpCommand = defineCommand({
   words: ['bench', 'http'],
   arguments: '',
   summary: 'Measure a Piko server under HTTP load',
@@ -38,3 +38,5 @@ export const benchHttpCommand = defineCommand({
     return ExitCode.ok
   },
 })
+
+export const COMMANDS: readonly Command[] = [benchHttpCommand]

@@ -6,9 +6,9 @@ import { completionScript, SHELLS } from '../completion.ts'
 import { ExitCode } from '../exit-code.ts'
 import { UsageError } from '../usage.ts'
 
-/** `piko completion`; `commands` returns all commands, including this one. */
-export function completionCommand(commands: () => readonly Command[]): Command {
-  return definePlainCommand({
+/** `piko completion`; `allCommands` includes this one. */
+export function completing(allCommands: () => Promise<readonly Command[]>) {
+  const command = definePlainCommand({
     words: ['completion'],
     arguments: `<${SHELLS.join('|')}>`,
     summary: 'Print a script that completes commands and flags in a shell',
@@ -27,8 +27,9 @@ export function completionCommand(commands: () => readonly Command[]): Command {
         const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
         throw new UsageError(`no completion for ${JSON.stringify(word)}${hint}`)
       }
-      context.print(completionScript(shell, commands()))
+      context.print(completionScript(shell, await allCommands()))
       return ExitCode.ok
     },
   })
+  return { COMMANDS: [command] }
 }

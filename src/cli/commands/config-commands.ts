@@ -94,7 +94,7 @@ const configSchemaCommand = definePlainCommand({
   },
 })
 
-export const CONFIG_COMMANDS: readonly Command[] = [configCheckCommand, configSchemaCommand]
+export const COMMANDS: readonly Command[] = [configCheckCommand, configSchemaCommand]
 
 /** The settings of the program that `word` names. Throws a UsageError for an unknown word. */
 function sectionOfKind(word: string): Section {

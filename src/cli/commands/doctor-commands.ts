@@ -4,7 +4,7 @@ import { section } from '../../config/schema/section.ts'
 import { choice } from '../../config/schema/text-fields.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
 import { inPlace } from '../../net/tls/tls-error.ts'
-import { defineCommand, type CommandContext } from '../command.ts'
+import { type Command, defineCommand, type CommandContext } from '../command.ts'
 import { checkJson, checkReport, CheckList, hasErrors, type Check } from '../doctor/check.ts'
 import { askCluster } from '../doctor/cluster-answers.ts'
 import { clusterChecks } from '../doctor/cluster-checks.ts'
@@ -37,7 +37,7 @@ interface Listener {
   readonly addr: string
 }
 
-export const doctorCommand = defineCommand({
+const doctorCommand = defineCommand({
   words: ['doctor'],
   arguments: '[<endpoint> <addr>]',
   summary: 'Find out why an agent cannot connect or cannot reach its service',
@@ -77,7 +77,7 @@ export const doctorCommand = defineCommand({
   },
 })
 
-export const serverDoctorCommand = defineCommand({
+const serverDoctorCommand = defineCommand({
   words: ['server', 'doctor'],
   arguments: '',
   summary: 'Find faults in the nodes of a cluster and in their protection',
@@ -120,3 +120,5 @@ async function checkServices(services: readonly Listener[], timeoutMs: number): 
   )
   return results.flat()
 }
+
+export const COMMANDS: readonly Command[] = [doctorCommand, serverDoctorCommand]

@@ -1,11 +1,7 @@
-import { enrolledAgentOf } from '../../agent/enrollment-settings.ts'
-import { enrollConfig } from '../../agent/settings.ts'
 import { duration, flag, integer } from '../../config/schema/number-fields.ts'
 import { list, section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { labelList } from '../../net/label-settings.ts'
-import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { inPlace } from '../../net/tls/tls-error.ts'
 import type {
   CreatedJoinKeyDocument,
   JoinKeysDocument,
@@ -18,25 +14,6 @@ import { adminConfig, apiConfig } from '../status/settings.ts'
 import { renderStatus } from '../status/status-output.ts'
 import { writeWarnings } from '../status/write-warnings.ts'
 import { adminCommand } from './admin-commands.ts'
-
-export const enrollCommand = defineCommand({
-  words: ['enroll'],
-  arguments: '',
-  summary: 'Enroll this machine, and print a token',
-  description:
-    'For agents other than "piko agent", which does this by itself. The first call needs a join ' +
-    'key. Each call prints a fresh token for the upstream port.',
-  examples: [
-    'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
-    'piko enroll --state-dir /var/lib/piko --connect.name pump-17',
-  ],
-  root: enrollConfig,
-  async run({ config, context }) {
-    const tls = inPlace('connect: tls', () => loadClientTls(config.connect.tls))
-    context.print(`${await enrolledAgentOf(config, { tls: () => tls }).enrollment()}\n`)
-    return ExitCode.ok
-  },
-})
 
 const createJoinKey = defineCommand({
   words: ['admin', 'join-key', 'create'],
@@ -132,7 +109,7 @@ function agentCommand(verb: 'approve' | 'remove' | 'clear', summary: string, des
   })
 }
 
-export const ENROLLMENT_COMMANDS: readonly Command[] = [
+export const COMMANDS: readonly Command[] = [
   createJoinKey,
   listJoinKeys,
   deleteJoinKey,

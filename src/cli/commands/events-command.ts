@@ -5,7 +5,7 @@ import { flag, integer } from '../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { describeError } from '../../std/errors.ts'
-import { defineCommand, type CommandContext } from '../command.ts'
+import { type Command, defineCommand, type CommandContext } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { adminTargetOf, callApi } from '../status/admin-client.ts'
 import { eventsDocument, eventsHead, eventText } from '../status/event-output.ts'
@@ -26,7 +26,7 @@ const eventFlags = section({
 })
 
 /** `piko status events`: past events, and with `--follow` new ones without end. */
-export const eventsCommand = defineCommand({
+const eventsCommand = defineCommand({
   words: ['status', 'events'],
   arguments: '',
   summary: 'Show what has changed in the cluster, and what changes',
@@ -85,3 +85,5 @@ async function follow(
   }
   await Promise.race([printAll(), ...(context.outputClosed ? [context.outputClosed] : [])])
 }
+
+export const COMMANDS: readonly Command[] = [eventsCommand]

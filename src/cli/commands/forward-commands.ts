@@ -1,3 +1,4 @@
+import type { Section } from '../../config/schema/section.ts'
 import type { ForwardConfig, ForwardSocksConfig, ForwardTcpConfig } from '../../forward/settings.ts'
 import {
   forwardConfig,
@@ -5,20 +6,17 @@ import {
   forwardStdioConfig,
   forwardTcpConfig,
 } from '../../forward/settings.ts'
-import { Forward } from '../../forward/forward.ts'
-import { forwardStdio } from '../../forward/forward-stdio.ts'
 import {
   LOCAL_ADDRESS_FORMS,
   parseLocalAddress,
   proxyAddressMistake,
 } from '../../forward/local-address.ts'
-import type { Logger } from '../../log/logger.ts'
-import { defineCommand } from '../command.ts'
+import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { runProgram } from '../run-program.ts'
+import type { ProgramOptions } from '../run-program.ts'
 import { UsageError } from '../usage.ts'
 
-export const forwardTcpCommand = defineCommand({
+const forwardTcpCommand = defineCommand({
   words: ['forward', 'tcp'],
   arguments: '<addr> <endpoint>',
   summary: 'Open a local port that leads to a TCP endpoint',
@@ -37,11 +35,11 @@ export const forwardTcpCommand = defineCommand({
     const asForward = ({ target, ...changed }: ForwardTcpConfig): ForwardConfig => {
       return { ...changed, ports: [{ addr, endpointId, target, protocol: 'tcp' }] }
     }
-    return runProgram({ context, config, source, read: asForward, create: createForward })
+    return runForward({ context, config, source, read: asForward })
   },
 })
 
-export const forwardSocksCommand = defineCommand({
+const forwardSocksCommand = defineCommand({
   words: ['forward', 'socks'],
   arguments: '<addr> <endpoint>',
   summary: 'Open a local proxy that leads into the network of an agent',
@@ -59,11 +57,11 @@ export const forwardSocksCommand = defineCommand({
     const asForward = (changed: ForwardSocksConfig): ForwardConfig => {
       return { ...changed, ports: [{ addr, endpointId, target: '', protocol: 'socks' }] }
     }
-    return runProgram({ context, config, source, read: asForward, create: createForward })
+    return runForward({ context, config, source, read: asForward })
   },
 })
 
-export const forwardStdioCommand = defineCommand({
+const forwardStdioCommand = defineCommand({
   words: ['forward', 'stdio'],
   arguments: '<endpoint>',
   summary: 'Connect standard input and output to a TCP endpoint',
@@ -74,13 +72,14 @@ export const forwardStdioCommand = defineCommand({
   examples: ['piko forward stdio pump-17--ssh', 'piko forward stdio site-a --target 10.0.0.7:22'],
   root: forwardStdioConfig,
   async run({ config, positionals }) {
+    const { forwardStdio } = await import('../../forward/forward-stdio.ts')
     const streams = { input: process.stdin, output: process.stdout }
     await forwardStdio(positionals[0] as string, config, streams)
     return ExitCode.ok
   },
 })
 
-export const forwardStartCommand = defineCommand({
+const forwardStartCommand = defineCommand({
   words: ['forward', 'start'],
   arguments: '',
   summary: 'Open the ports of a configuration file',
@@ -88,13 +87,7 @@ export const forwardStartCommand = defineCommand({
   examples: ['piko forward start --config.path forward.yaml'],
   root: forwardConfig,
   async run({ config, source, context }) {
-    return runProgram({
-      context,
-      config,
-      source,
-      read: (changed) => changed,
-      create: createForward,
-    })
+    return runForward({ context, config, source, read: (changed) => changed })
   },
 })
 
@@ -103,6 +96,18 @@ function checkAddress(addr: string): void {
   throw new UsageError(`${addr} is not an address; use ${LOCAL_ADDRESS_FORMS}`)
 }
 
-function createForward(config: ForwardConfig, logger: Logger): Forward {
-  return new Forward(config, logger)
+/** Imports the log and the reloads as well, because `forward stdio` has neither. */
+async function runForward<Root extends Section>(
+  options: Omit<ProgramOptions<Root, ForwardConfig>, 'create'>,
+): Promise<number> {
+  const { runProgram } = await import('../run-program.ts')
+  const { Forward } = await import('../../forward/forward.ts')
+  return runProgram({ ...options, create: async (config, logger) => new Forward(config, logger) })
 }
+
+export const COMMANDS: readonly Command[] = [
+  forwardTcpCommand,
+  forwardSocksCommand,
+  forwardStdioCommand,
+  forwardStartCommand,
+]

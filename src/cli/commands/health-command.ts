@@ -8,7 +8,7 @@ import { ClientTls } from '../../net/tls/client-tls.ts'
 import { clientTlsSection } from '../../net/tls/settings.ts'
 import { formatDuration } from '../../std/duration.ts'
 import { CodedError, toError } from '../../std/errors.ts'
-import { defineCommand } from '../command.ts'
+import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import {
   adminTargetOf,
@@ -50,7 +50,7 @@ export const healthConfig = section({
 
 type HealthConfig = ConfigOf<typeof healthConfig>
 
-export const healthCommand = defineCommand({
+const healthCommand = defineCommand({
   words: ['health'],
   arguments: '',
   summary: 'Check whether a node or an agent is healthy',
@@ -141,3 +141,5 @@ async function askLocal(
     return ask({ url: secure, token: '', tls: new ClientTls({ insecureSkipVerify: true }) })
   }
 }
+
+export const COMMANDS: readonly Command[] = [healthCommand]

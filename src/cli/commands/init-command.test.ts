@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { loadConfig } from '../../config/read/load-config.ts'
 import { exposureWarnings, plainTokenPorts } from '../../server/node/port-exposure.ts'
 import { serverConfig } from '../../server/settings.ts'
-import { initCommand } from './init-command.ts'
+import { COMMANDS } from './init-command.ts'
 
 const newDir = (name = 'piko') => join(mkdtempSync(join(tmpdir(), 'piko-init-')), name)
 
@@ -13,7 +13,7 @@ async function init(dir: string, flags: Record<string, string> = {}): Promise<st
   const all = { domain: 'Piko.example.com', email: 'ops@example.com', dir, ...flags }
   const argv = Object.entries(all).map(([name, value]) => `--${name}=${value}`)
   let printed = ''
-  await initCommand.execute(argv, { env: {}, print: (text) => (printed += text), warn: () => {} })
+  await COMMANDS[0].execute(argv, { env: {}, print: (text) => (printed += text), warn: () => {} })
   return printed
 }
 

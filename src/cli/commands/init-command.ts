@@ -1,11 +1,11 @@
 import { lstatSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { definePlainCommand } from '../command.ts'
+import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { initFlags } from '../init/settings.ts'
 import { UsageError } from '../usage.ts'
 
-export const initCommand = definePlainCommand({
+const initCommand = definePlainCommand({
   words: ['init'],
   arguments: '',
   summary: 'Write the settings and keys of a node for the Internet',
@@ -46,3 +46,5 @@ function writeAll(dir: string, files: Readonly<Record<string, string>>): void {
     throw error
   }
 }
+
+export const COMMANDS: readonly Command[] = [initCommand]

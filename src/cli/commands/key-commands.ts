@@ -53,4 +53,4 @@ function writeNew(path: string, text: string): void {
   }
 }
 
-export const KEY_COMMANDS: readonly Command[] = [keyGenerate]
+export const COMMANDS: readonly Command[] = [keyGenerate]

@@ -285,7 +285,7 @@ const certificates = listCommand({
   ],
 })
 
-export const LIST_COMMANDS: readonly Command[] = [
+export const COMMANDS: readonly Command[] = [
   endpoints,
   tunnels,
   agents,

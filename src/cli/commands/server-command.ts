@@ -1,12 +1,10 @@
-import { Server } from '../../server/server.ts'
 import { serverConfig } from '../../server/settings.ts'
 import { workerCount } from '../../workers/worker-count.ts'
-import { WorkerPool } from '../../server/workers/worker-pool.ts'
-import { defineCommand } from '../command.ts'
+import { type Command, defineCommand } from '../command.ts'
 import { runProgram } from '../run-program.ts'
 import { workerProgram } from '../run-worker.ts'
 
-export const serverCommand = defineCommand({
+const serverCommand = defineCommand({
   words: ['server'],
   arguments: '',
   summary: 'Run a Piko node',
@@ -26,15 +24,17 @@ export const serverCommand = defineCommand({
       config,
       source,
       read: (changed) => changed,
-      create: (settled, logger) => {
+      async create(settled, logger) {
+        const { Server } = await import('../../server/server.ts')
         const { valueSources } = source
+        if (count === 1) return new Server(settled, logger, { valueSources })
+        const { WorkerPool } = await import('../../server/workers/worker-pool.ts')
         const program = workerProgram('server', count)
-        const pool =
-          count === 1
-            ? undefined
-            : new WorkerPool({ count, program, logger: logger.child('workers') })
+        const pool = new WorkerPool({ count, program, logger: logger.child('workers') })
         return new Server(settled, logger, { valueSources, pool })
       },
     })
   },
 })
+
+export const COMMANDS: readonly Command[] = [serverCommand]

@@ -75,7 +75,7 @@ const remove = adminCommand({
   }),
 })
 
-export const SERVICE_COMMANDS: readonly Command[] = [list, create, remove]
+export const COMMANDS: readonly Command[] = [list, create, remove]
 
 function pathOf(id: string): string {
   return `services/${encodeURIComponent(id)}`

@@ -174,7 +174,7 @@ async function askUpstreams(config: StatusConfig, what: string): Promise<Endpoin
   throw new StatusError(what, `this node does not report the addresses of upstreams; ${advice}`)
 }
 
-export const STATUS_COMMANDS: readonly Command[] = [
+export const COMMANDS: readonly Command[] = [
   clusterNodes,
   clusterNode,
   gossipNodes,

@@ -1,14 +1,14 @@
 import { isSea } from 'node:sea'
 import { describeError } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
-import { defineCommand } from '../command.ts'
+import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { stopSignal } from '../stop-signal.ts'
 import { TestCluster } from '../test-cluster/test-cluster.ts'
 import type { BalancedAddresses } from '../test-cluster/test-cluster.ts'
 import { testClusterConfig } from '../test-cluster/settings.ts'
 
-export const testClusterCommand = defineCommand({
+const testClusterCommand = defineCommand({
   words: ['test', 'cluster'],
   arguments: '',
   summary: 'Run a cluster on this machine, for experiments',
@@ -74,3 +74,5 @@ function summaryOf(nodeCount: number, addresses: BalancedAddresses): string {
     '\n',
   )
 }
+
+export const COMMANDS: readonly Command[] = [testClusterCommand]

@@ -142,4 +142,4 @@ function tokenOf(argument: string): string {
   throw new UsageError(`this is neither a token nor the path of a file with one`)
 }
 
-export const TOKEN_COMMANDS: readonly Command[] = [tokenCreate, tokenInspect]
+export const COMMANDS: readonly Command[] = [tokenCreate, tokenInspect]

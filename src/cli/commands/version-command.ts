@@ -1,9 +1,9 @@
 import { versionText } from '../../build-info.ts'
 import { section } from '../../config/schema/section.ts'
-import { definePlainCommand } from '../command.ts'
+import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 
-export const versionCommand = definePlainCommand({
+const versionCommand = definePlainCommand({
   words: ['version'],
   arguments: '',
   summary: 'Print the version and the commit of this program',
@@ -15,3 +15,5 @@ export const versionCommand = definePlainCommand({
     return ExitCode.ok
   },
 })
+
+export const COMMANDS: readonly Command[] = [versionCommand]
