@@ -36,7 +36,7 @@ export const FEATURE_FAULTS: readonly Fault[] = [
   },
   {
     name: 'unfinished-enrollment-ignored',
-    file: 'src/server/features/agents/enrollment/ledger.ts',
+    file: 'src/server/features/agents/enrollment/enrollment-ledger.ts',
     search: ' || last?.entries.some((entry) => this.isUnfinished(entry))',
     replace: '',
     why: 'A use of a join key that a killed node had given away is given away again.',

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { AGENT } from '../../src/server/features/agents/agent-record.ts'
-import { LEDGER } from '../../src/server/features/agents/enrollment/ledger.ts'
+import { ENROLLMENT_LEDGER } from '../../src/server/features/agents/enrollment/enrollment-ledger.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { metricOf, startBalancer } from '../support/cluster.ts'
 import {
@@ -132,7 +132,7 @@ test.each(['n1', 'n2'])('the batch of a killed %s is finished before the next', 
   const agent = { publicKey: 'key', state: 'approved', labels: {}, listen: ['pump-1'], ...origin }
   const { records } = node.server.parts
   const entries = [{ key: 'pump-1', agent, address: '' }]
-  await records.put(LEDGER, 'last', { nodeId, entries })
+  await records.put(ENROLLMENT_LEDGER, 'last', { nodeId, entries })
 
   expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
   expect(records.get(AGENT, 'pump-1')?.value).toEqual(agent)

@@ -6,7 +6,7 @@ import { chromium } from 'playwright-core'
 import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { listen } from '../../../src/client/index.ts'
 import { AGENT } from '../../../src/server/features/agents/agent-record.ts'
-import { SIGHTING, listenerText } from '../../../src/server/features/agents/directory/sighting.ts'
+import { LAST_SEEN, listenerText } from '../../../src/server/features/agents/directory/last-seen.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
 import { PIKO } from '../soak/fleet.ts'
 
@@ -93,7 +93,7 @@ function stock(folder: string, count: number): void {
     const version = { key, counter: nowMs, nodeId: 'n1' }
     return [
       { kind: AGENT.name, value: agent, ...version },
-      { kind: SIGHTING.name, value: sighting, ...version },
+      { kind: LAST_SEEN.name, value: sighting, ...version },
     ]
   })
   mkdirSync(folder, { mode: 0o700 })

@@ -3,25 +3,30 @@ import { shaped } from '../../../std/shape.ts'
 import { defineRecordKind } from '../../records/record-kind.ts'
 
 /**
+ * The states of an enrolled agent. Clearing deletes the record, in any state.
+ *
  *     enrolls ──▶ pending ──approve──▶ approved ──remove──▶ removed ──clear──▶ (no record)
  *        └──── a join key that needs no approval ──▲
  */
-export const AGENT_STATES = ['pending', 'approved', 'removed'] as const
+const AGENT_STATES = ['pending', 'approved', 'removed'] as const
 
 export type AgentState = (typeof AGENT_STATES)[number]
 
-/** An agent that has enrolled. Only its state changes. */
+/** An agent that has enrolled. After the enrollment, only `state` changes. */
 export interface AgentRecord {
-  /** Ed25519: the 32 bytes in base64url. */
+  /** The 32 bytes of its Ed25519 key, in base64url. */
   readonly publicKey: string
   readonly state: AgentState
-  /** Those of its join key. */
+  /** The labels of its join key. */
   readonly labels: Readonly<Record<string, string>>
-  /** The endpoints that it may listen on: ids, or beginnings of them that end in `*`. */
+  /** The endpoints that it may listen on: ids, or prefixes that end in `*`. */
   readonly listen: readonly string[]
   readonly joinKeyId: string
   readonly enrolledAtMs: number
-  /** Of a tenant that was made at run time: a later tenant with its id does not get the agent. */
+  /**
+   * Set if the tenant was created at run time. If that tenant is deleted and another one gets its
+   * id, the incarnations differ, and the agent does not pass to the new tenant.
+   */
   readonly tenantIncarnation?: string | undefined
 }
 
@@ -42,7 +47,7 @@ const parseShape = shaped({
   tenantIncarnation: 'text?',
 })
 
-/** Enrolled agents, under `agentKey`. Each feature that follows them has its own handler. */
+/** The records of enrolled agents, by `agentKey`. Enrollment and the list of agents follow them. */
 export const AGENT = defineRecordKind<AgentRecord>({
   name: 'agent',
   parse: (value) => {
@@ -56,7 +61,7 @@ export const AGENT = defineRecordKind<AgentRecord>({
   budget: 200_000,
 })
 
-/** `pump-17`, or `acme/pump-17` in a tenant. Neither part has a slash. */
+/** The key of an agent's record: `pump-17`, or `acme/pump-17` in a tenant. No part has a slash. */
 export function agentKey({ tenantId, name }: AgentName): string {
   return tenantId === '' ? name : `${tenantId}/${name}`
 }
@@ -66,7 +71,7 @@ export function splitAgentKey(key: string): AgentName {
   return { tenantId: key.slice(0, Math.max(0, at)), name: key.slice(at + 1) }
 }
 
-/** The enrolled agent that has this token; undefined for every other token. */
+/** The enrolled agent whose token gave this grant; undefined for any other kind of token. */
 export function enrolledAgentOf(grant: Grant | undefined): AgentName | undefined {
   if (grant?.agentPublicKey === undefined) return undefined
   return { tenantId: grant.tenantId ?? '', name: grant.subject ?? '' }

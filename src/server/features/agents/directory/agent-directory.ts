@@ -3,6 +3,7 @@ import { describeError } from '../../../../std/errors.ts'
 import { timeText } from '../../../admin/api/schema.ts'
 import { defineCall, handler } from '../../../calls/call.ts'
 import { gather } from '../../../calls/gather.ts'
+import { type Page, type SortKey, pageOf } from '../../../calls/page.ts'
 import { recordHandler } from '../../../records/record-kind.ts'
 import type { Tunnel } from '../../../tunnels/tunnel.ts'
 import {
@@ -20,49 +21,55 @@ import {
   type ListedAgentDocument,
   AGENT_LIST_OPERATIONS,
 } from './agent-operations.ts'
-import { type AgentRow, AgentTable } from './agent-table.ts'
-import { AgentLabels } from './agent-labels.ts'
+import { type AgentRow, AgentTable, type ListedState } from './agent-table.ts'
+import { agentLabels } from './agent-labels.ts'
 import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
-import { findAgents } from './find-agents.ts'
 import { OwnAgents } from './own-agents.ts'
-import { SightingSaver } from './sighting-saver.ts'
-import { SIGHTING, endpointOf, splitListedId } from './sighting.ts'
+import { LastSeenSaver } from './last-seen-saver.ts'
+import { LAST_SEEN, endpointOf, splitListedId } from './last-seen.ts'
 
-/** Asks for the round trips of the agents on a page. They change too often for the feed. */
+/** Asks for the round-trip times of the agents on one page. They change too often for the feed. */
 const ROUND_TRIPS_CALL = defineCall<readonly unknown[], readonly (readonly [string, number])[]>({
   name: 'agents.round-trips',
   parse: (ids) => (Array.isArray(ids) ? ids : undefined),
   merge: (results) => results.flat(),
 })
 
-/** How often a node reads the feeds while nobody asks, and saves sightings. */
+/** How often a node reads the feeds in the background, and the oldest one saves LAST_SEEN. */
 const ROUND_MS = 10_000
 
-/** How long a search waits for the feeds, and a node that stops for the last sightings. */
-const PATIENCE_MS = 3_000
+/** How long a search waits for the feeds, and how long a stopping node may spend on saving. */
+const WAIT_MS = 3_000
 
-/** The list of endpoints takes labels of this age, and hardly waits for newer ones. */
+/** The list of endpoints accepts labels of this age. For newer ones it waits only briefly. */
 const LABELS_AGE_MS = 1_000
-const LABELS_PATIENCE_MS = 100
+const LABELS_WAIT_MS = 100
 
-/** The changes in one response of a node: a few milliseconds to write and to read. */
+/** The size of one response of a node to CHANGES_CALL. It takes a few milliseconds to parse. */
 const PAGE_BYTES = 256 * 1024
 
 /**
- * The list of agents. A search reads the table of this node, after it has asked the other nodes
- * only for what has changed. Workers have a feed and nothing else.
+ * The list of all agents of the cluster. Each node keeps the whole list in its primary process. A
+ * search first asks every node for what has changed, and then reads from memory. Workers only
+ * publish the feed of their own tunnels.
  *
  *     each process: OwnAgents ─▶ each node: FeedReader ─▶ AgentTable ─▶ findAgents
- *                   one node: SightingSaver ─▶ records ───────▲
+ *                oldest node: LastSeenSaver ─▶ records ───────▲
+ *
+ * A node that does not respond holds up the reading of the feeds for WAIT_MS at most. Its agents
+ * keep their last known state, and the response names the node in `missing_nodes`. Once gossip
+ * finds the node unreachable, its tunnels count as ended.
  */
 class AgentDirectory implements AgentSource {
   readonly handlers = [
-    handler(CHANGES_CALL, (places) => [this.own.read(places, PAGE_BYTES / this.node.processCount)]),
+    handler(CHANGES_CALL, (cursors) => [
+      this.own.read(cursors, PAGE_BYTES / this.node.processCount),
+    ]),
     handler(ROUND_TRIPS_CALL, (ids) => this.own.roundTrips(ids)),
   ]
   readonly recordHandlers = [
-    recordHandler(AGENT, (key) => this.recorded(key)),
-    recordHandler(SIGHTING, (key) => this.recorded(key)),
+    recordHandler(AGENT, (key) => this.recordChanged(key)),
+    recordHandler(LAST_SEEN, (key) => this.recordChanged(key)),
   ]
   readonly endpointLabels: EndpointLabels
   private readonly node: NodeServices
@@ -70,9 +77,11 @@ class AgentDirectory implements AgentSource {
   private readonly own = new OwnAgents()
   private readonly agents: AgentTable
   private readonly feeds: FeedReader
-  private readonly saver: SightingSaver
+  private readonly saver: LastSeenSaver
+  /** Whether a record of an enrolled agent was ever seen. Until then there is nothing to save. */
   private hasEnrolled = false
   private isRunning = false
+  /** Whether the last save failed. Only the first failure in a row is logged. */
   private isFailing = false
   private readMs = Number.NEGATIVE_INFINITY
 
@@ -81,12 +90,12 @@ class AgentDirectory implements AgentSource {
     this.primary = primary
     this.agents = new AgentTable(node.config.admin.rememberGoneMs)
     this.feeds = new FeedReader(node.table, node.calls, this.agents)
-    this.saver = new SightingSaver(this.agents, node.records)
+    this.saver = new LastSeenSaver(this.agents, node.records)
     const { table, tenants } = node
     const refresh = async (): Promise<void> => {
-      if (performance.now() - this.readMs > LABELS_AGE_MS) await this.read(LABELS_PATIENCE_MS)
+      if (performance.now() - this.readMs > LABELS_AGE_MS) await this.read(LABELS_WAIT_MS)
     }
-    this.endpointLabels = new AgentLabels({ agents: this.agents, table, tenants, refresh })
+    this.endpointLabels = agentLabels({ agents: this.agents, table, tenants, refresh })
   }
 
   tunnelOpened(_tenantId: string, _endpointId: string, tunnel: Tunnel): () => void {
@@ -98,17 +107,20 @@ class AgentDirectory implements AgentSource {
     void this.run()
   }
 
-  /** The agents of the last node of a cluster have just gone, and no other node will save that. */
+  /**
+   * Saves when the agents that have just disconnected were last seen. Every stopping node does so,
+   * because it may be the last one of the cluster.
+   */
   async flush(): Promise<void> {
     if (!this.isRunning) return
     this.isRunning = false
     if (!this.hasEnrolled) return
-    const endMs = performance.now() + PATIENCE_MS
+    const endMs = performance.now() + WAIT_MS
     const saveAll = async (): Promise<void> => {
-      await this.read(PATIENCE_MS / 3)
+      await this.read(WAIT_MS / 3)
       while ((await this.save(0)) && performance.now() < endMs);
     }
-    await Promise.race([saveAll(), SYSTEM_TIMERS.wait(PATIENCE_MS)])
+    await Promise.race([saveAll(), SYSTEM_TIMERS.wait(WAIT_MS)])
   }
 
   async search(search: AgentSearch): Promise<AgentsDocument> {
@@ -123,12 +135,12 @@ class AgentDirectory implements AgentSource {
     return found && { ...found, missing_nodes: this.feeds.missing }
   }
 
-  private recorded(key: string): void {
+  private recordChanged(key: string): void {
     if (this.primary === undefined) return
     const record = this.node.records.get(AGENT, key)?.value
-    const saved = this.node.records.get(SIGHTING, key)?.value
+    const saved = this.node.records.get(LAST_SEEN, key)?.value
     this.hasEnrolled = true
-    this.agents.recorded(splitAgentKey(key), record, saved)
+    this.agents.recordChanged(splitAgentKey(key), record, saved)
     if (saved !== undefined && record === undefined) this.saver.orphans.add(key)
     else this.saver.orphans.delete(key)
   }
@@ -145,13 +157,17 @@ class AgentDirectory implements AgentSource {
     }
   }
 
-  private async read(patienceMs = PATIENCE_MS): Promise<void> {
+  private async read(waitMs = WAIT_MS): Promise<void> {
     this.readMs = performance.now()
-    await Promise.race([this.feeds.read(), SYSTEM_TIMERS.wait(patienceMs)])
+    await Promise.race([this.feeds.read(), SYSTEM_TIMERS.wait(waitMs)])
     this.agents.forget(Date.now())
   }
 
-  /** Resolves with whether more is due. What fails stays due for the next round. */
+  /**
+   * Saves one batch, and resolves with whether more is due. What fails stays due for the next
+   * round. A node that has not received the cluster's records saves nothing: it could overwrite
+   * newer ones.
+   */
   private async save(goneMs?: number): Promise<boolean> {
     if (this.primary?.isUninformed() !== false) return false
     try {
@@ -171,16 +187,16 @@ class AgentDirectory implements AgentSource {
     const nodeIds = nodesOf(rows).filter((id) => !silent.has(id))
     const ids = rows.filter(({ present }) => present.length > 0).map(({ id }) => id)
     const { results } = await gather(this.node.calls, nodeIds, ROUND_TRIPS_CALL, ids)
-    // Of several values for one agent the map keeps the last, which is the shortest.
+    // The map keeps the last value of each agent, and the sort puts the shortest time last.
     const roundTrips = new Map(results.flat().sort(([, a], [, b]) => b - a))
     return rows.map((row) => this.documentOf(row, roundTrips.get(row.id)))
   }
 
   private documentOf(row: AgentRow, rttMs: number | undefined): ListedAgentDocument {
-    const { tenantId, record, present, last } = row
-    const { version = '', platform = '', address = '', listeners = [] } = row.sighting ?? {}
+    const { tenantId, record, present, past } = row
+    const { version = '', platform = '', address = '', listeners = [] } = row.lastSeen ?? {}
     const labels = row.labelsOf(listeners)
-    const seenMs = Math.max(last?.atMs ?? 0, ...present.map(({ feed }) => feed.readAtMs))
+    const seenMs = Math.max(past?.atMs ?? 0, ...present.map(({ feed }) => feed.readAtMs))
     return {
       name: splitListedId(row.id).name,
       tenant_id: tenantId,
@@ -213,4 +229,38 @@ export const agentDirectory = defineFeature({
 
 function nodesOf(rows: readonly AgentRow[]): string[] {
   return [...new Set(rows.flatMap(({ present }) => present.map(({ feed }) => feed.nodeId)))].sort()
+}
+
+interface FoundAgents extends Page<AgentRow> {
+  readonly total: number
+  readonly counts: Readonly<Record<ListedState, number>>
+}
+
+/** Returns one page of the agents that match, and their counts, from one pass over the table. */
+export async function findAgents(agents: AgentTable, search: AgentSearch): Promise<FoundAgents> {
+  const { q = '', tenant, state, sort, limit, cursor } = search
+  const words = [...new Set(q.toLowerCase().match(/\S+/g))]
+  const keyOf = (row: AgentRow): SortKey => [DIRECTIONS[sort] * seenRank(row), row.id]
+  const counts = { online: 0, gone: 0, pending: 0, removed: 0 }
+  let total = 0
+  let first: readonly AgentRow[] = []
+  for await (const slice of agents.slices()) {
+    const matching = slice.filter(
+      ({ tenantId, text }) =>
+        (tenant === undefined || tenantId === tenant) && words.every((one) => text.includes(one)),
+    )
+    for (const row of matching) counts[row.state] += 1
+    const wanted = state === 'all' ? matching : matching.filter((row) => row.state === state)
+    total += wanted.length
+    // One row beyond the limit is kept, to tell whether there is a next page.
+    first = pageOf(first.concat(wanted), { keyOf, limit: limit + 1, cursor }).items
+  }
+  return { ...pageOf(first, { keyOf, limit }), total, counts }
+}
+
+const DIRECTIONS: Record<AgentSearch['sort'], number> = { name: 0, recent: -1, silent: 1 }
+
+/** When an agent was last seen, for sorting. All online agents tie, so their order is stable. */
+function seenRank({ present, past }: AgentRow): number {
+  return present.length > 0 ? Number.MAX_SAFE_INTEGER : (past?.atMs ?? 0)
 }

@@ -14,7 +14,7 @@ import {
   type ValueOf,
 } from '../../../admin/api/schema.ts'
 import { LISTED_STATES } from './agent-table.ts'
-import { listedId } from './sighting.ts'
+import { listedId } from './last-seen.ts'
 
 const enrollment = object('Enrollment', 'How an agent enrolled; missing with an ordinary token.', {
   enrolled_at: time('When it enrolled.'),

@@ -4,12 +4,12 @@ import { UNANNOUNCED } from '../../../../announcement/agent-announcement.ts'
 import { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import { handler } from '../../../calls/call.ts'
 import { splitAgentKey } from '../agent-record.ts'
+import { findAgents } from './agent-directory.ts'
 import { AgentTable } from './agent-table.ts'
 import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
-import { findAgents } from './find-agents.ts'
 import { OwnAgents } from './own-agents.ts'
-import { SightingSaver } from './sighting-saver.ts'
-import { endpointOf, splitListedId } from './sighting.ts'
+import { LastSeenSaver } from './last-seen-saver.ts'
+import { endpointOf, splitListedId } from './last-seen.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
@@ -27,15 +27,15 @@ function startNode(pageBytes = 100_000) {
   const workers = [new OwnAgents(), new OwnAgents()]
   const agents = new AgentTable(HOUR_MS)
   const calls = new FakeCalls()
-  const read = (places) => workers.map((own) => own.read(places, pageBytes))
+  const read = (cursors) => workers.map((own) => own.read(cursors, pageBytes))
   calls.handle('n1', handler(CHANGES_CALL, read))
   const cluster = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
   const feeds = new FeedReader(cluster, calls.from('n1'), agents)
   const records = new Map()
   const saved = new Map()
   const writes = []
-  const tell = (key) => agents.recorded(splitAgentKey(key), records.get(key), saved.get(key))
-  const saver = new SightingSaver(agents, {
+  const tell = (key) => agents.recordChanged(splitAgentKey(key), records.get(key), saved.get(key))
+  const saver = new LastSeenSaver(agents, {
     putAll: async (_kind, changes) => {
       writes.push(changes.map(([key]) => key))
       for (const [key, { value }] of changes) saved.set(key, value)
@@ -84,7 +84,7 @@ test('AgentTable: an agent that went keeps all its last endpoints, for a while',
   )
   pass(10 * MINUTE_MS)
   const shown = async () =>
-    (await find()).items.map(({ state, sighting }) => [state, sighting.listeners.map(endpointOf)])
+    (await find()).items.map(({ state, lastSeen }) => [state, lastSeen.listeners.map(endpointOf)])
   expect(await shown()).toEqual([['online', ['a', 'b', 'c']]])
   for (const end of ends) end()
   pass(HOUR_MS)
@@ -101,7 +101,7 @@ test('AgentTable: the agents of a worker that died were seen until its last resp
   workers.pop()
   pass(MINUTE_MS)
   const [row] = (await find()).items
-  expect([row.state, row.last.atMs]).toEqual(['gone', START_MS + MINUTE_MS])
+  expect([row.state, row.past.atMs]).toEqual(['gone', START_MS + MINUTE_MS])
 })
 
 test('AgentTable: no agent can claim the name or the labels of an enrolled one', async () => {
@@ -162,7 +162,7 @@ test('OwnAgents: a reader loses no agent when a feed drops those that left', asy
   ])
 })
 
-test('SightingSaver: reconnects cost no write; a stay and a departure cost one each', async () => {
+test('LastSeenSaver: reconnects cost no write; a stay and a departure cost one each', async () => {
   const { workers, enroll, save, saved, writes } = startNode()
   enroll('pump')
   enroll('never-seen')
@@ -191,7 +191,7 @@ test('SightingSaver: reconnects cost no write; a stay and a departure cost one e
   expect(saved.get('pump')).toMatchObject({ atMs: goneAtMs, address: '2001:db8::7' })
 })
 
-test('SightingSaver: a fleet is written 500 at a time', async () => {
+test('LastSeenSaver: a fleet is written 500 at a time', async () => {
   const { workers, enroll, save, writes } = startNode()
   for (let i = 0; i < 501; i++) {
     enroll(`pump-${i}`)
@@ -201,14 +201,14 @@ test('SightingSaver: a fleet is written 500 at a time', async () => {
   expect(writes.map(({ length }) => length)).toEqual([500, 1])
 })
 
-test('AgentTable: a name that is enrolled anew has no sighting of the earlier agent', async () => {
+test('AgentTable: a name that enrolls again inherits nothing from its past', async () => {
   const { workers, enroll, find, save } = startNode()
   enroll('pump')
   workers[0].opened(tunnel('pump', { isEnrolled: true }))()
   pass(HOUR_MS)
   await save()
   enroll('pump')
-  expect((await find()).items[0].sighting).toBeUndefined()
+  expect((await find()).items[0].lastSeen).toBeUndefined()
 })
 
 test('AgentTable: an endpoint leads to the agents that have it now', async () => {

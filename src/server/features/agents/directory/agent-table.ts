@@ -1,21 +1,20 @@
 import type { AgentName, AgentRecord } from '../agent-record.ts'
-import { EndpointIndex } from './endpoint-index.ts'
 import type { AgentChange } from './own-agents.ts'
 import {
-  type Sighting,
-  TOGETHER_MS,
-  joined,
+  type LastSeen,
+  MERGE_WINDOW_MS,
+  mergeLastSeen,
   labelTexts,
   claimedLabels,
   endpointOf,
   listedId,
   splitListedId,
-} from './sighting.ts'
+} from './last-seen.ts'
 
-/** A process that has tunnels. */
+/** One process of the cluster, as the source of a feed of changes (own-agents.ts). */
 export interface Feed {
   readonly nodeId: string
-  /** When it last responded: its agents were seen until then. */
+  /** When the process last responded. Its agents count as seen until then. */
   readAtMs: number
 }
 
@@ -23,36 +22,37 @@ export interface Feed {
 interface Presence {
   readonly feed: Feed
   readonly tunnels: number
-  readonly sighting: Sighting
+  readonly lastSeen: LastSeen
 }
 
 export const LISTED_STATES = ['online', 'gone', 'pending', 'removed'] as const
 
 export type ListedState = (typeof LISTED_STATES)[number]
 
-/** Agents with ordinary tokens that are remembered after they went. */
+/** How many agents with ordinary tokens are remembered after they have disconnected. */
 const GONE_MAX = 20_000
 
-/** Rows between two turns of the event loop: a few milliseconds. */
+/** How many rows are scanned in one turn of the event loop. They take a few milliseconds. */
 const SLICE = 5_000
 
 const NOWHERE: readonly Presence[] = []
 
 /** All that a node knows of one agent. */
 export class AgentRow {
-  /** `listedId`. */
+  /** The `listedId`. */
   readonly id: string
   readonly tenantId: string
   readonly isEnrolled: boolean
   record: AgentRecord | undefined
+  /** One entry for each process at which the agent has tunnels; empty while it is offline. */
   present = NOWHERE
-  /** The last sighting that has ended, or was saved. */
-  last: Sighting | undefined
-  /** The time of the saved sighting; 0 without one. */
+  /** What is known from tunnels that have ended, or from the LAST_SEEN record. */
+  past: LastSeen | undefined
+  /** `atMs` of the LAST_SEEN record; 0 without one. */
   savedAtMs = 0
-  /** Those of `sighting`. */
+  /** A copy of `lastSeen.listeners`, by which the row is indexed. */
   listeners: readonly string[] = []
-  /** What a search looks at, in small letters; `labelText` has only the labels. */
+  /** The text that a search matches, in lower case. `labelText` has only the labels. */
   text = ''
   labelText = ''
 
@@ -63,7 +63,7 @@ export class AgentRow {
     this.isEnrolled = isEnrolled
   }
 
-  /** The tunnels of an enrolled agent may come before its record, and outlive it. */
+  /** An enrolled agent is listed only with its record. Its tunnels may come sooner or end later. */
   get isListed(): boolean {
     return !this.isEnrolled || this.record !== undefined
   }
@@ -74,14 +74,14 @@ export class AgentRow {
     return this.present.length > 0 ? 'online' : 'gone'
   }
 
-  /** Undefined for an agent that never had a tunnel. */
-  get sighting(): Sighting | undefined {
-    let all: Sighting | undefined
-    for (const { sighting } of this.present) all = joined(all, sighting, Number.POSITIVE_INFINITY)
-    return all ?? this.last
+  /** The open tunnels, merged; without any, `past`. Undefined if the agent never had a tunnel. */
+  get lastSeen(): LastSeen | undefined {
+    let all: LastSeen | undefined
+    for (const { lastSeen } of this.present) all = mergeLastSeen(all, lastSeen, Infinity)
+    return all ?? this.past
   }
 
-  /** As `region=eu`. An agent cannot replace a label that an operator gave it. */
+  /** The labels of the join key and of these listeners, as `region=eu`. The join key's win. */
   labelsOf(listeners: readonly string[]): string[] {
     const given = this.record?.labels ?? {}
     const labels = new Set(labelTexts(given))
@@ -94,15 +94,15 @@ export class AgentRow {
     return [...labels]
   }
 
-  /** Notes a sighting that is over, unless it is of an earlier agent with this name. */
-  saw(sighting: Sighting): void {
-    if (sighting.atMs < (this.record?.enrolledAtMs ?? 0)) return
-    this.last = joined(this.last, sighting, TOGETHER_MS)
+  /** Merges `lastSeen` into `past`, unless it dates from before the agent's enrollment. */
+  addPast(lastSeen: LastSeen): void {
+    if (lastSeen.atMs < (this.record?.enrolledAtMs ?? 0)) return
+    this.past = mergeLastSeen(this.past, lastSeen, MERGE_WINDOW_MS)
   }
 
-  /** Brings `listeners` and the texts up to date. */
-  describe(): void {
-    const { version = '', platform = '', address = '', listeners = [] } = this.sighting ?? {}
+  /** Computes `listeners`, `text` and `labelText` again. */
+  updateSearchText(): void {
+    const { version = '', platform = '', address = '', listeners = [] } = this.lastSeen ?? {}
     const { name } = splitListedId(this.id)
     const facts = [name, this.tenantId, this.state, version, platform, address]
     this.listeners = listeners
@@ -112,19 +112,22 @@ export class AgentRow {
 }
 
 /**
- * The agents of the whole cluster, in the memory of each node.
+ * The agents of the whole cluster, in the memory of each node. A row has two sources:
  *
- *     the feeds of all processes ─────▶ present, last ─┐
- *     records: agent, agent-sighting ─▶ record, last ──┴─▶ AgentRow
+ *     the feeds of all processes ───▶ present, past ─┐
+ *     records: AGENT, LAST_SEEN ────▶ record, past ──┴─▶ AgentRow
+ *
+ * An enrolled agent stays as long as its record. An agent with an ordinary token has no record: it
+ * stays for a limited time after its last tunnel, and a stop of all nodes forgets it.
  */
 export class AgentTable {
-  readonly byEndpoint = new EndpointIndex<AgentRow>()
+  readonly byEndpoint = new EndpointIndex()
   private readonly rememberMs: number
   private readonly rows = new Map<string, AgentRow>()
-  /** Those without a record and without tunnels; the one that went first comes first. */
+  /** The offline agents with ordinary tokens, in the order in which they went offline. */
   private readonly gone = new Set<AgentRow>()
 
-  /** `rememberMs`: how long an agent with an ordinary token stays after it went. */
+  /** `rememberMs` is how long an agent with an ordinary token stays listed while it is offline. */
   constructor(rememberMs: number) {
     this.rememberMs = rememberMs
   }
@@ -138,7 +141,7 @@ export class AgentTable {
     return row?.isListed === true ? row : undefined
   }
 
-  /** All listed rows. The event loop turns between two slices, so that requests go on. */
+  /** Yields all listed rows. The event loop runs between two slices, so that requests go on. */
   async *slices(): AsyncGenerator<readonly AgentRow[]> {
     let slice: AgentRow[] = []
     for (const row of this.rows.values()) {
@@ -150,40 +153,47 @@ export class AgentTable {
     yield slice
   }
 
-  /** One of the two records of an enrolled agent has changed. */
-  recorded(name: AgentName, record: AgentRecord | undefined, saved: Sighting | undefined): void {
+  /** Updates the row of an enrolled agent after its AGENT or LAST_SEEN record has changed. */
+  recordChanged(
+    name: AgentName,
+    record: AgentRecord | undefined,
+    saved: LastSeen | undefined,
+  ): void {
     const row = this.rowOf(listedId({ ...name, isEnrolled: true }))
-    // At a start both records are there before the first is reported.
+    // At the start both records are loaded before either is reported, so the second report is a
+    // repeat.
     if (record !== undefined && row.record === record && row.savedAtMs === saved?.atMs) return
     row.record = record
     row.savedAtMs = saved?.atMs ?? 0
-    if ((row.last?.atMs ?? 0) < (record?.enrolledAtMs ?? 0)) row.last = undefined
-    if (saved !== undefined) row.saw(saved)
-    this.settle(row)
+    if ((row.past?.atMs ?? 0) < (record?.enrolledAtMs ?? 0)) row.past = undefined
+    if (saved !== undefined) row.addPast(saved)
+    this.reindex(row)
   }
 
-  changed(feed: Feed, { id, tunnels, sighting }: Omit<AgentChange, 'serial'>): void {
+  /** Applies one change of a feed. */
+  changed(feed: Feed, { id, tunnels, sighting: lastSeen }: Omit<AgentChange, 'serial'>): void {
     const row = this.rowOf(id)
     const elsewhere = row.present.filter((presence) => presence.feed !== feed)
-    // Unlike a spread, `concat` leaves no spare room in each of many arrays.
-    row.present = tunnels > 0 ? elsewhere.concat({ feed, tunnels, sighting }) : elsewhere
-    if (tunnels === 0) row.saw(sighting)
-    this.settle(row)
+    // `concat` allocates the exact length. A spread leaves spare capacity, which adds up over all
+    // rows.
+    row.present = tunnels > 0 ? elsewhere.concat({ feed, tunnels, lastSeen }) : elsewhere
+    if (tunnels === 0) row.addPast(lastSeen)
+    this.reindex(row)
   }
 
-  /** A process has ended, or its node is out of reach. */
+  /** Ends all tunnels of a feed, because its process has ended or its node is unreachable. */
   feedEnded(feed: Feed): void {
     for (const { id, present } of this.rows.values()) {
-      const seen = present.find((presence) => presence.feed === feed)?.sighting
+      const seen = present.find((presence) => presence.feed === feed)?.lastSeen
       if (seen === undefined) continue
       this.changed(feed, { id, tunnels: 0, sighting: { ...seen, atMs: feed.readAtMs } })
     }
   }
 
-  /** Drops agents with ordinary tokens that are gone for too long. */
+  /** Drops the agents with ordinary tokens that have been offline for longer than `rememberMs`. */
   forget(nowMs: number): void {
     for (const row of this.gone) {
-      if (nowMs - (row.last?.atMs ?? 0) > this.rememberMs) this.drop(row)
+      if (nowMs - (row.past?.atMs ?? 0) > this.rememberMs) this.drop(row)
     }
   }
 
@@ -193,9 +203,10 @@ export class AgentTable {
     return row
   }
 
-  private settle(row: AgentRow): void {
+  /** Follows each change of a row: updates the indexes, and drops the row if nothing keeps it. */
+  private reindex(row: AgentRow): void {
     this.unindex(row)
-    row.describe()
+    row.updateSearchText()
     for (const listener of row.listeners) this.byEndpoint.add(endpointOf(listener), row)
     this.gone.delete(row)
     if (row.record !== undefined || row.present.length > 0) return
@@ -212,5 +223,28 @@ export class AgentTable {
     this.unindex(row)
     this.gone.delete(row)
     this.rows.delete(row.id)
+  }
+}
+
+/** The agents of each endpoint. Most endpoints have one, which is stored without a Set. */
+class EndpointIndex {
+  private readonly rows = new Map<string, AgentRow | Set<AgentRow>>()
+
+  get(endpointId: string): Iterable<AgentRow> {
+    const known = this.rows.get(endpointId)
+    if (known === undefined) return []
+    return known instanceof Set ? known : [known]
+  }
+
+  add(endpointId: string, row: AgentRow): void {
+    const known = this.rows.get(endpointId) ?? row
+    if (known instanceof Set) known.add(row)
+    else this.rows.set(endpointId, known === row ? row : new Set([known, row]))
+  }
+
+  delete(endpointId: string, row: AgentRow): void {
+    const known = this.rows.get(endpointId)
+    const isLast = known instanceof Set ? known.delete(row) && known.size === 0 : known === row
+    if (isLast) this.rows.delete(endpointId)
   }
 }

@@ -4,28 +4,35 @@ import { isObject } from '../../../../std/shape.ts'
 import { type Caller, defineCall } from '../../../calls/call.ts'
 import { type MissingNode, reachableIds } from '../../../calls/gather.ts'
 import type { AgentTable, Feed } from './agent-table.ts'
-import type { FeedPage, FeedPlaces } from './own-agents.ts'
-import { SIGHTING } from './sighting.ts'
+import type { FeedPage, FeedCursors } from './own-agents.ts'
+import { LAST_SEEN } from './last-seen.ts'
 
 /** Asks each process of a node for the changes of its agents. */
-export const CHANGES_CALL = defineCall<FeedPlaces, readonly FeedPage[]>({
+export const CHANGES_CALL = defineCall<FeedCursors, readonly FeedPage[]>({
   name: 'agents.changes',
-  parse: (places) => (isObject(places) ? places : undefined),
+  parse: (cursors) => (isObject(cursors) ? cursors : undefined),
   merge: (results) => results.flat(),
 })
 
-/** A node whose agents change faster than they are read is left until the next round. */
+/** The most pages that one read takes from a node, so that it ends even if changes never stop. */
 const PAGES_MAX = 1_000
 
 interface NodeFeeds {
   readonly nodeId: string
   readonly feeds: Map<string, Feed & { serial: number }>
+  /** The read that is in progress. */
   reading: Promise<void> | undefined
-  /** Why its feeds are not up to date; undefined when they are. */
+  /** Why the node's feeds are not up to date; undefined if they are. */
   error: string | undefined
 }
 
-/** Follows the feeds of all processes of the cluster (own-agents.ts), and fills the table. */
+/**
+ * Reads the feeds of all processes of the cluster (own-agents.ts) into the AgentTable.
+ *
+ * Each response of a node has a page for each of its feeds. A feed that is missing from it has
+ * ended, because its process died or started a new feed. The feeds of an unreachable node end, too;
+ * when the node returns, they are read again from the start.
+ */
 export class FeedReader {
   private readonly cluster: ClusterTable
   private readonly calls: Caller
@@ -38,11 +45,12 @@ export class FeedReader {
     this.agents = agents
   }
 
+  /** The reachable nodes whose last read failed, or whose first read is still in progress. */
   get missing(): MissingNode[] {
     return [...this.nodes].flatMap(([id, { error }]) => (error === undefined ? [] : { id, error }))
   }
 
-  /** Reads what has changed. Calls at the same time share one question to a node. Never rejects. */
+  /** Reads what has changed on all nodes. Concurrent calls share a node's read. Never rejects. */
   async read(): Promise<void> {
     const ids = reachableIds(this.cluster)
     for (const [id, node] of this.nodes) {
@@ -70,15 +78,16 @@ export class FeedReader {
   private async readPages(node: NodeFeeds): Promise<void> {
     const { nodeId, feeds } = node
     for (let count = 0; count < PAGES_MAX; count++) {
-      const places = Object.fromEntries(Array.from(feeds, ([id, { serial }]) => [id, serial]))
-      const pages = await this.calls.call(nodeId, CHANGES_CALL, places)
+      const cursors = Object.fromEntries(Array.from(feeds, ([id, { serial }]) => [id, serial]))
+      const pages = await this.calls.call(nodeId, CHANGES_CALL, cursors)
       for (const page of pages) this.take(node, page)
       if (pages.some(({ hasMore }) => hasMore)) {
-        // The call of a node to itself does not leave the turn.
+        // A node's call to itself does no I/O, so this loop would otherwise block the event loop.
         await new Promise(setImmediate)
         continue
       }
-      // Last, so that agents which the successor of a feed has are never gone in between.
+      // Old feeds end only after all pages are read. Otherwise an agent that is also in the feed's
+      // successor would appear offline in between.
       for (const [id, feed] of feeds) {
         if (pages.some(({ feedId }) => feedId === id)) continue
         this.agents.feedEnded(feed)
@@ -93,7 +102,7 @@ export class FeedReader {
     feeds.set(feedId, feed)
     feed.readAtMs = Date.now()
     for (const change of changes) {
-      if (SIGHTING.parse(change.sighting) !== undefined) this.agents.changed(feed, change)
+      if (LAST_SEEN.parse(change.sighting) !== undefined) this.agents.changed(feed, change)
       feed.serial = change.serial
     }
   }

@@ -4,60 +4,62 @@ import { splitRouteKey } from '../../../tenants/route-key.ts'
 import type { Tunnel } from '../../../tunnels/tunnel.ts'
 import { enrolledAgentOf } from '../agent-record.ts'
 import {
-  type Sighting,
-  TOGETHER_MS,
-  fitting,
-  joined,
+  type LastSeen,
+  MERGE_WINDOW_MS,
+  takeFitting,
+  mergeLastSeen,
   listedId,
   listenerList,
   listenerText,
-} from './sighting.ts'
+} from './last-seen.ts'
 
-/** The state of an agent at one process. */
+/** One entry of a feed: the current state of an agent at one process. It is sent between nodes. */
 export interface AgentChange {
-  /** `listedId`. */
+  /** The `listedId`. */
   readonly id: string
   readonly serial: number
-  /** 0: it has left this process. */
+  /** 0 if the agent has disconnected from this process. */
   readonly tunnels: number
-  readonly sighting: Sighting
+  /** The member has this name because nodes of 0.3.0 read it. */
+  readonly sighting: LastSeen
 }
 
-/** The changes of one process behind a serial. */
+/** The changes of one process after the reader's cursor. */
 export interface FeedPage {
   readonly feedId: string
   readonly changes: readonly AgentChange[]
   readonly hasMore: boolean
 }
 
-/** The last serial that a reader has of each feed. */
-export type FeedPlaces = Readonly<Record<string, unknown>>
+/** The last serial that a reader has received, by feed id. */
+export type FeedCursors = Readonly<Record<string, unknown>>
 
 interface Entry {
   readonly tunnels: Set<Tunnel>
   serial: number
-  /** Of the tunnels that ended last. */
-  ended: Sighting | undefined
+  /** What the tunnels that ended last had announced. */
+  ended: LastSeen | undefined
 }
 
-/** Agents without a tunnel that a process keeps for its readers. */
+/** How many disconnected agents a feed keeps, so that its readers learn that they have left. */
 const LEFT_MAX = 20_000
 
 /**
- * The agents of this process, as a feed of changes that each node reads. An agent stands in it
- * once, at its last change, so one that reconnects often costs readers no more than others.
+ * The agents of this process, as a feed of changes that every node reads. Each change gets the next
+ * serial, and a reader asks for the changes after the last serial that it has. The feed keeps only
+ * the latest change of each agent, so frequent reconnects do not make it longer.
  *
  *     serial   7 pump-2, 2 tunnels │ 9 pump-5, left │ 12 pump-1, 1 tunnel
  *                                  ▲ a reader at 8 gets the rest
  */
 export class OwnAgents {
   private feedId = randomUUID()
-  /** In the order of their serials. */
+  /** By `listedId`, in the order of their serials. */
   private readonly entries = new Map<string, Entry>()
   private serial = 0
   private leftCount = 0
 
-  /** The returned call reports the end of the tunnel. */
+  /** Adds a tunnel. Call the returned function when the tunnel ends. */
   opened(tunnel: Tunnel): () => void {
     const id = idOf(tunnel)
     const known = this.entries.get(id)
@@ -67,20 +69,24 @@ export class OwnAgents {
     this.changed(id, entry)
     return () => {
       entry.tunnels.delete(tunnel)
-      entry.ended = joined(entry.ended, sightingOf(tunnel, Date.now(), [tunnel]), TOGETHER_MS)
+      entry.ended = mergeLastSeen(
+        entry.ended,
+        lastSeenOf(tunnel, Date.now(), [tunnel]),
+        MERGE_WINDOW_MS,
+      )
       this.changed(id, entry)
-      if (entry.tunnels.size === 0 && ++this.leftCount > LEFT_MAX) this.beginAnew()
+      if (entry.tunnels.size === 0 && ++this.leftCount > LEFT_MAX) this.restartFeed()
     }
   }
 
-  read(places: FeedPlaces, bytesMax: number): FeedPage {
+  read(cursors: FeedCursors, bytesMax: number): FeedPage {
     const { feedId } = this
-    const after = Number(places[feedId] ?? 0)
-    const changes = after === this.serial ? [] : fitting(this.changesAfter(after), bytesMax)
+    const after = Number(cursors[feedId] ?? 0)
+    const changes = after === this.serial ? [] : takeFitting(this.changesAfter(after), bytesMax)
     return { feedId, changes, hasMore: (changes.at(-1)?.serial ?? this.serial) < this.serial }
   }
 
-  /** The shortest round trip of each of these agents that has one here. */
+  /** The shortest round-trip time of each of these agents, if this process has measured one. */
   roundTrips(ids: readonly unknown[]): [id: string, ms: number][] {
     return ids.map(String).flatMap((id): [string, number][] => {
       let shortestMs = Number.POSITIVE_INFINITY
@@ -96,8 +102,8 @@ export class OwnAgents {
       if (serial <= after) continue
       const open = [...tunnels]
       const newest = open.at(-1)
-      const sighting = newest && sightingOf(newest, newest.record().connectedAtMs, open)
-      yield { id, serial, tunnels: open.length, sighting: sighting ?? (ended as Sighting) }
+      const current = newest && lastSeenOf(newest, newest.record().connectedAtMs, open)
+      yield { id, serial, tunnels: open.length, sighting: current ?? (ended as LastSeen) }
     }
   }
 
@@ -107,8 +113,11 @@ export class OwnAgents {
     this.entries.set(id, entry)
   }
 
-  /** Drops the agents that have left. A reader may have missed some, so all read a new feed. */
-  private beginAnew(): void {
+  /**
+   * Drops the disconnected agents. A reader may not have seen all of them leave, so the feed gets a
+   * new id: readers then read it from the start, and end all tunnels of the old feed.
+   */
+  private restartFeed(): void {
     for (const [id, { tunnels }] of this.entries) if (tunnels.size === 0) this.entries.delete(id)
     this.leftCount = 0
     this.feedId = randomUUID()
@@ -123,7 +132,7 @@ function idOf(tunnel: Tunnel): string {
   return listedId({ name: agent.name || addressOf(tunnel), tenantId, isEnrolled: false })
 }
 
-function sightingOf(tunnel: Tunnel, atMs: number, all: readonly Tunnel[]): Sighting {
+function lastSeenOf(tunnel: Tunnel, atMs: number, all: readonly Tunnel[]): LastSeen {
   const { version, platform } = tunnel.agent
   return {
     atMs: Math.round(atMs),

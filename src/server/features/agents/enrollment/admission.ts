@@ -4,31 +4,31 @@ import { agentKey } from '../agent-record.ts'
 import { type JoinKey, joinKeyId, listenOf } from './join-key.ts'
 import type { Enrolled, Roster } from './roster.ts'
 
-/** An agent that has proven that it has the key pair. */
+/** An agent that asks to enroll, and has proven that it owns the private key of `publicKey`. */
 export interface Applicant {
   readonly name: string
   readonly publicKey: string
-  /** Undefined without a join key. */
+  /** Undefined if the agent sent no join key. */
   readonly joinKeyHash?: string | undefined
   readonly address: string
 }
 
-/** Why an agent gets no token. With Retry-After, it is to ask again; otherwise to give up. */
+/** Why an agent gets no token. With Retry-After the agent asks again; without, it gives up. */
 export type Refusal = Pick<LocalReply, 'status' | 'error' | 'fields'>
 
-export function passingRefusal(status: number, error: string, retryAfterS = 1): Refusal {
+export function temporaryRefusal(status: number, error: string, retryAfterS = 1): Refusal {
   return { status, error, fields: { 'Retry-After': String(retryAfterS) } }
 }
 
-export interface AdmissionFacts {
+interface AdmissionFacts {
   readonly roster: Roster
-  /** Undefined for a join key that does not exist, or whose tenant does not. */
+  /** Undefined if the join key or its tenant does not exist. */
   readonly joinKey: JoinKey | undefined
   readonly usesOf: (joinKeyId: string) => number
   readonly nowMs: number
 }
 
-/** The record of an applicant whose key pair is new, or why it gets none. */
+/** Returns the record for an applicant with a new key pair, or the refusal. It writes nothing. */
 export function admit(applicant: Applicant, facts: AdmissionFacts): Enrolled | Refusal {
   const { name, publicKey, joinKeyHash } = applicant
   const { roster, joinKey, usesOf, nowMs } = facts

@@ -1,3 +1,4 @@
+import { DAY_MS } from '../../../../std/duration.ts'
 import { WRITTEN } from '../../../admin/api/members.ts'
 import { ApiError, operation } from '../../../admin/api/operation.ts'
 import { object, text } from '../../../admin/api/schema.ts'
@@ -6,8 +7,6 @@ import type { NodeServices } from '../../feature.ts'
 import { AGENT, type AgentName, agentKey, type AgentState } from '../agent-record.ts'
 import { CLEARED, JOIN_KEY } from './join-key.ts'
 import { enrollmentId } from './roster.ts'
-
-const DAY_MS = 86_400_000
 
 interface Source {
   readonly node: NodeServices
@@ -63,6 +62,8 @@ const clearAgent = operation({
     if (agent === undefined) return notEnrolled(key)
     const { joinKeyId } = agent
     const endMs = Math.max(Date.now(), records.get(JOIN_KEY, joinKeyId)?.value.endsAtMs ?? 0)
+    // CLEARED comes first, so that a crash between the two writes cannot free a use of the join
+    // key. It lasts a day longer than the key can be used.
     await records.put(CLEARED, enrollmentId({ key, agent }), { joinKeyId }, endMs + DAY_MS)
     return records.delete(AGENT, key)
   },
@@ -77,7 +78,8 @@ async function setState(
 ): Promise<Written | ApiError> {
   const key = agentKey(name)
   const known = records.get(AGENT, key)?.value
-  // A removal needs no coordinating node. An approval must not undo one that it has not seen.
+  // A removal is a plain write, so it works while the coordinating node is unreachable. An approval
+  // is a compare-and-set, so it cannot overwrite a removal that this node has not seen yet.
   if (state === 'removed' && known) return records.put(AGENT, key, { ...known, state })
   let refusal = new ApiError(409, `${key} was changed at the same time; try again`)
   const written = await records.compareAndSet(AGENT, key, (agent) => {

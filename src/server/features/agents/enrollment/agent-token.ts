@@ -1,14 +1,18 @@
 import type { Verdict } from '../../../../auth/jwt-verifier.ts'
+import { unverifiedClaims } from '../../../../net/http/token-claims.ts'
 import { agentKey, splitAgentKey } from '../agent-record.ts'
 import type { Enrolled, Roster } from './roster.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'
 
-/** The beginning of the header. Its length is a multiple of 3, so it has one form in base64url. */
+/**
+ * How the header of each agent token begins. The length is a multiple of 3, so its base64url does
+ * not depend on what follows, and a token can be recognized without decoding it.
+ */
 const HEADER_START = '{"typ":"piko-agent+jwt",'
 const TOKEN_START = Buffer.from(HEADER_START).toString('base64url')
 const HEADER = /^\{"typ":"piko-agent\+jwt","alg":"HS256","kid":"(\w+)"\}$/
 
-interface AgentClaims {
+interface AgentClaims extends Readonly<Record<string, unknown>> {
   readonly sub: string
   readonly iat: number
   readonly exp: number
@@ -19,7 +23,7 @@ interface AgentClaims {
   }
 }
 
-/** The token of an enrolled agent: a JSON Web Token (RFC 7519) that only upstream ports accept. */
+/** Signs a JSON Web Token (RFC 7519) for an enrolled agent. Only upstream ports accept it. */
 export function makeAgentToken(
   { key, agent }: Enrolled,
   signer: Signer,
@@ -38,12 +42,13 @@ export function makeAgentToken(
   return `${text}.${signer.sign(text)}`
 }
 
-/** The key or the agent may not have reached this node yet: the listener is to try again. */
+/** The signing key or the agent's record may not have reached this node yet. The agent retries. */
 const TOO_EARLY: Verdict = { refused: 'early-token' }
 
 /**
- * Undefined for a token of another kind. The record of the agent decides, so a removal needs no
- * list of tokens. Nothing is parsed as JSON before the signature is checked.
+ * Returns the grant of an agent token, or the refusal; undefined for any other kind of token. The
+ * grant follows the agent's current record, so removing an agent revokes all its tokens. No JSON is
+ * parsed before the signature is checked.
  */
 export function verifyAgentToken(
   token: string,
@@ -55,13 +60,12 @@ export function verifyAgentToken(
   const keyId = HEADER.exec(Buffer.from(header, 'base64url').toString())?.[1] ?? ''
   const isSigned = keys.verify(keyId, `${header}.${payload}`, rest.join('.'))
   if (isSigned !== true) return isSigned === undefined ? TOO_EARLY : { refused: 'invalid-token' }
-  const claims = JSON.parse(Buffer.from(payload, 'base64url').toString()) as AgentClaims
-  const { sub, iat, exp, piko } = claims
+  const { sub, iat, exp, piko } = unverifiedClaims(token) as AgentClaims
   if (exp * 1_000 <= nowMs) return { refused: 'expired-token' }
   const key = agentKey({ tenantId: piko.tenant_id ?? '', name: sub })
   const agent = roster.get(key)
   if (agent?.publicKey !== piko.public_key || agent.state === 'pending') return TOO_EARLY
-  if (roster.isShutOut({ key, agent })) return { refused: 'revoked-token' }
+  if (roster.isRevoked({ key, agent })) return { refused: 'revoked-token' }
   return {
     listen: agent.listen,
     connect: [],

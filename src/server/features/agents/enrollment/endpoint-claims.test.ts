@@ -5,7 +5,7 @@ import { EndpointClaims } from './endpoint-claims.ts'
 
 const pattern = fc.stringMatching(/^[ab-]{1,6}\*?$/)
 
-/** If any id matches both, the longer of their stems does. */
+/** If any id matches both, the longer of their prefixes does. */
 function overlap(one: string, other: string): boolean {
   const ids = [one, other].map((each) => each.replace('*', ''))
   return ids.some((id) => matches(one, id) && matches(other, id))

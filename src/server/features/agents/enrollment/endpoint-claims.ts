@@ -1,15 +1,22 @@
-/** More additions than this are sorted in at once. */
+/** Up to this many new patterns are inserted one by one. With more, the whole list is sorted. */
 const INSERTS_MAX = 128
 
 /**
- * The patterns of endpoints that agents hold: ids, or beginnings of them that end in `*`. Two
- * patterns overlap when some id matches both. A question costs one search, however many there are.
+ * The endpoint patterns of all enrolled agents: ids, or prefixes that end in `*`. It tells whether
+ * a new pattern overlaps one of them, that is, whether some id matches both.
+ *
+ * A pattern that covers the new one is found by looking up each prefix of the new one. A pattern
+ * that the new one covers is found by a binary search. So no check scans all patterns.
  */
 export class EndpointClaims {
-  /** More than 1 after the sides of a partition have given away the same. */
+  /** How many agents hold each pattern. Two do if both sides of a partition have given it away. */
   private readonly counts = new Map<string, number>()
-  /** May have patterns that were deleted. Only questions sort, and only one node asks. */
+  /**
+   * The patterns for the binary search. Only a search updates the list, so nodes that decide no
+   * enrollments never sort. It may still contain deleted patterns; `counts` tells which exist.
+   */
   private sorted: string[] = []
+  /** The patterns that were added since the last search. */
   private readonly unsorted = new Set<string>()
 
   add(pattern: string): void {
@@ -25,19 +32,20 @@ export class EndpointClaims {
   }
 
   overlaps(pattern: string): boolean {
-    const stem = pattern.replace(/\*$/, '')
-    for (let length = 0; length <= stem.length; length++) {
-      if (this.counts.has(`${stem.slice(0, length)}*`)) return true
+    const prefix = pattern.replace(/\*$/, '')
+    for (let length = 0; length <= prefix.length; length++) {
+      if (this.counts.has(`${prefix.slice(0, length)}*`)) return true
     }
-    return stem === pattern ? this.counts.has(pattern) : this.hasBeginning(stem)
+    return prefix === pattern ? this.counts.has(pattern) : this.hasPrefix(prefix)
   }
 
-  private hasBeginning(stem: string): boolean {
+  /** Whether some pattern begins with `prefix`. Drops the deleted patterns that it comes across. */
+  private hasPrefix(prefix: string): boolean {
     this.sort()
-    const at = this.positionOf(stem)
+    const at = this.positionOf(prefix)
     for (;;) {
       const found = this.sorted[at]
-      if (found?.startsWith(stem) !== true) return false
+      if (found?.startsWith(prefix) !== true) return false
       if (this.counts.has(found)) return true
       this.sorted.splice(at, 1)
     }

@@ -13,19 +13,23 @@ import { AGENT_OPERATIONS } from './agent-operations.ts'
 import { verifyAgentToken } from './agent-token.ts'
 import { JOIN_KEY_OPERATIONS } from './join-key-operations.ts'
 import { CLEARED, JOIN_KEY } from './join-key.ts'
-import { LEDGER } from './ledger.ts'
+import { ENROLLMENT_LEDGER } from './enrollment-ledger.ts'
 import { Registrar } from './registrar.ts'
 import { Roster } from './roster.ts'
 import { SIGNING_KEY, SigningKeys } from './signing-keys.ts'
 import { TokenExchange } from './token-exchange.ts'
 
+/** How often a node checks whether the signing key is due for rotation. */
 const ROTATION_CHECK_MS = 10_000
 
 /**
- * Agents enroll once with a join key, and then get short tokens for their key pair.
+ * Gives each agent an identity of its own. An agent enrolls its key pair once, with a join key.
+ * From then on it signs challenges with that key pair, and gets short-lived tokens in return.
  *
- *     upstream port ─▶ TokenExchange ─▶ Registrar of the oldest node ─▶ Ledger ─▶ AGENT records
- *           └────────▶ verifyAgentToken ─▶ Roster ◀───────────────────────────────────┘
+ *     upstream port ─▶ TokenExchange ─▶ Registrar ─▶ EnrollmentLedger ─▶ AGENT records
+ *           └────────▶ verifyAgentToken ─▶ Roster ◀──────────────────────────┘
+ *
+ * Every process issues and verifies tokens by itself. Only a new enrollment involves another node.
  */
 class Enrollment implements FeatureParts {
   readonly node: NodeServices
@@ -34,14 +38,18 @@ class Enrollment implements FeatureParts {
   readonly enrollment
   readonly recordHandlers = [
     recordHandler(AGENT, (key, record) => this.changed(key, record?.value)),
-    ...[JOIN_KEY, CLEARED, LEDGER, SIGNING_KEY].map((kind) => ({ kind, changed: () => {} })),
+    ...[JOIN_KEY, CLEARED, ENROLLMENT_LEDGER, SIGNING_KEY].map((kind) => ({
+      kind,
+      changed: () => {},
+    })),
   ]
   private readonly keys: SigningKeys
   private readonly exchange: TokenExchange
   private readonly registrar: Registrar | undefined
   private timer: NodeJS.Timeout | undefined
 
-  private readonly endShutOutTunnels = oncePerMicrotask(() => {
+  /** Ends the tunnels of agents that were removed or cleared, or whose name has a new key pair. */
+  private readonly endRevokedTunnels = oncePerMicrotask(() => {
     for (const tunnel of Array.from(this.node.upstream.tunnels.all())) {
       const name = enrolledAgentOf(tunnel.grant)
       if (name === undefined) continue
@@ -67,7 +75,7 @@ class Enrollment implements FeatureParts {
   }
 
   async start(): Promise<void> {
-    this.timer = setTimeout(() => void this.keepKeysFresh(), ROTATION_CHECK_MS).unref()
+    this.timer = setTimeout(() => void this.rotateIfDue(), ROTATION_CHECK_MS).unref()
   }
 
   reload({ upstream }: ServerConfig): void {
@@ -83,11 +91,14 @@ class Enrollment implements FeatureParts {
     await this.keys.rotate(Date.now(), this.exchange.tokenLifetimeMs)
   }
 
-  /** Also makes the first key after the restore of a backup without private keys. */
-  private async keepKeysFresh(): Promise<void> {
+  /**
+   * Only the registrar's node rotates on a timer, and only if the cluster uses enrollment. This
+   * also creates the first key after a backup without private keys was restored.
+   */
+  private async rotateIfDue(): Promise<void> {
     const { records, logger } = this.node
     const isInUse = this.roster.size > 0 || records.list(JOIN_KEY).length > 0
-    if (isInUse && this.registrar?.isHere === true) {
+    if (isInUse && this.registrar?.isThisNode === true) {
       await this.rotate().catch((error: unknown) => {
         logger.child('enrollment').warn('signing key not rotated', { reason: describeError(error) })
       })
@@ -98,11 +109,11 @@ class Enrollment implements FeatureParts {
   private changed(key: string, agent: AgentRecord | undefined): void {
     const admitted = admittedKeyOf(this.roster.get(key))
     this.roster.set(key, agent)
-    if (admitted !== undefined && admitted !== admittedKeyOf(agent)) this.endShutOutTunnels()
+    if (admitted !== undefined && admitted !== admittedKeyOf(agent)) this.endRevokedTunnels()
   }
 }
 
-/** The public key of an agent that may have tunnels. */
+/** The public key of an agent that may have tunnels; undefined unless it is approved. */
 function admittedKeyOf(agent: AgentRecord | undefined): string | undefined {
   return agent?.state === 'approved' ? agent.publicKey : undefined
 }

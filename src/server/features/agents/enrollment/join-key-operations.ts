@@ -2,7 +2,7 @@ import { isLabel, LABELS_MAX } from '../../../../announcement/agent-announcement
 import { AGENT_NAME_RULE, isAgentName } from '../../../../announcement/enrollment.ts'
 import { isAuthEnabled } from '../../../../auth/settings.ts'
 import { endpointIdError } from '../../../../net/endpoint-id.ts'
-import { parseDuration } from '../../../../std/duration.ts'
+import { DAY_MS, parseDuration } from '../../../../std/duration.ts'
 import { unknownTenant, WRITTEN } from '../../../admin/api/members.ts'
 import { ApiError, operation } from '../../../admin/api/operation.ts'
 import {
@@ -27,12 +27,11 @@ import {
   listenOf,
   makeJoinKey,
 } from './join-key.ts'
-import { hasLastingStorage, NEEDS_STORAGE } from './registrar.ts'
+import { hasDurableStorage, NEEDS_STORAGE } from './registrar.ts'
 import type { Roster } from './roster.ts'
 
-const DAY_MS = 86_400_000
 const LIFETIME_MAX_MS = 3_660 * DAY_MS
-/** An expired key stays in the list, and its agents hear that it has expired. */
+/** How long an expired key stays listed. Agents that use it are told "expired", not "unknown". */
 const KEPT_MS = 7 * DAY_MS
 const PATTERNS_MAX = 16
 const DEFAULT_LISTEN = ['{name}', '{name}--*']
@@ -79,7 +78,7 @@ const request = object('JoinKeyRequest', 'What the join key permits.', {
   approve: optional(flag(APPROVE)),
 })
 
-export type JoinKeyDocument = ValueOf<typeof joinKey>
+type JoinKeyDocument = ValueOf<typeof joinKey>
 export type JoinKeysDocument = ValueOf<typeof joinKeyList>
 export type CreatedJoinKeyDocument = ValueOf<typeof created>
 export type JoinKeyRequestDocument = ValueOf<typeof request>
@@ -87,7 +86,7 @@ export type JoinKeyRequestDocument = ValueOf<typeof request>
 interface Source {
   readonly node: NodeServices
   readonly roster: Roster
-  /** Resolves when the nodes have a key to sign with. */
+  /** Resolves when the cluster has a signing key. It creates one if necessary. */
   rotate(): Promise<void>
 }
 
@@ -171,6 +170,7 @@ function documentOf(key: JoinKey, used: number): JoinKeyDocument {
   }
 }
 
+/** What is wrong with the requested join key; undefined if it is valid. */
 function mistakeIn({ names, listen, uses, tenantId, labels }: JoinKey): string | undefined {
   if (!isAgentName(names.replace(/\*$/, 'x'))) {
     return `names must be a name, or its beginning and *; a name has ${AGENT_NAME_RULE}`
@@ -192,9 +192,9 @@ function mistakeIn({ names, listen, uses, tenantId, labels }: JoinKey): string |
   return `labels must be at most ${LABELS_MAX}, with names and values as the labels of listeners`
 }
 
-/** Why agents of the tenant cannot enroll in this cluster. */
+/** Why this cluster cannot enroll agents of the tenant; undefined if it can. */
 function obstacleAt({ config, tenants }: NodeServices, tenantId: string): ApiError | undefined {
-  if (!hasLastingStorage(config)) return new ApiError(409, NEEDS_STORAGE)
+  if (!hasDurableStorage(config)) return new ApiError(409, NEEDS_STORAGE)
   if (tenantId !== '') return tenants.get(tenantId) ? undefined : unknownTenant(tenantId)
   if (config.upstream.tenants.length > 0) {
     return new ApiError(400, 'the upstream port requires a tenant: name one for the join key')

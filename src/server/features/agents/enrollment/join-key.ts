@@ -3,17 +3,18 @@ import { shaped } from '../../../../std/shape.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
-/** What a join key permits. It never changes: its uses are counted from the agents (roster.ts). */
+/** What a join key permits. The record never changes: `Roster.usesOfJoinKeys` counts the uses. */
 export interface JoinKey {
-  /** SHA-256 of the key, in hex. */
+  /** The SHA-256 of the key, in hex. The key itself is not stored. */
   readonly hash: string
-  /** A name, or the beginning of names and `*`. */
+  /** The names that agents may take: one name, or a prefix that ends in `*`. */
   readonly names: string
-  /** Patterns of endpoints, with `{name}`. */
+  /** Patterns of endpoints, in which `{name}` stands for the name of the agent. */
   readonly listen: readonly string[]
+  /** How many agents may enroll. */
   readonly uses: number
   readonly tenantId: string
-  /** As in AgentRecord. */
+  /** See `AgentRecord.tenantIncarnation`. */
   readonly tenantIncarnation?: string | undefined
   readonly labels: Readonly<Record<string, string>>
   readonly needsApproval: boolean
@@ -33,7 +34,7 @@ const parseShape = shaped({
   endsAtMs: 'integer',
 })
 
-/** Join keys, under their ids. */
+/** The records of join keys, by `joinKeyId`. */
 export const JOIN_KEY = defineRecordKind<JoinKey>({
   name: 'join-key',
   parse: (value) => {
@@ -46,8 +47,8 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
 })
 
 /**
- * The enrollment of an agent that was cleared, under `enrollmentId`. It keeps the use of the join
- * key spent, and keeps the ledger from bringing the agent back.
+ * Marks an enrollment whose AGENT record an operator has deleted, by `enrollmentId`. The mark keeps
+ * counting as a use of the join key, and stops the ledger from writing the AGENT record again.
  */
 export const CLEARED = defineRecordKind({
   name: 'cleared-agent',
@@ -69,13 +70,13 @@ export function joinKeyId(hash: string): string {
   return hash.slice(0, ID_CHARACTERS)
 }
 
-/** The time of the comparison tells of a hash at most, and nothing of a key. */
+/** The comparison need not take constant time: it could leak only a hash, and never a key. */
 export function findJoinKey(records: RecordStore, hash: string): JoinKey | undefined {
   const key = records.get(JOIN_KEY, joinKeyId(hash))?.value
   return key?.hash === hash ? key : undefined
 }
 
-/** The endpoints of the agent with this name. */
+/** The `listen` patterns of a join key for the agent with this name. */
 export function listenOf({ listen }: Pick<JoinKey, 'listen'>, name: string): readonly string[] {
   return listen.map((pattern) => pattern.replaceAll('{name}', name))
 }

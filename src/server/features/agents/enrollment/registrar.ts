@@ -4,17 +4,22 @@ import { shaped } from '../../../../std/shape.ts'
 import { type CallHandler, defineCall, handler } from '../../../calls/call.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
-import { type Applicant, passingRefusal, type Refusal } from './admission.ts'
-import { Ledger } from './ledger.ts'
+import { type Applicant, temporaryRefusal, type Refusal } from './admission.ts'
+import { EnrollmentLedger } from './enrollment-ledger.ts'
 import type { Enrolled, Roster } from './roster.ts'
-import { type Sighting, Sightings } from './sightings.ts'
+import { type TokenIssue, DuplicateDetector } from './duplicate-detector.ts'
 
-/** A call that the primary process of a node passes on to the registrar, once. */
-interface Passed {
+/**
+ * A call goes to the primary process of the caller's own node, which forwards it to the registrar
+ * with `hops: 1`. It is never forwarded twice, so it cannot circle between nodes that disagree
+ * about who the registrar is.
+ */
+interface Forwarded {
   readonly hops?: number | undefined
 }
 
-export const ENROLL = defineCall<Applicant & Passed, Enrolled | Refusal>({
+/** Asks the registrar to enroll an agent. For a known key pair it returns the enrollment. */
+export const ENROLL = defineCall<Applicant & Forwarded, Enrolled | Refusal>({
   name: 'agents.enroll',
   parse: shaped({
     name: 'text',
@@ -27,22 +32,25 @@ export const ENROLL = defineCall<Applicant & Passed, Enrolled | Refusal>({
   merge: 'primary',
 })
 
-/** An agent got a token. */
-export const SIGHTED = defineCall<Sighting & Passed, null>({
+/** Tells the registrar that an agent got a token. */
+export const TOKEN_ISSUED = defineCall<TokenIssue & Forwarded, null>({
   name: 'agents.sighted',
   parse: shaped({ key: 'text', machine: 'text', address: 'text', hops: 'integer?' }),
   needsSecret: true,
   merge: 'primary',
 })
 
-const ENROLL_MS = 20_000
-/** Half of the calls that a node responds to at once: records travel by calls, too. */
+const ENROLL_TIMEOUT_MS = 20_000
+/**
+ * How many applicants may wait. Each may occupy a call, so this is half of the calls that a node
+ * serves at once: the writes that the applicants wait for need calls, too.
+ */
 const WAITING_MAX = 128
 
 export const NEEDS_STORAGE =
   'enrollment needs state_dir or state_url: without them, a restart would lock all agents out'
 
-export function hasLastingStorage({ stateDir, stateUrl }: ServerConfig): boolean {
+export function hasDurableStorage({ stateDir, stateUrl }: ServerConfig): boolean {
   return stateDir !== '' || stateUrl.isSet
 }
 
@@ -52,38 +60,46 @@ interface Waiting {
 }
 
 /**
- * The oldest node decides all enrollments, one batch after the other, so that nodes rarely compete
- * for the ledger. It also hears of all tokens, and so notices an identity on two machines.
+ * Queues the enrollments of the whole cluster at one node, the oldest, and hands them to the ledger
+ * in batches. Every primary process has a Registrar; those of the other nodes only forward.
+ *
+ * Choosing one node keeps nodes from competing for the ledger; it is the ledger that prevents
+ * conflicts. Whenever a decision is not possible, the agent gets a 503 with Retry-After and asks
+ * again.
+ *
+ * The same node is told of each token that is issued, for its DuplicateDetector.
  */
 export class Registrar {
   readonly handlers: readonly CallHandler[]
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
   private readonly roster: Roster
-  private readonly ledger: Ledger
+  private readonly ledger: EnrollmentLedger
   private readonly waiting: Waiting[] = []
 
   constructor(node: NodeServices, primary: PrimaryServices, roster: Roster) {
     this.node = node
     this.primary = primary
     this.roster = roster
-    this.ledger = new Ledger(node, primary, roster)
-    const sightings = new Sightings(node)
+    this.ledger = new EnrollmentLedger(node, primary, roster)
+    const duplicates = new DuplicateDetector(node)
     this.handlers = [
       handler(ENROLL, async ({ hops = 0, ...applicant }) => {
-        if (this.isHere) return this.enroll(applicant)
+        if (this.isThisNode) return this.enroll(applicant)
         if (hops > 0) return unavailable('another node takes over the enrollments')
-        return node.calls.call(this.nodeId, ENROLL, { ...applicant, hops: 1 }, ENROLL_MS)
+        return node.calls.call(this.nodeId, ENROLL, { ...applicant, hops: 1 }, ENROLL_TIMEOUT_MS)
       }),
-      handler(SIGHTED, async ({ hops = 0, ...sighting }) => {
-        if (this.isHere) sightings.note(sighting, performance.now())
-        else if (hops === 0) await node.calls.call(this.nodeId, SIGHTED, { ...sighting, hops: 1 })
+      handler(TOKEN_ISSUED, async ({ hops = 0, ...issued }) => {
+        if (this.isThisNode) duplicates.note(issued, performance.now())
+        else if (hops === 0)
+          await node.calls.call(this.nodeId, TOKEN_ISSUED, { ...issued, hops: 1 })
         return null
       }),
     ]
   }
 
-  get isHere(): boolean {
+  /** Whether this node is the registrar of the cluster, as far as it knows. */
+  get isThisNode(): boolean {
     return this.nodeId === this.node.nodeId
   }
 
@@ -98,7 +114,10 @@ export class Registrar {
     })
   }
 
-  /** Applicants stay in the list until they have their outcome, so one loop runs at a time. */
+  /**
+   * Empties the queue. An applicant stays in it until it has its outcome, so the queue is empty
+   * only while this loop does not run, and `enroll` never starts a second one.
+   */
   private async work(): Promise<void> {
     const { waiting, roster } = this
     while (waiting.length > 0) {
@@ -110,8 +129,8 @@ export class Registrar {
   }
 
   private async decide(applicants: readonly Applicant[]) {
-    const doubt = this.doubt()
-    if (doubt !== undefined) return applicants.map(() => unavailable(doubt))
+    const reason = this.reasonNotToDecide()
+    if (reason !== undefined) return applicants.map(() => unavailable(reason))
     return this.ledger.enroll(applicants).catch((error: unknown) => {
       const about = { agents: applicants.length, reason: describeError(error) }
       this.node.logger.child('enrollment').warn('enrollments not decided; agents retry', about)
@@ -119,11 +138,14 @@ export class Registrar {
     })
   }
 
-  /** Why this node must not decide now. A database decides for both sides of a partition. */
-  private doubt(): string | undefined {
+  /**
+   * Undefined if this node may decide. With a database a partition does no harm, because both sides
+   * swap the same ledger. Without one, a node that may be on the smaller side must wait.
+   */
+  private reasonNotToDecide(): string | undefined {
     const { node, primary } = this
-    if (!hasLastingStorage(node.config)) return NEEDS_STORAGE
-    if (!this.isHere) return 'another node takes over the enrollments'
+    if (!hasDurableStorage(node.config)) return NEEDS_STORAGE
+    if (!this.isThisNode) return 'another node takes over the enrollments'
     if (primary.database !== undefined) return undefined
     const isCutOff =
       primary.isDeaf() || primary.isUninformed() || !hasMajority([...node.table.nodes()])
@@ -131,7 +153,11 @@ export class Registrar {
   }
 }
 
-/** Whether most nodes are in reach. Of two equal sides, that with the lowest id wins. */
+/**
+ * Whether this node reaches more than half of the nodes that have not left. Of two equal halves,
+ * the one with the lowest node id wins. Gossip forgets unreachable nodes after a minute, so in a
+ * longer partition both sides have a majority.
+ */
 export function hasMajority(nodes: readonly ClusterNode[]): boolean {
   const members = nodes.filter((node) => reportedStatus(node) !== 'left')
   const [lowest] = members.toSorted((a, b) => (a.id < b.id ? -1 : 1))
@@ -140,5 +166,5 @@ export function hasMajority(nodes: readonly ClusterNode[]): boolean {
 }
 
 function unavailable(error: string): Refusal {
-  return passingRefusal(503, error)
+  return temporaryRefusal(503, error)
 }

@@ -10,12 +10,12 @@ export interface Enrolled {
   readonly agent: AgentRecord
 }
 
-/** Tells an enrollment from a later one of the same name. */
+/** Identifies one enrollment. An agent that enrolls again under the same name gets another id. */
 export function enrollmentId({ key, agent }: Enrolled): string {
   return `${key} ${agent.enrolledAtMs} ${agent.publicKey}`
 }
 
-/** The enrolled agents by name, by public key, by their endpoints and by their join keys. */
+/** The AGENT records in memory, indexed by name, public key, endpoint and join key. */
 export class Roster {
   private readonly tenants: TenantDirectory
   private readonly agents = new Map<string, AgentRecord>()
@@ -42,8 +42,10 @@ export class Roster {
     return key === undefined ? undefined : { key, agent: this.agents.get(key) as AgentRecord }
   }
 
-  /** Whether an operator has removed the agent, or has deleted its tenant and made another. */
-  isShutOut({ key, agent }: Enrolled): boolean {
+  /**
+   * Whether an operator has removed the agent, or has replaced its tenant by one of the same id.
+   */
+  isRevoked({ key, agent }: Enrolled): boolean {
     const { tenantId } = splitAgentKey(key)
     return agent.state === 'removed' || this.tenants.isReplaced(tenantId, agent.tenantIncarnation)
   }
@@ -63,18 +65,22 @@ export class Roster {
     this.count({ key, agent }, 1)
   }
 
-  /** The first pattern of a new agent that overlaps those of another one. */
+  /** The first `listen` pattern of a new agent that overlaps a pattern of an enrolled agent. */
   overlapOf({ key, agent }: Enrolled): string | undefined {
     return agent.listen.find((pattern) => this.claims?.overlaps(this.claimOf(key, pattern)))
   }
 
-  /** Tells how often a join key was used: by present agents, and by those cleared until now. */
+  /**
+   * Returns a function that tells how often a join key was used. No counter is stored: the uses are
+   * the agents that name the key, plus the CLEARED records that do. The function follows later
+   * changes of the roster, but not of the CLEARED records.
+   */
   usesOfJoinKeys(records: Pick<RecordStore, 'list'>): (joinKeyId: string) => number {
     const cleared = new Map<string, number>()
     for (const { key: id, value } of records.list(CLEARED)) {
       const key = id.slice(0, id.indexOf(' '))
       const agent = this.agents.get(key)
-      // An agent is noted as cleared before it is deleted.
+      // The CLEARED record is written before the AGENT record is deleted. Count such an agent once.
       if (agent !== undefined && enrollmentId({ key, agent }) === id) continue
       cleared.set(value.joinKeyId, (cleared.get(value.joinKeyId) ?? 0) + 1)
     }
@@ -90,7 +96,7 @@ export class Roster {
     }
   }
 
-  /** In lower case, since a host name reaches an endpoint in any case. */
+  /** A pattern with its tenant's namespace. It is in lower case, because host names ignore case. */
   private claimOf(key: string, pattern: string): string {
     return `${this.tenants.namespaceOf(splitAgentKey(key).tenantId)}/${pattern.toLowerCase()}`
   }

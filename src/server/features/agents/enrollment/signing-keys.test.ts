@@ -2,9 +2,9 @@ import { jwtVerify } from 'jose'
 import { expect, test } from 'vitest'
 import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import { makeAgentToken, verifyAgentToken } from './agent-token.ts'
-import { isFreshChallenge, makeChallenge } from './challenge.ts'
 import { Roster } from './roster.ts'
 import { SigningKeys } from './signing-keys.ts'
+import { isFreshChallenge, makeChallenge } from './token-exchange.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

@@ -1,38 +1,46 @@
-import { ENROLLMENT_BYTES_MAX } from '../../../../announcement/enrollment.ts'
+import { createPublicKey, verify } from 'node:crypto'
+import {
+  AGENT_NAME_RULE,
+  ENROLLMENT_BYTES_MAX,
+  isAgentName,
+  signedText,
+} from '../../../../announcement/enrollment.ts'
 import type { LocalRequest } from '../../../../net/edge/local-request.ts'
 import { type LocalReply, jsonReply } from '../../../../net/http/local-reply.ts'
 import { peerAddress } from '../../../../net/socket/peer-address.ts'
+import { BoundedMap } from '../../../../std/bounded-map.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { RepeatFilter } from '../../../../std/repeat-filter.ts'
+import { jsonOf, shaped } from '../../../../std/shape.ts'
+import { WindowCounter } from '../../../../std/window-counter.ts'
 import type { NodeServices } from '../../feature.ts'
 import { splitAgentKey } from '../agent-record.ts'
 import { makeAgentToken } from './agent-token.ts'
-import { forbidden, passingRefusal, type Refusal } from './admission.ts'
-import { isFreshChallenge, makeChallenge } from './challenge.ts'
-import { FailureLimit } from './failure-limit.ts'
+import { forbidden, temporaryRefusal, type Refusal } from './admission.ts'
 import { joinKeyHash } from './join-key.ts'
-import { ENROLL, SIGHTED } from './registrar.ts'
+import { ENROLL, TOKEN_ISSUED } from './registrar.ts'
 import type { Enrolled, Roster } from './roster.ts'
-import type { SigningKeys } from './signing-keys.ts'
-import { isSigned, parseTokenRequest, type TokenRequest } from './token-request.ts'
+import type { Signer, SigningKeys } from './signing-keys.ts'
 
-const NO_KEYS = passingRefusal(503, 'this node knows no join keys', 5)
-const TOO_MANY = passingRefusal(429, 'too many failed enrollments from this address')
-const PENDING = passingRefusal(403, 'the agent waits for the approval of an operator', 2)
+const NO_KEYS = temporaryRefusal(503, 'this node knows no join keys', 5)
+const TOO_MANY = temporaryRefusal(429, 'too many failed enrollments from this address')
+const PENDING = temporaryRefusal(403, 'the agent waits for the approval of an operator', 2)
 const REMOVED = forbidden('an operator has removed the agent')
 
 const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
 
-/** Each address is logged with each reason once in this time. */
+/** A refusal is logged at most once in this time for each address and reason. */
 const REPEAT_MS = 60_000
 
 /**
- * Responds to the exchange of announcement/enrollment.ts.
+ * Serves `/piko/v1/enroll`, whose protocol announcement/enrollment.ts describes. A GET returns a
+ * challenge. A POST goes through these checks:
  *
  *     fresh challenge? ─▶ signed? ─▶ key pair enrolled? ─yes─▶ its name? approved? ─▶ token
  *                                          └─no─▶ Registrar ─────▲
  *
- * A known agent needs neither another node nor the database.
+ * The checks of an enrolled agent read only this process's memory. So it gets its tokens even while
+ * the other nodes or the database are unreachable.
  */
 export class TokenExchange {
   tokenLifetimeMs: number
@@ -60,7 +68,7 @@ export class TokenExchange {
   async respond(request: LocalRequest): Promise<LocalReply> {
     const outcome = request.method === 'POST' ? await this.post(request) : this.get(request)
     if (!('error' in outcome)) return jsonReply(outcome)
-    this.note(outcome, peerAddress(request.socket))
+    this.countRefusal(outcome, peerAddress(request.socket))
     return { ...outcome, kind: 'request' }
   }
 
@@ -80,18 +88,19 @@ export class TokenExchange {
     if (typeof request === 'string') return { status: 400, error: request }
     const found = await this.identify(request, address)
     if ('error' in found) return found
-    if (this.roster.isShutOut(found)) return REMOVED
+    if (this.roster.isRevoked(found)) return REMOVED
     return refusalOf(found, request.name) ?? this.issue(found, request, address)
   }
 
+  /** Checks the challenge and the signature, and enrolls the key pair if it is new. */
   private async identify(request: TokenRequest, address: string): Promise<Enrolled | Refusal> {
     const { name, public_key: publicKey, join_key: joinKey } = request
     const { calls, nodeId, logger } = this.node
     const known = this.roster.withPublicKey(publicKey)
-    // The failures of a neighbour behind the same NAT never keep an agent from its next token.
+    // The limit spares enrolled agents, which may share a NAT address with one that keeps failing.
     if (known === undefined && this.failures.isExceeded(address, performance.now())) return TOO_MANY
     if (!isFreshChallenge(request.challenge, this.keys, Date.now())) {
-      return passingRefusal(403, 'the challenge is too old, or not of this cluster')
+      return temporaryRefusal(403, 'the challenge is too old, or not of this cluster')
     }
     if (!isSigned(request)) return forbidden('invalid signature')
     if (known !== undefined) return known
@@ -99,7 +108,7 @@ export class TokenExchange {
     const applicant = { name, publicKey, joinKeyHash: hash, address }
     return calls.call(nodeId, ENROLL, applicant).catch((error: unknown) => {
       logger.child('enrollment').debug('registrar not reached', { reason: describeError(error) })
-      return passingRefusal(503, 'the node that decides enrollments is out of reach')
+      return temporaryRefusal(503, 'the node that decides enrollments is out of reach')
     })
   }
 
@@ -109,14 +118,15 @@ export class TokenExchange {
     const signer = this.keys.signer(nowMs)
     if (signer === undefined) return NO_KEYS
     this.results.with('issued').inc()
-    // A sighting that is lost delays an event by one token.
-    const sighting = { key: enrolled.key, machine, address }
-    if (machine !== '') calls.call(nodeId, SIGHTED, sighting).catch(() => {})
+    // The report may be lost. A duplicate is then noticed at a later token.
+    const issued = { key: enrolled.key, machine, address }
+    if (machine !== '') calls.call(nodeId, TOKEN_ISSUED, issued).catch(() => {})
     const token = makeAgentToken(enrolled, signer, { nowMs, lifetimeMs })
     return { token, expires_in: Math.floor(lifetimeMs / 1_000) }
   }
 
-  private note(refusal: Refusal, address: string): void {
+  /** Counts a refusal in the metric and in the limit of failures, and logs it. */
+  private countRefusal(refusal: Refusal, address: string): void {
     const { status, error: reason } = refusal
     const result = resultOf(refusal)
     this.results.with(result).inc()
@@ -128,7 +138,7 @@ export class TokenExchange {
   }
 }
 
-/** Why an agent that is not shut out gets no token. */
+/** Refuses an enrolled agent that asks under another name, or that still waits for approval. */
 function refusalOf({ key, agent: { state } }: Enrolled, askedName: string): Refusal | undefined {
   const { name } = splitAgentKey(key)
   if (name !== askedName) return { status: 409, error: `this key pair is enrolled as ${name}` }
@@ -139,4 +149,84 @@ function resultOf(refusal: Refusal): (typeof RESULTS)[number] {
   if (refusal === PENDING) return 'pending'
   if (refusal === TOO_MANY) return 'limited'
   return refusal.status === 503 ? 'unavailable' : 'refused'
+}
+
+const parseShape = shaped({
+  name: 'text',
+  public_key: 'text',
+  challenge: 'text',
+  signature: 'text',
+  join_key: 'text?',
+  machine: 'text?',
+})
+
+/** The body of a POST. */
+type TokenRequest = NonNullable<ReturnType<typeof parseShape>>
+
+/**
+ * 32 bytes in base64url. The two spare bits of the last character must be 0 (RFC 4648 §3.5). Keys
+ * are compared as text, so a removed key could otherwise enroll again in another spelling.
+ */
+const PUBLIC_KEY = /^[\w-]{42}[AEIMQUYcgkosw048]$/
+const MACHINE = /^[\w-]{0,64}$/
+
+/** Returns the request, or a text that says what is wrong with it. */
+function parseTokenRequest(body: string): TokenRequest | string {
+  const request = parseShape(jsonOf(body))
+  if (request === undefined) {
+    return 'the body must be JSON with the texts name, public_key, challenge and signature'
+  }
+  const { name, public_key: publicKey, machine = '' } = request
+  if (!isAgentName(name)) return `name must have ${AGENT_NAME_RULE}`
+  if (!PUBLIC_KEY.test(publicKey)) return 'public_key must be 32 bytes in base64url, without ='
+  return MACHINE.test(machine) ? request : 'machine must have up to 64 letters, digits, - and _'
+}
+
+function isSigned(request: TokenRequest): boolean {
+  const jwk = { kty: 'OKP', crv: 'Ed25519', x: request.public_key }
+  const key = createPublicKey({ key: jwk, format: 'jwk' })
+  const signature = Buffer.from(request.signature, 'base64url')
+  return verify(null, Buffer.from(signedText(request)), key, signature)
+}
+
+/**
+ * How far the time in a challenge may be from now. Challenges are not stored, so a signed request
+ * can be replayed for this long. The clocks of the nodes must differ by less.
+ */
+const CHALLENGE_MS = 120_000
+
+const CHALLENGE = /^(\w{1,32})\.(\d{1,15})\.([\w-]{43})$/
+
+/** Returns `<key id>.<time>.<signature>`, which any node can check without having stored it. */
+export function makeChallenge({ id, sign }: Signer, nowMs: number): string {
+  return `${id}.${nowMs}.${sign(signedPart(String(nowMs)))}`
+}
+
+export function isFreshChallenge(challenge: string, keys: SigningKeys, nowMs: number): boolean {
+  const [, id = '', time = '', signature = ''] = CHALLENGE.exec(challenge) ?? []
+  const isFresh = Math.abs(nowMs - Number(time)) <= CHALLENGE_MS
+  return isFresh && keys.verify(id, signedPart(time), signature) === true
+}
+
+/** The same keys sign tokens. No token has this prefix, so neither passes for the other. */
+function signedPart(time: string): string {
+  return `challenge ${time}`
+}
+
+const FAILURES_PER_SECOND = 10
+const ADDRESSES_MAX = 10_000
+
+/** Limits the failed requests of each address. Successes do not count: a fleet may share one. */
+export class FailureLimit {
+  private readonly counters = new BoundedMap<string, WindowCounter>(ADDRESSES_MAX)
+
+  add(address: string, nowMs: number): void {
+    const counter = this.counters.get(address) ?? new WindowCounter()
+    this.counters.set(address, counter)
+    counter.add(nowMs)
+  }
+
+  isExceeded(address: string, nowMs: number): boolean {
+    return (this.counters.get(address)?.add(nowMs, 0) ?? 0) >= FAILURES_PER_SECOND
+  }
 }

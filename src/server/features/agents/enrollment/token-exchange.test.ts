@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FailureLimit } from './failure-limit.ts'
+import { FailureLimit } from './token-exchange.ts'
 
 test('FailureLimit: ten failures stop only their address, for the rest of a second', () => {
   const limit = new FailureLimit()

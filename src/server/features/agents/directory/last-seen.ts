@@ -2,17 +2,21 @@ import { shaped } from '../../../../std/shape.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { AgentName } from '../agent-record.ts'
 
-/** What the tunnels of an agent showed of it at one time. */
-export interface Sighting {
-  /** When it lost its last tunnel; while it has some, when the newest one opened. */
+/** When an agent was last seen, and what its tunnels announced at that time. */
+export interface LastSeen {
+  /**
+   * For ended tunnels, when the last one ended. For open ones, a feed has the time at which the
+   * newest one opened, and a record has the time of the save.
+   */
   readonly atMs: number
   readonly version: string
   readonly platform: string
-  /** Without the port, which changes with each tunnel. */
+  /** The IP address, without the port, which differs for each tunnel. */
   readonly address: string
   /**
-   * A line with the endpoint, then one for each label that the listener claims: `shop⏎region=eu`.
-   * Programs on one host have one name, but labels of their own.
+   * One text for each listener: the endpoint, then a line for each of its labels, as in
+   * `shop⏎region=eu`. Labels belong to the listener, because several programs on one host share a
+   * name but may have different labels.
    */
   readonly listeners: readonly string[]
 }
@@ -22,8 +26,11 @@ type Labels = Readonly<Record<string, string>>
 const LISTENERS_MAX = 100
 const LISTENERS_BYTES_MAX = 24 * 1024
 
-/** Tunnels that end within so long have ended together: their endpoints were the agent's last. */
-export const TOGETHER_MS = 60_000
+/**
+ * Tunnels that end within this time of each other count as ending together. So an offline agent is
+ * listed with all the endpoints that it served last, not only with that of its last tunnel.
+ */
+export const MERGE_WINDOW_MS = 60_000
 
 const parseShape = shaped({
   atMs: 'integer',
@@ -34,26 +41,29 @@ const parseShape = shaped({
 })
 
 /**
- * The last sighting of each enrolled agent, under `agentKey`. It is apart from the agent's own
- * record, so that it never undoes an approval or a removal. `atMs` is when it was last seen.
+ * When each enrolled agent was last seen, by `agentKey`. This is a record of its own, so that its
+ * frequent writes can never overwrite an approval or a removal in the AGENT record.
  */
-export const SIGHTING = defineRecordKind<Sighting>({
+export const LAST_SEEN = defineRecordKind<LastSeen>({
   name: 'agent-sighting',
   parse: (value) => {
     const seen = parseShape(value)
     return seen?.listeners.every((text) => typeof text === 'string')
-      ? (seen as Sighting)
+      ? (seen as LastSeen)
       : undefined
   },
   budget: 200_000,
 })
 
-/** An agent of the list. One with an ordinary token may claim the name of an enrolled one. */
-export interface ListedName extends AgentName {
+/**
+ * The identity of a listed agent. An agent with an ordinary token can announce any name, even that
+ * of an enrolled agent, so `isEnrolled` is a part of the identity.
+ */
+interface ListedName extends AgentName {
   readonly isEnrolled: boolean
 }
 
-/** Identifies an agent of the list, and sorts by name. No part has a control character. */
+/** The key of a listed agent. Keys sort by name. No part contains a control character. */
 export function listedId({ name, tenantId, isEnrolled }: ListedName): string {
   return [name, tenantId, isEnrolled ? 'enrolled' : 'other'].join('\n')
 }
@@ -63,8 +73,12 @@ export function splitListedId(id: string): ListedName {
   return { name, tenantId, isEnrolled: kind === 'enrolled' }
 }
 
-/** The later sighting, with the listeners of both unless they are more than `withinMs` apart. */
-export function joined(one: Sighting | undefined, other: Sighting, withinMs: number): Sighting {
+/** Returns the later of the two, with the listeners of both if they are within `withinMs`. */
+export function mergeLastSeen(
+  one: LastSeen | undefined,
+  other: LastSeen,
+  withinMs: number,
+): LastSeen {
   if (one === undefined) return other
   const [earlier, later] = one.atMs > other.atMs ? [other, one] : [one, other]
   const addsNone = earlier.listeners.every((listener) => later.listeners.includes(listener))
@@ -72,7 +86,7 @@ export function joined(one: Sighting | undefined, other: Sighting, withinMs: num
   return { ...later, listeners: listenerList([...earlier.listeners, ...later.listeners]) }
 }
 
-/** Sorted, each once, and as many as a record and a call take. */
+/** Sorts listeners, removes duplicates, and cuts the list so that it fits in a record. */
 export function listenerList(listeners: Iterable<string>): string[] {
   let bytes = 0
   const first = [...new Set(listeners)].sort().slice(0, LISTENERS_MAX)
@@ -92,13 +106,13 @@ export function claimedLabels(listener: string): string[] {
   return listener.split('\n').slice(1)
 }
 
-/** As people write and search them: `region=eu`. */
+/** The labels in the form that people write and search for: `region=eu`. */
 export function labelTexts(labels: Labels): string[] {
   return Object.entries(labels).map(([key, value]) => `${key}=${value}`)
 }
 
-/** The first items whose JSON fits, and at least one. */
-export function fitting<Item>(items: Iterable<Item>, bytesMax: number): Item[] {
+/** The first items whose JSON fits in `bytesMax`. The very first is taken whatever its size. */
+export function takeFitting<Item>(items: Iterable<Item>, bytesMax: number): Item[] {
   const taken: Item[] = []
   let bytes = 0
   for (const item of items) {
