@@ -3,18 +3,18 @@ import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './
 
 export const HOUR_MS = 3_600_000
 
-/** Of more endpoints, those with the most requests keep a row of their own. */
+/** How many endpoints keep a row of their own when a bucket is trimmed: the busiest ones. */
 export const ENDPOINTS_KEPT = 1_000
-/** With so many rows, the others lose theirs. */
+/** A bucket is trimmed when it has this many rows and needs another. */
 const ENDPOINTS_MAX = 2 * ENDPOINTS_KEPT
 
 /** A bucket as JSON: rows by tenant, and by endpoint within it. */
 export interface BucketJson {
-  /** Milliseconds since 1970. */
+  /** When the counting began, in milliseconds since 1970. */
   readonly sinceMs: number
   /** The node that counted. Buckets of 0.2.0 lack it. */
   readonly nodeId?: string | undefined
-  /** When the copy was made, if the count went on. The last copy of a bucket lacks it. */
+  /** When this copy was made, if the process was still counting. The final copy lacks it. */
   readonly openAtMs?: number | undefined
   readonly tenants: readonly (readonly [
     tenantId: string,
@@ -23,7 +23,7 @@ export interface BucketJson {
   ])[]
 }
 
-/** A bucket of a file or of another node; undefined when it is none. */
+/** Checks a bucket from a file, the database or another node; undefined if it is malformed. */
 export const parseBucket = shaped({
   sinceMs: 'integer',
   nodeId: 'text?',
@@ -38,7 +38,7 @@ interface TenantUsage {
 }
 
 /**
- * The use of a node within one hour:
+ * The counts of one process within one hour:
  *
  *     acme ─┬─ orders  912 requests …       the 1,000 endpoints with the most requests
  *           ├─ users   340 requests …
@@ -60,8 +60,9 @@ export class UsageBucket {
   }
 
   /**
-   * The counts of an endpoint, to be added to at once. `isServed`: an upstream of it is known;
-   * names that clients make up get no row.
+   * The counts to which the use of an endpoint is added. Add to them at once, since the next call
+   * may trim the row away. An endpoint gets a new row only if `isServed`, so that names which
+   * clients make up cannot fill the bucket.
    */
   of(tenantId: string, endpointId: string | undefined, isServed: boolean): Usage {
     let tenant = this.tenants.get(tenantId)
@@ -80,7 +81,7 @@ export class UsageBucket {
     return usage
   }
 
-  /** Whether there is a row for an endpoint without requests. */
+  /** Whether an endpoint that has only a tunnel, and no requests, may still get a row. */
   get hasRoom(): boolean {
     return this.endpointCount < ENDPOINTS_KEPT
   }
@@ -93,7 +94,7 @@ export class UsageBucket {
     return { sinceMs: this.sinceMs, tenants }
   }
 
-  /** The endpoints with the fewest requests become a part of `other`. */
+  /** Keeps the ENDPOINTS_KEPT busiest rows, and adds the rest to `other` of their tenants. */
   private trim(): void {
     const counts = Array.from(this.tenants.values()).flatMap(({ endpoints }) =>
       Array.from(endpoints.values(), ({ requests }) => requests),
@@ -111,7 +112,7 @@ export class UsageBucket {
   }
 }
 
-/** All that was counted, as one number: of two copies of a bucket, the newer one has more. */
+/** The sum of all counts in a bucket. Of two copies, the newer one never has a lower weight. */
 export function weightOf({ tenants }: BucketJson): number {
   let weight = 0
   for (const [, other, endpoints] of tenants) {

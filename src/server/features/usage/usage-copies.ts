@@ -7,19 +7,16 @@ import { HOUR_MS, parseBucket } from './usage-bucket.ts'
 import { INDEX_CALL, newestCopies, type BucketName, type UsageIndex } from './usage-index.ts'
 import { hourMsOf, KEPT_MS, type SentBucket, type UsageStore } from './usage-store.ts'
 
-/** Asks for buckets by their ids. The response has the first ones, as many as fit a batch. */
+/** Asks for buckets by id. The response has as many as fit in one batch, in the order asked. */
 const COPY_CALL = defineCall<{ readonly ids: readonly unknown[] }, readonly SentBucket[]>({
   name: 'usage.copy',
   parse: shaped({ ids: 'list' }),
   merge: 'primary',
 })
 
-/** So much JSON, or a single bucket, goes into one call. */
-export const BATCH_BYTES = 1_024 * 1_024
-
 const IDS_MAX = 1_000
 
-/** A node that is killed loses what it counted since the last save, or the last copy. */
+/** How often buckets are saved and copied. A node that is killed loses the counts since then. */
 export const SAVE_MS = 60_000
 
 export interface UsageCopiesOptions extends Pick<
@@ -30,25 +27,31 @@ export interface UsageCopiesOptions extends Pick<
 }
 
 /**
- * Sees to it that two nodes have each bucket. Every minute, and when nodes come or go, a node reads
- * what all have. It fetches the buckets that only the node before it has, in the order of ids:
+ * Makes sure that two nodes have the newest copy of each bucket. The nodes form a ring in the order
+ * of their ids:
  *
  *     n1 ──▶ n2 ──▶ n3 ──▶ n1
  *
- * It also remembers the names of all buckets, to name those that lose both copies.
+ * Every minute, and whenever a node comes or goes, each node makes a round. It reads the indexes of
+ * all reachable nodes, and fetches the buckets that only its predecessor has. So after a node is
+ * lost, the next round restores the second copy of its buckets.
+ *
+ * A round also remembers the id of every bucket that it sees. If both holders are lost before the
+ * next round, the counts are gone, but the id remains and the API reports a gap. The ids are only
+ * in memory; nodes pass those of lost buckets on in their indexes.
  */
 export class UsageCopies {
   readonly handler = handler(COPY_CALL, ({ ids }) => {
-    const entries = ids.map((id) => ({ id: String(id) }))
-    const [batch = []] = this.options.store.batches(entries, BATCH_BYTES)
+    const [batch = []] = this.options.store.batches(ids.map(String))
     return batch
   })
-  /** By id. */
+  /** All buckets of the last two weeks that this node has heard of, by id. */
   readonly known = new Map<string, BucketName>()
-  /** Those of them that no node had in the last round. */
+  /** The known buckets that no reachable node had in the last round. */
   lost: readonly BucketName[] = []
   private readonly options: UsageCopiesOptions
-  private members = ''
+  /** The ids of the nodes that were reachable at the last round, joined. */
+  private nodeIds = ''
   private dueMs = 0
   private isBusy = false
 
@@ -56,23 +59,26 @@ export class UsageCopies {
     this.options = options
   }
 
-  /** Makes a round if one is due. `dateMs`: now, in milliseconds since 1970. Never rejects. */
+  /** Makes a round if one is due. `nowMs` is monotonic, `dateMs` is the date. Never rejects. */
   async tick(nowMs: number, dateMs: number): Promise<void> {
-    const members = reachableIds(this.options.table).join()
-    if (this.isBusy || (members === this.members && nowMs < this.dueMs)) return
-    this.members = members
+    const nodeIds = reachableIds(this.options.table).join()
+    if (this.isBusy || (nodeIds === this.nodeIds && nowMs < this.dueMs)) return
+    this.nodeIds = nodeIds
     this.dueMs = nowMs + SAVE_MS
     await this.round(dateMs, false)
   }
 
-  /** For a starting node: fetches every bucket that has one copy only. Never rejects. */
+  /**
+   * Makes the round of a starting node, which fetches single copies from any node. Never rejects.
+   */
   async restore(dateMs: number): Promise<void> {
     await this.round(dateMs, true)
   }
 
   private async round(dateMs: number, takesAll: boolean): Promise<void> {
     const { calls, table, logger } = this.options
-    // Without the oldest hour, which the nodes drop at different moments.
+    // The oldest hour is left out: nodes drop it at different moments, which would look like a
+    // loss.
     const period = { fromMs: dateMs - KEPT_MS + HOUR_MS, toMs: dateMs + HOUR_MS }
     this.isBusy = true
     try {
@@ -122,6 +128,7 @@ export class UsageCopies {
         const bucket = parseBucket(batch.get(id))
         if (bucket !== undefined) store.hold(id, bucket)
       }
+      // Go on after the last bucket that came. If none came, the node has none of those asked for.
       next += asked.findLastIndex((id) => batch.has(id)) + 1 || asked.length
     }
     for (const id of ids) await store.save(id)

@@ -1,4 +1,4 @@
-/** The columns of a row, in files and between nodes. New ones are added at the end. */
+/** The order of the counts in a row, in files and between nodes. Add new columns at the end. */
 const COLUMNS = ['requests', 'receivedBytes', 'sentBytes', 'connectionMs', 'tunnelMs'] as const
 
 type Column = (typeof COLUMNS)[number]
@@ -7,9 +7,9 @@ type Column = (typeof COLUMNS)[number]
 export interface Usage extends Record<Column, number> {
   /** Requests and connections that ended. */
   requests: number
-  /** Heads and bodies of requests, and the bytes of connections; those of the access log. */
+  /** Bytes from clients, as the access log counts them: heads, bodies and connections. */
   receivedBytes: number
-  /** The bodies of responses. */
+  /** Bytes to clients: bodies of responses, and connections. */
   sentBytes: number
   /** How long requests and connections lasted, added up. */
   connectionMs: number
@@ -17,6 +17,7 @@ export interface Usage extends Record<Column, number> {
   tunnelMs: number
 }
 
+/** A Usage as JSON, in the order of COLUMNS. */
 export type UsageRow = readonly number[]
 
 export function noUsage(): Usage {
@@ -31,7 +32,7 @@ export function rowOf(usage: Readonly<Usage>): UsageRow {
   return COLUMNS.map((column) => usage[column])
 }
 
-/** What is no whole number counts as 0. */
+/** Reads a row. A value that is missing or is not an integer counts as 0. */
 export function usageOf(row: UsageRow): Usage {
   const usage = noUsage()
   for (const [i, column] of COLUMNS.entries()) {

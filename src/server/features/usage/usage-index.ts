@@ -3,29 +3,29 @@ import { defineCall } from '../../calls/call.ts'
 import { hourMsOf, isNewer, type BucketEntry } from './usage-store.ts'
 
 export interface Period {
-  /** Milliseconds since 1970; whole hours. */
+  /** Milliseconds since 1970. A period includes every hour that it overlaps. */
   readonly fromMs: number
   readonly toMs: number
 }
 
-/** A bucket that is known to have existed. */
+/** The id of a bucket that is known to have existed, and the node that counted in it. */
 export interface BucketName {
   readonly id: string
   readonly nodeId: string
 }
 
-/** The buckets that a node has of a period. Nodes of 0.2.0 send no optional member. */
+/** Lists a node's buckets of a period. Nodes of 0.2.0 send none of the optional members. */
 export interface UsageIndex {
   readonly nodeId: string
-  /** The buckets, under the name that nodes of 0.2.0 read. */
+  /** The buckets. The member has this name because nodes of 0.2.0 read it. */
   readonly sheets: readonly BucketEntry[]
-  /** The first count of the node, in whichever hour. */
+  /** When the node's oldest bucket began, even if that is outside of the period. */
   readonly sinceMs: number
   /** The ids of the buckets in which its processes count now. */
   readonly counting?: readonly string[]
-  /** Buckets that may have no copy any more. */
+  /** Buckets that may be lost. They are, unless the `sheets` of some index list them. */
   readonly lost?: readonly BucketName[]
-  /** It gives copies, and takes them unless it leaves. */
+  /** `takes`: the node gives and fetches copies. `gives`: it is leaving, and fetches none. */
   readonly copies?: 'gives' | 'takes'
 }
 
@@ -36,12 +36,12 @@ export const INDEX_CALL = defineCall<Period, UsageIndex>({
 })
 
 /** The newest copy of a bucket, and the nodes that have it. */
-export interface NewestCopy {
+interface NewestCopy {
   readonly entry: BucketEntry
   readonly holders: [UsageIndex, ...UsageIndex[]]
 }
 
-/** By the id of the bucket. */
+/** The newest copy of each bucket, by id. Its holders are in the order of `indexes`. */
 export function newestCopies(indexes: readonly UsageIndex[]): Map<string, NewestCopy> {
   const newest = new Map<string, NewestCopy>()
   for (const index of indexes) {
@@ -57,15 +57,18 @@ export function newestCopies(indexes: readonly UsageIndex[]): Map<string, Newest
   return newest
 }
 
-/** Counts of a node that no node has, from this time until its process or the hour ended. */
-export interface Gap {
+/** Counts of a node that are missing, from `sinceMs` until its process or the hour ended. */
+interface Gap {
   readonly nodeId: string
   readonly sinceMs: number
 }
 
 /**
- * The gaps, oldest first, one for each node and hour: buckets without any copy, and buckets whose
- * newest copy is open although nothing counts in them any more.
+ * The gaps, oldest first, and at most one for each node and hour. A gap has one of two causes:
+ *
+ * - The newest copy of a bucket is open, but no process that responded counts in it. The process
+ *   has died or is unreachable, and the counts since that copy are missing.
+ * - A bucket is known, but no index has a copy. Its whole hour is missing.
  */
 export function gapsOf(indexes: readonly UsageIndex[]): Gap[] {
   const newest = newestCopies(indexes)

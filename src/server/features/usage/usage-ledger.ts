@@ -6,20 +6,20 @@ import { defineCall, noBody, type CallHandler, handler } from '../../calls/call.
 import type { NodeServices } from '../feature.ts'
 import type { UsageMeter } from './usage-meter.ts'
 import { HOUR_MS, type BucketJson } from './usage-bucket.ts'
-import { BATCH_BYTES, SAVE_MS, UsageCopies, type UsageCopiesOptions } from './usage-copies.ts'
+import { SAVE_MS, UsageCopies, type UsageCopiesOptions } from './usage-copies.ts'
 import { INDEX_CALL, type Period, type UsageIndex } from './usage-index.ts'
-import { hourMsOf, isNewer, UsageStore, type SentBucket } from './usage-store.ts'
+import { hourMsOf, UsageStore, type SentBucket } from './usage-store.ts'
 import { UsageSum, type UsageFilter, type UsageSumJson } from './usage-sum.ts'
 import type { UsageTable } from './usage-table.ts'
 
-/** Asks for the sum of some of them. */
+/** Asks a node to add up the buckets with these ids. */
 export const SUM_CALL = defineCall<SumRequest, UsageSumJson>({
   name: 'usage.sum',
   parse: shaped({ ids: 'list', tenant: 'text?', endpoint: 'text?' }),
   merge: 'primary',
 })
 
-/** Gives a node buckets to keep: those of a node that leaves, or of one of its own processes. */
+/** Gives buckets to a node. Its own processes send it, and so does another node that leaves. */
 const KEEP_CALL = defineCall<readonly SentBucket[], void>({
   name: 'usage.keep',
   parse: (body) => (Array.isArray(body) ? (body as SentBucket[]) : undefined),
@@ -27,7 +27,7 @@ const KEEP_CALL = defineCall<readonly SentBucket[], void>({
   merge: 'primary',
 })
 
-/** A node asks its processes what they have counted in this hour. */
+/** Asks each process of the caller's own node for its bucket of this hour. */
 const HOUR_CALL = defineCall<null, readonly SentBucket[]>({
   name: 'usage.hour',
   parse: noBody,
@@ -35,18 +35,21 @@ const HOUR_CALL = defineCall<null, readonly SentBucket[]>({
   merge: (results) => results.flat(),
 })
 
-/** How often the node looks whether copies are due. */
+/** How often the node checks whether a round of UsageCopies is due. */
 const TICK_MS = 1_000
 
-/** The endpoints with the most requests that a node names in a sum. */
+/** How many endpoints a response to SUM_CALL lists: the busiest ones. Its tenants are complete. */
 const ENDPOINTS_SENT = 5_000
 
 interface SumRequest extends UsageFilter {
   readonly ids: readonly unknown[]
 }
 
-/** Hands the counts of a process to the ledger of its node. */
-export function countsFor(
+/**
+ * Connects the meter of a process to the ledger of its node. `handler` responds when the ledger
+ * asks for the current bucket, `send` sends that bucket unasked, and `end` sends its final copy.
+ */
+export function meterReporter(
   { nodeId, calls }: Pick<NodeServices, 'nodeId' | 'calls'>,
   meter: UsageMeter,
 ): { readonly handler: CallHandler; send(): Promise<void>; end(): Promise<void> } {
@@ -56,10 +59,10 @@ export function countsFor(
     [UsageStore.idOf(bucket, processId), { ...bucket, nodeId }],
   ]
   const read = () => ({ ...meter.read(), openAtMs: hasEnded ? undefined : Date.now() })
-  // It fails only when the primary process is gone, and then this one ends.
+  // The call fails only when the primary process is gone, and then this process ends, too.
   const send = async (bucket: BucketJson = read()) =>
     calls.call(nodeId, KEEP_CALL, sent(bucket)).catch(() => {})
-  // The next bucket follows at once: only a bucket that is known can be missed.
+  // The new hour's bucket is sent at once, because only the loss of a known bucket shows as a gap.
   meter.onHourEnd((bucket) => void send(bucket).then(async () => send()))
   const end = async () => {
     hasEnded = true
@@ -68,18 +71,21 @@ export function countsFor(
   return { handler: handler(HOUR_CALL, () => sent(read())), send, end }
 }
 
-export interface UsageLedgerOptions extends UsageCopiesOptions {
+interface UsageLedgerOptions extends UsageCopiesOptions {
   readonly database?: UsageTable | undefined
 }
 
 /**
- * Keeps what was used, over restarts and departures:
+ * Collects the buckets of a node's processes, and keeps them across restarts and departures. It
+ * runs in the primary process.
  *
  *     meter ─ every minute ─▶ store ─┬─▶ files in `state_dir`
  *                                    ├─▶ the database of `state_url`
  *                                    └─▶ a second node (usage-copies.ts)
  *
- * Copies of a bucket have the same id, so that a sum over the cluster counts each bucket once.
+ * A node that stops saves its final counts, and hands its buckets to another node. A node that is
+ * killed loses what it counted since the last save; if its disk is lost too, since the last copy.
+ * The newest copy of its bucket then stays open, which `gapsOf` reports.
  */
 export class UsageLedger {
   readonly handlers: readonly CallHandler[]
@@ -109,14 +115,14 @@ export class UsageLedger {
     this.timers.push(setInterval(() => void this.save(), SAVE_MS).unref())
   }
 
-  /** Fetches the buckets that lack a second copy, and begins to keep them so. */
+  /** Fetches the buckets that only one node has, and begins the regular rounds of copying. */
   async restore(): Promise<void> {
     const tick = () => void this.copies.tick(performance.now(), Date.now())
     this.timers.push(setInterval(tick, TICK_MS).unref())
     await Promise.all([this.save(), this.copies.restore(Date.now())])
   }
 
-  /** Saves the last counts, and gives another node a copy: its disk may go with this node. */
+  /** Saves the final counts and hands all buckets to another node, since this disk may go away. */
   async close(): Promise<void> {
     this.isClosing = true
     for (const timer of this.timers) clearInterval(timer)
@@ -124,7 +130,7 @@ export class UsageLedger {
     await this.handOver()
   }
 
-  /** Never rejects: the next minute saves the same counts. */
+  /** Saves the current buckets and drops old ones. Never rejects: the next save makes up for it. */
   private async save(): Promise<void> {
     const { store, database, logger } = this.options
     try {
@@ -136,7 +142,7 @@ export class UsageLedger {
     await store.forget(Date.now())
   }
 
-  /** The buckets of this hour. They are the last copies when the node is closing. */
+  /** The current bucket of each process. While the node closes, they are marked as final. */
   private async counted(): Promise<readonly SentBucket[]> {
     const { nodeId, calls } = this.options
     const buckets = await calls.call(nodeId, HOUR_CALL, null)
@@ -144,11 +150,13 @@ export class UsageLedger {
     return Array.from(buckets, ([id, bucket]) => [id, { ...bucket, openAtMs: undefined }])
   }
 
+  /** Lists this node's buckets, after it has fetched the current ones from its processes. */
   private async index({ fromMs, toMs }: Period, callerId: string): Promise<UsageIndex> {
     const { nodeId, store } = this.options
     const counted = await this.counted()
     for (const [id, bucket] of counted) store.hold(id, bucket)
-    // This node looks for all that it knows, so that it misses a bucket before the next round.
+    // For its own query the node lists every bucket that it knows of, and `gapsOf` picks those that
+    // nobody has. So a loss shows at once, and not only after the next round of UsageCopies.
     const names = callerId === nodeId ? [...this.copies.known.values()] : this.copies.lost
     return {
       nodeId,
@@ -165,7 +173,7 @@ export class UsageLedger {
     for (const id of ids) {
       const bucket = this.options.store.get(String(id))
       if (bucket !== undefined) sum.addBucket(bucket, filter)
-      // Two weeks of buckets take a while: requests go on between them.
+      // Adding up two weeks of buckets takes a while, so requests get a turn after each one.
       await nextTick()
     }
     return sum.toJson(ENDPOINTS_SENT)
@@ -177,7 +185,7 @@ export class UsageLedger {
     await Promise.all(buckets.map(async ([id]) => store.save(id)))
   }
 
-  /** Nodes are asked one after the other, those that stay first, until one has taken everything. */
+  /** Tries one node after the other until one has taken all buckets. Leaving nodes come last. */
   private async handOver(): Promise<void> {
     const { nodeId, table, logger, store, database } = this.options
     const peers = [...table.nodes()]
@@ -195,16 +203,12 @@ export class UsageLedger {
     logger.info('usage ends with this node: no other node keeps it', { reason })
   }
 
+  /** Sends the buckets that the other node lacks, or has older copies of. */
   private async handTo(nodeId: string): Promise<void> {
     const { calls, store } = this.options
     const period: Period = { fromMs: 0, toMs: Date.now() }
-    const { sheets: buckets } = await calls.call(nodeId, INDEX_CALL, period)
-    const theirs = new Map(buckets.map((entry) => [entry.id, entry]))
-    const missing = store
-      .entries(period.fromMs, period.toMs)
-      .filter((entry) => isNewer(entry, theirs.get(entry.id)))
-    for (const batch of store.batches(missing, BATCH_BYTES)) {
-      await calls.call(nodeId, KEEP_CALL, batch)
-    }
+    const { sheets } = await calls.call(nodeId, INDEX_CALL, period)
+    const missing = store.newerThan(sheets, period.fromMs, period.toMs)
+    for (const batch of store.batches(missing)) await calls.call(nodeId, KEEP_CALL, batch)
   }
 }

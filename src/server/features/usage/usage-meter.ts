@@ -2,21 +2,23 @@ import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.t
 import type { Usage } from './usage-counts.ts'
 import { UsageBucket, type BucketJson } from './usage-bucket.ts'
 
-/** The request, by which its connection is recognised at its end. */
+/** A request of the proxy port. The object's identity links `connected` to `finished`. */
 interface Request {
   readonly tenantId?: string
-  /** Undefined: it was refused before it had an endpoint. */
+  /** Undefined if the request was refused before it had an endpoint. */
   readonly endpointId: string | undefined
 }
 
 interface Counted {
   readonly request: Request
-  /** How many upstreams had the request. */
+  /** How many upstreams were tried; 0 if the request was refused or found none. */
   readonly attempts: number
 }
 
 interface OpenConnection {
+  /** Returns what the connection has used since it began. */
   readonly read: () => RequestUse
+  /** The part of that which is already in a bucket. */
   counted: RequestUse
 }
 
@@ -27,12 +29,14 @@ interface OpenTunnel {
   countedUntilMs: number
 }
 
-const NOTHING: RequestUse = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
+const NO_USE: RequestUse = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
 
 /**
- * Counts what tenants and endpoints use of this node, in a bucket for each hour. Requests count
- * when they end. Connections and tunnels may last for days: what they have used so far is added to
- * the bucket whenever it is read, and when its hour ends.
+ * Counts what tenants and endpoints use of this process, in a bucket for each hour.
+ *
+ * A request counts when it ends. Connections and tunnels may last for days, so what they have used
+ * so far is added whenever the bucket is read, and when its hour ends. The meter has no timer: it
+ * notices the end of an hour at the next read, or when a request or tunnel ends.
  */
 export class UsageMeter implements RequestWatcher {
   readonly isActive = true
@@ -41,52 +45,52 @@ export class UsageMeter implements RequestWatcher {
   private readonly tunnels = new Set<OpenTunnel>()
   private hourEnded: (bucket: BucketJson) => void = () => {}
 
-  /** `handler` gets each bucket at the end of its hour. */
+  /** Sets the function that gets the final copy of each bucket after its hour. */
   onHourEnd(handler: (bucket: BucketJson) => void): void {
     this.hourEnded = handler
   }
 
-  /** The bucket of this hour. */
+  /** A copy of this hour's bucket. */
   read(): BucketJson {
-    this.turn()
-    this.measure()
+    this.rollOver()
+    this.countOpen()
     return this.bucket.toJson()
   }
 
   finished({ request, attempts }: Counted, use: RequestUse): void {
-    this.turn()
+    this.rollOver()
     const usage = this.usageOf(request, attempts > 0)
     usage.requests += 1
     const connection = this.connections.get(request)
     if (connection !== undefined) this.connections.delete(request)
-    addUse(usage, use, connection?.counted ?? NOTHING)
+    addUse(usage, use, connection?.counted ?? NO_USE)
   }
 
   connected({ request }: Counted, read: () => RequestUse): void {
-    this.connections.set(request, { read, counted: NOTHING })
+    this.connections.set(request, { read, counted: NO_USE })
   }
 
-  /** A tunnel is connected. The returned call ends it. */
+  /** Begins to count the time of a tunnel. Call the returned function when the tunnel ends. */
   tunnelOpened(tenantId: string, endpointId: string): () => void {
     const tunnel = { tenantId, endpointId, countedUntilMs: performance.now() }
     this.tunnels.add(tunnel)
     return () => {
-      this.turn()
+      this.rollOver()
       this.addTime(tunnel)
       this.tunnels.delete(tunnel)
     }
   }
 
   /** Begins the next bucket if the hour is over. */
-  private turn(): void {
+  private rollOver(): void {
     if (Date.now() < this.bucket.endMs) return
-    this.measure()
+    this.countOpen()
     this.hourEnded(this.bucket.toJson())
     this.bucket = new UsageBucket(Date.now())
   }
 
-  /** Adds what is open. */
-  private measure(): void {
+  /** Adds what open connections and tunnels have used since they were last counted. */
+  private countOpen(): void {
     for (const [request, connection] of this.connections) {
       const use = connection.read()
       addUse(this.usageOf(request, true), use, connection.counted)
@@ -107,10 +111,10 @@ export class UsageMeter implements RequestWatcher {
   }
 }
 
-/** Adds what was not counted before. */
+/** Adds the difference between `use` and the part of it that is `counted` already. */
 function addUse(usage: Usage, use: RequestUse, counted: RequestUse): void {
   usage.receivedBytes += use.requestBytes - counted.requestBytes
   usage.sentBytes += use.responseBytes - counted.responseBytes
-  // Both are rounded, so that no part of a millisecond is lost between them.
+  // Rounding the totals, and not their difference, keeps rounding errors from adding up.
   usage.connectionMs += Math.round(use.durationMs) - Math.round(counted.durationMs)
 }

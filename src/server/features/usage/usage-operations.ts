@@ -10,6 +10,7 @@ import {
   type ValueOf,
 } from '../../admin/api/schema.ts'
 import { parseTime } from '../../admin/api/parse-time.ts'
+import type { UsageFilter } from './usage-sum.ts'
 
 const counts = {
   requests: integer('Requests and connections that ended.'),
@@ -49,12 +50,10 @@ const usage = object('Usage', 'What was used on all nodes.', {
 export type UsageDocument = ValueOf<typeof usage>
 export type UsageCountsDocument = UsageDocument['total']
 
-export interface UsageSearch {
+export interface UsageSearch extends UsageFilter {
   /** Milliseconds since 1970; undefined for all that is known. */
   readonly fromMs: number | undefined
   readonly toMs: number | undefined
-  readonly tenant?: string | undefined
-  readonly endpoint?: string | undefined
   /** Endpoints in the response. */
   readonly limit: number
 }

@@ -8,23 +8,33 @@ import { HOUR_MS, parseBucket, weightOf, type BucketJson } from './usage-bucket.
 /** How long usage is kept. */
 export const KEPT_MS = 14 * 24 * HOUR_MS
 
-/** The buckets of all these hours take no more memory; beyond it, the oldest ones go first. */
+/** The memory for all buckets. Beyond it, `forget` drops the oldest ones. */
 const BYTES_MAX = 64 * 1_024 * 1_024
 
-/** The hour in UTC and the process that counted: `2026-07-01T12.0123456789abcdef`. */
+/** How many bytes of buckets go into one call. A larger bucket goes alone. */
+const BATCH_BYTES = 1_024 * 1_024
+
+/**
+ * A bucket's id is its hour in UTC and a random id of the process that counted:
+ * `2026-07-01T12.0123456789abcdef`. So ids sort by time, and can be compared with `hourOf`.
+ */
 const BUCKET_ID = /^\d{4}-\d\d-\d\dT\d\d\.[0-9a-f]{16}$/
 const HOUR_LENGTH = '2026-07-01T12'.length
 const FILE_END = '.json'
 
-/** A bucket that a node has. */
+/** Describes a copy of a bucket without its counts. That is enough to tell which copy is newer. */
 export interface BucketEntry extends Pick<BucketJson, 'nodeId' | 'openAtMs'> {
   readonly id: string
+  /** See `weightOf`. */
   readonly weight: number
 }
 
 export type SentBucket = readonly [id: string, bucket: BucketJson]
 
-/** Of two copies, the newer one has counted more, or as much for longer. */
+/**
+ * Whether `copy` is newer: it has a higher weight, or the same weight and was made later. A final
+ * copy is later than any open one, and any copy is newer than none.
+ */
 export function isNewer(copy: BucketEntry, than: BucketEntry | undefined): boolean {
   if (copy.weight !== than?.weight) return copy.weight > (than?.weight ?? -1)
   return (copy.openAtMs ?? Infinity) > (than.openAtMs ?? Infinity)
@@ -37,24 +47,27 @@ export function hourMsOf(id: string): number {
 
 interface HeldBucket extends BucketEntry {
   readonly sinceMs: number
-  /** As JSON: it takes less memory, and none that the garbage collector has to look at. */
+  /** The bucket as JSON. A Buffer is smaller than objects, and the garbage collector skips it. */
   readonly json: Buffer
 }
 
-export interface UsageStoreOptions {
+interface UsageStoreOptions {
   /** A folder for the buckets; '' for memory only. */
   readonly folder: string
   readonly logger: Logger
   readonly bytesMax?: number
 }
 
-/** The buckets of the last two weeks, those of this process and those of others that it keeps. */
+/**
+ * The buckets that a node has of the last two weeks: its own, and copies of other nodes' buckets.
+ * All are in memory. With a folder, `save` also writes a bucket to a file of its own.
+ */
 export class UsageStore {
   private readonly options: UsageStoreOptions
   private readonly buckets = new Map<string, HeldBucket>()
   private readonly files = new Map<string, StateFile>()
   private bytes = 0
-  /** The last bucket that was dropped. */
+  /** The id of the bucket that `forget` dropped last. */
   private droppedId = ''
 
   constructor(options: UsageStoreOptions) {
@@ -70,12 +83,12 @@ export class UsageStore {
     return this.options.folder !== ''
   }
 
-  /** Since when there are counts: milliseconds since 1970. */
+  /** When the oldest bucket began, in milliseconds since 1970; Infinity without buckets. */
   get sinceMs(): number {
     return Math.min(...Array.from(this.buckets.values(), ({ sinceMs }) => sinceMs))
   }
 
-  /** The buckets of the hours from `fromMs` to before `toMs`. */
+  /** The buckets whose hours overlap the time from `fromMs` to just before `toMs`. */
   entries(fromMs: number, toMs: number): BucketEntry[] {
     const [first, end] = [hourOf(fromMs), hourOf(toMs + HOUR_MS - 1)]
     return Array.from(this.buckets.values())
@@ -83,7 +96,17 @@ export class UsageStore {
       .map(({ id, weight, nodeId, openAtMs }) => ({ id, weight, nodeId, openAtMs }))
   }
 
-  /** Whether a copy would stay: it is newer than the one here, and than all that was dropped. */
+  /** The ids of the buckets of these hours that `others` lacks, or has older copies of. */
+  newerThan(others: readonly BucketEntry[], fromMs: number, toMs: number): string[] {
+    const theirs = new Map(others.map((entry) => [entry.id, entry]))
+    const newer = this.entries(fromMs, toMs).filter((entry) => isNewer(entry, theirs.get(entry.id)))
+    return newer.map(({ id }) => id)
+  }
+
+  /**
+   * Whether a copy is worth fetching: it is newer than the one here, and not as old as the buckets
+   * that were dropped. Without the second check, a full store would fetch and drop them in turn.
+   */
   wants(copy: BucketEntry): boolean {
     return copy.id > this.droppedId && isNewer(copy, this.buckets.get(copy.id))
   }
@@ -93,15 +116,15 @@ export class UsageStore {
     return held === undefined ? undefined : (JSON.parse(held.json.toString()) as BucketJson)
   }
 
-  /** The buckets in parts of about so many bytes, at least one bucket in each. */
-  *batches(entries: Iterable<Pick<BucketEntry, 'id'>>, bytesMax: number): Generator<SentBucket[]> {
+  /** Yields the buckets with these ids in batches, one for each call. Unknown ids are skipped. */
+  *batches(ids: readonly string[]): Generator<SentBucket[]> {
     let batch: SentBucket[] = []
     let bytes = 0
-    for (const { id } of entries) {
+    for (const id of ids) {
       const bucket = this.get(id)
       if (bucket === undefined) continue
       const length = this.buckets.get(id)?.json.length ?? 0
-      if (batch.length > 0 && bytes + length > bytesMax) {
+      if (batch.length > 0 && bytes + length > BATCH_BYTES) {
         yield batch
         ;[batch, bytes] = [[], 0]
       }
@@ -111,7 +134,7 @@ export class UsageStore {
     if (batch.length > 0) yield batch
   }
 
-  /** Keeps a bucket in memory, unless there is a newer copy. Throws for an id of another form. */
+  /** Keeps a bucket in memory if it is newer than the copy here. Throws for a malformed id. */
   hold(id: string, bucket: BucketJson): void {
     if (!BUCKET_ID.test(id)) throw new Error(`no bucket of usage has the id ${id}`)
     const { sinceMs, nodeId, openAtMs } = bucket
@@ -123,7 +146,9 @@ export class UsageStore {
     this.bytes += json.length - (last?.json.length ?? 0)
   }
 
-  /** Writes a bucket to its file. Never rejects: what stays in memory is logged. */
+  /**
+   * Writes a bucket to its file. Never rejects: a failure is logged, and memory keeps the bucket.
+   */
   async save(id: string): Promise<void> {
     const { folder, logger } = this.options
     const bucket = this.isDurable ? this.get(id) : undefined
@@ -139,8 +164,8 @@ export class UsageStore {
   }
 
   /**
-   * Reads the files. One that cannot be read stays where it is, and is logged: counts must not keep
-   * a node from serving. Rejects with a StateFileError for a file of a later release.
+   * Reads the files. An unreadable file is logged and left alone, because usage must not keep a
+   * node from serving. Rejects if the folder cannot be used, or for a file of a later release.
    */
   async load(): Promise<void> {
     const { folder, logger } = this.options
@@ -159,7 +184,7 @@ export class UsageStore {
     }
   }
 
-  /** Drops buckets that are too old, and the oldest of too many. Never rejects. */
+  /** Drops buckets after two weeks, and the oldest ones while memory is exceeded. Never rejects. */
   async forget(nowMs: number): Promise<void> {
     const { bytesMax = BYTES_MAX, folder, logger } = this.options
     const oldest = hourOf(nowMs - KEPT_MS)
@@ -173,7 +198,7 @@ export class UsageStore {
       this.droppedId = id
       if (!this.isDurable) continue
       const path = join(folder, id + FILE_END)
-      // A file that stays is read at the next start, and removed then.
+      // A file that cannot be removed is read again at the next start, and dropped again.
       await rm(path, { force: true }).catch((error: unknown) => {
         logger.error('old usage not removed', { path, reason: describeError(error) })
       })
@@ -187,7 +212,7 @@ async function readBucket(file: StateFile): Promise<BucketJson> {
   throw file.damaged('it is not a bucket of usage')
 }
 
-/** `2026-07-01T12`: in the order of time, and a name for files. */
+/** The hour in UTC, as `2026-07-01T12`. Such texts sort by time and are valid in file names. */
 export function hourOf(timeMs: number): string {
   return new Date(timeMs).toISOString().slice(0, HOUR_LENGTH)
 }

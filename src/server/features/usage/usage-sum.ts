@@ -3,7 +3,7 @@ import { routeKeyOf } from '../../tenants/route-key.ts'
 import { rowsOf, type BucketJson } from './usage-bucket.ts'
 import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage-counts.ts'
 
-/** What is added up; everything without a member. */
+/** Restricts a sum to one tenant or one endpoint id. An empty filter takes everything. */
 export interface UsageFilter {
   readonly tenant?: string | undefined
   readonly endpoint?: string | undefined
@@ -35,7 +35,7 @@ export class UsageSum {
     for (const [routeKey, row] of endpoints) add(this.endpoints, routeKey, usageOf(row))
   }
 
-  /** The tenant with the most requests is the first. */
+  /** All tenants, sorted by their requests, most first. */
   busiestTenants(): [tenantId: string, usage: Usage][] {
     return busiest(this.tenants)
   }
@@ -44,7 +44,7 @@ export class UsageSum {
     return busiest(this.endpoints).slice(0, count)
   }
 
-  /** With so many endpoints, those with the most requests. */
+  /** The sum with all tenants, but only the `endpointCount` busiest endpoints. */
   toJson(endpointCount: number): UsageSumJson {
     const endpoints = this.busiestEndpoints(endpointCount)
     return {

@@ -1,20 +1,20 @@
+import { jsonOf } from '../../../std/shape.ts'
 import type { Database } from '../../database/database.ts'
-import { jsonOf } from '../../records/record.ts'
 import { HOUR_MS, parseBucket, weightOf } from './usage-bucket.ts'
 import type { Period, UsageIndex } from './usage-index.ts'
-import { type BucketEntry, type UsageStore, KEPT_MS, hourOf, isNewer } from './usage-store.ts'
+import { type BucketEntry, type UsageStore, KEPT_MS, hourOf } from './usage-store.ts'
 import type { UsageFilter, UsageSum } from './usage-sum.ts'
 
-/** Stands where a node's id would. */
+/** The id of the database in an index and in `missing_nodes`, in place of a node's id. */
 export const DATABASE_ID = '(database)'
 
-/** The buckets of one query. Records wait behind it. */
+/** The buckets of one query. Queries stay short, because records use the same connection. */
 const BUCKETS_MAX = 10
 
 const INDEX = `
   SELECT id, node_id, since_ms, open_at_ms, weight FROM piko_usage WHERE id >= $1 AND id < $2`
 
-/** The same order as `isNewer`. */
+/** Replaces a row only by a newer copy. The condition must agree with `isNewer`. */
 const PUT = `
   INSERT INTO piko_usage AS held (id, node_id, since_ms, open_at_ms, weight, bucket)
   VALUES ($1, $2, $3, $4, $5, $6)
@@ -32,7 +32,7 @@ interface IndexRow {
   readonly weight: string
 }
 
-/** The buckets of all nodes in PostgreSQL. To a sum it is one more node that has copies. */
+/** The buckets of all nodes in PostgreSQL. UsageView treats it as one more holder of copies. */
 export class UsageTable {
   private readonly database: Database
 
@@ -43,15 +43,15 @@ export class UsageTable {
   /** Writes the buckets of which the store has newer copies, and removes those that are too old. */
   async save(store: UsageStore, nowMs: number): Promise<void> {
     const period = { fromMs: nowMs - KEPT_MS, toMs: nowMs + HOUR_MS }
-    const held = new Map((await this.index(period)).sheets.map((entry) => [entry.id, entry]))
-    for (const entry of store.entries(period.fromMs, period.toMs)) {
-      const bucket = isNewer(entry, held.get(entry.id)) ? store.get(entry.id) : undefined
+    const { sheets } = await this.index(period)
+    for (const id of store.newerThan(sheets, period.fromMs, period.toMs)) {
+      const bucket = store.get(id)
       if (bucket === undefined) continue
       const { nodeId, sinceMs, openAtMs } = bucket
-      const values = [entry.id, nodeId, sinceMs, openAtMs, weightOf(bucket), JSON.stringify(bucket)]
+      const values = [id, nodeId, sinceMs, openAtMs, weightOf(bucket), JSON.stringify(bucket)]
       await this.database.queryIfUp(PUT, values)
     }
-    // By the clock of the database: a node whose own is ahead must not erase the counts of all.
+    // The database's clock decides, so that a node whose clock is ahead cannot erase all counts.
     await this.database.queryIfUp(
       'DELETE FROM piko_usage WHERE since_ms < extract(epoch FROM now()) * 1000 - $1',
       [KEPT_MS + HOUR_MS],

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { RecordingLogger } from '../../../log/recording-logger.ts'
-import { UsageLedger, countsFor } from './usage-ledger.ts'
+import { UsageLedger, meterReporter } from './usage-ledger.ts'
 import { UsageMeter } from './usage-meter.ts'
 import { UsageStore } from './usage-store.ts'
 import { UsageView } from './usage-view.ts'
@@ -23,7 +23,7 @@ class FakeCluster {
     const meter = new UsageMeter()
     const logger = new RecordingLogger()
     const ledger = new UsageLedger({ nodeId, table, store, calls, logger })
-    this.calls.handle(nodeId, countsFor({ nodeId, calls }, meter).handler, ...ledger.handlers)
+    this.calls.handle(nodeId, meterReporter({ nodeId, calls }, meter).handler, ...ledger.handlers)
     return {
       store,
       logger,

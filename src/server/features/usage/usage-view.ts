@@ -20,9 +20,12 @@ import { type UsageTable, DATABASE_ID } from './usage-table.ts'
 import { describeError } from '../../../std/errors.ts'
 
 /**
- * What was used on all nodes. Each bucket is counted once, although several nodes may have a copy
- * of it: the nodes tell first what they have, and then each adds up the buckets that it is asked
- * for.
+ * Adds up the usage of the whole cluster, in two steps. First all nodes and the database list their
+ * buckets. Then each bucket is assigned to one holder of its newest copy, and each holder adds up
+ * its share. So a bucket counts once, however many copies it has.
+ *
+ * A holder that fails does not fail the query. It is named in `missing_nodes`, and the total may be
+ * too low.
  */
 export class UsageView implements UsageSource {
   private readonly table: ClusterTable
@@ -40,7 +43,8 @@ export class UsageView implements UsageSource {
     const nowMs = Date.now()
     const fromMs = Math.floor((search.fromMs ?? nowMs - KEPT_MS) / HOUR_MS) * HOUR_MS
     const toMs = Math.ceil((search.toMs ?? nowMs) / HOUR_MS) * HOUR_MS
-    // With the hour before: a gap that begins in its last minute may reach into the period.
+    // The hour before is included, because a gap that begins in its last minute may reach the
+    // period.
     const period = { fromMs: fromMs - HOUR_MS, toMs }
     const found = await this.indexes(period)
     const sum = new UsageSum()
@@ -81,7 +85,7 @@ export class UsageView implements UsageSource {
     }
   }
 
-  /** Resolves with the holder if it has not responded. */
+  /** Adds a holder's share to `sum`. Resolves with the holder if it failed, and else with none. */
   private async addTo(
     sum: UsageSum,
     holder: string,
@@ -98,7 +102,7 @@ export class UsageView implements UsageSource {
     return missing
   }
 
-  /** Nodes that may come back, with what they have counted. */
+  /** The unreachable nodes. They may have counts that nobody else has. */
   private outOfReach(): MissingNode[] {
     return Array.from(this.table.nodes())
       .filter(({ status }) => status === 'unreachable')
@@ -106,7 +110,7 @@ export class UsageView implements UsageSource {
   }
 }
 
-/** The buckets that each node is to add up: of several copies, the newest. */
+/** The ids of the buckets that each holder adds up. A bucket goes to its first newest copy. */
 function assigned(indexes: readonly UsageIndex[], fromMs: number): Map<string, string[]> {
   const ids = new Map<string, string[]>()
   for (const [id, { holders }] of newestCopies(indexes)) {
