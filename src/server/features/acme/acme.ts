@@ -1,12 +1,18 @@
+import { describeError } from '../../../std/errors.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { handler } from '../../calls/call.ts'
 import { recordHandler } from '../../records/record-kind.ts'
-import { defineFeature } from '../feature.ts'
+import { defineFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { DIRECTORY, HAS_CHALLENGE } from './calls.ts'
-import { type CertificatesDocument, certificateList } from './certificate-documents.ts'
-import { ManagerSwitch } from './manager-switch.ts'
+import {
+  CERTIFICATE_STATES,
+  type CertificatesDocument,
+  certificateList,
+} from './certificate-documents.ts'
+import type { CertificateManager } from './ordering/certificate-manager.ts'
 import { ACCOUNT, CERTIFICATE, CHALLENGE, PROGRESS } from './records.ts'
-import { serving } from './serving/serving.ts'
+import { serving } from './serving.ts'
+import { usesAcme } from './settings.ts'
 
 interface Source {
   list(): CertificatesDocument
@@ -22,12 +28,19 @@ const listCertificates = operation({
   respond: (source: Source) => source.list(),
 })
 
-/** Automatic certificates (RFC 8555): one node orders them, and every process serves them. */
+/**
+ * Automatic certificates (ACME, RFC 8555). One node at a time orders them, and every process serves
+ * them. The two sides meet only in the shared records.
+ *
+ *     CertificateManager ─▶ AcmeClient ─▶ the certificate authority
+ *             ▼                                     │ validates
+ *     records: certificates, challenges ─▶ serving ◀┘ (or asks DNS, for dns-01)
+ */
 export const acme = defineFeature({
   operations: [listCertificates],
   build: (node, primary) => {
     const { records } = node
-    const manager = primary && new ManagerSwitch(node, primary)
+    const manager = primary && new LazyManager(node, primary)
     const { parts, challengeHandler } = serving(records)
     return {
       ...parts,
@@ -51,3 +64,69 @@ export const acme = defineFeature({
     }
   },
 })
+
+/**
+ * Loads and runs the CertificateManager once a port has `tls.acme`, so that other nodes never load
+ * its code. That is at the start or, on a node with workers, after a reload.
+ */
+class LazyManager {
+  /** Set by `stop`. Resolves when the lease is released. */
+  stopped: Promise<void> | undefined
+  private readonly node: NodeServices
+  private readonly primary: PrimaryServices
+  private manager: CertificateManager | undefined
+  private isRunning = false
+
+  constructor(node: NodeServices, primary: PrimaryServices) {
+    this.node = node
+    this.primary = primary
+    node.metrics.gauge(
+      'piko_acme_certificates',
+      'Names with automatic certificates, by state.',
+      () => this.counts(),
+    )
+    node.events.subscribe(({ type, nodeId }) => {
+      if (type !== 'config.reloaded' || nodeId !== node.nodeId) return
+      this.load().catch((error: unknown) => {
+        node.logger.error('no certificates are ordered', { reason: describeError(error) })
+      })
+    })
+  }
+
+  /** The URL of the authority's directory; undefined while no port has `tls.acme`. */
+  get directory(): string | undefined {
+    const { inForce } = this.primary.configuration
+    return usesAcme(inForce) ? inForce.acme.directory : undefined
+  }
+
+  list(): CertificatesDocument {
+    const { directory, manager } = this
+    if (directory === undefined) return { certificates: [] }
+    return { directory, certificates: manager?.plan().documents() ?? [] }
+  }
+
+  async load(): Promise<void> {
+    if (this.directory === undefined) return
+    const loaded = await import('./ordering/certificate-manager.ts')
+    if (this.manager !== undefined) return
+    this.manager = new loaded.CertificateManager(this.node, this.primary)
+    if (this.isRunning) this.start()
+  }
+
+  start(): void {
+    this.isRunning = this.stopped === undefined
+    if (this.isRunning) void this.manager?.run()
+  }
+
+  stop(): void {
+    this.isRunning = false
+    this.stopped = this.manager?.stop() ?? Promise.resolve()
+  }
+
+  private counts(): { labels: { state: string }; value: number }[] {
+    const { directory, certificates } = this.list()
+    return (directory === undefined ? [] : CERTIFICATE_STATES).map((state) => {
+      return { labels: { state }, value: certificates.filter((one) => one.state === state).length }
+    })
+  }
+}

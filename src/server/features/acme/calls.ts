@@ -1,7 +1,7 @@
 import { shaped } from '../../../std/shape.ts'
 import { defineCall, noBody } from '../../calls/call.ts'
 
-/** Whether all processes of a node have the response to a challenge. */
+/** Asks whether all processes of a node have the response to a challenge. */
 export const HAS_CHALLENGE = defineCall<
   { readonly key: string; readonly keyAuthorization: string },
   boolean
@@ -11,7 +11,9 @@ export const HAS_CHALLENGE = defineCall<
   merge: (results) => results.every(Boolean),
 })
 
-/** The URL of the authority that a node orders from; '' if none of its ports has `tls.acme`. */
+/**
+ * Asks for the `acme.directory` of a node. The result is '' if none of its ports has `tls.acme`.
+ */
 export const DIRECTORY = defineCall<null, string>({
   name: 'acme.directory',
   parse: noBody,

@@ -5,8 +5,8 @@ import { defineRecordKind, type RecordKind } from '../../records/record-kind.ts'
 export const NAMES_MAX = 10_000
 
 /**
- * A certificate under its one name in lower case: `shop.example.com` or `*.example.com`. `chain`
- * and `key` are PEM. The record ends with the certificate.
+ * A certificate, by the one name that it is for, in lower case: `shop.example.com` or
+ * `*.example.com`. `chain` and `key` are PEM. The record expires with the certificate.
  */
 export const CERTIFICATE = defineRecordKind({
   name: 'acme-certificate',
@@ -16,14 +16,14 @@ export const CERTIFICATE = defineRecordKind({
     directory: 'text',
     notBeforeMs: 'integer',
     notAfterMs: 'integer',
-    /** Authorities set `notBefore` back, so it does not tell the age. */
+    /** When Piko got it. Authorities backdate `notBefore`, so that does not tell the age. */
     receivedMs: 'integer?',
   }),
   budget: NAMES_MAX,
   hasPrivateKeys: true,
 })
 
-/** The response to a challenge that the authority is about to check, under `challengeKey`. */
+/** The response to a challenge that the authority is about to validate, by `challengeKey`. */
 export const CHALLENGE = defineRecordKind({
   name: 'acme-challenge',
   parse: shaped({ name: 'text', keyAuthorization: 'text' }),
@@ -35,7 +35,7 @@ export function challengeKey(type: 'http-01' | 'tls-alpn-01', subject: string): 
   return `${type} ${subject}`
 }
 
-/** The key of the account, under the hash of its directory's URL. */
+/** The private key of the cluster's account at an authority, by the hash of the directory's URL. */
 export const ACCOUNT = defineRecordKind({
   name: 'acme-account',
   parse: shaped({ key: 'text' }),
@@ -43,25 +43,26 @@ export const ACCOUNT = defineRecordKind({
   hasPrivateKeys: true,
 })
 
-/** All that the next node needs to go on with the orders of a name, under that name. */
+/** The state of the orders for one name, by that name. With it, any node can continue them. */
 export const PROGRESS = defineRecordKind({
   name: 'acme-progress',
   parse: shaped({
     directory: 'text',
-    /** `notAfterMs` of the certificate that is to be replaced; 0 for none. */
+    /** `notAfterMs` of the certificate that the next order replaces; 0 if there is none. */
     replacesMs: 'integer',
-    /** When the name took its place in the weekly budget, and for which tenant. */
+    /** From when the name counts in the weekly budget, and for which tenant; 0 if it does not. */
     admittedMs: 'integer',
     tenantId: 'text',
     /** The type of challenge that the next order uses. */
     challenge: 'text?',
-    /** The order that has begun, and the key of its certificate. */
+    /** The order in progress, and the private key for its certificate. */
     orderUrl: 'text?',
     orderKey: 'text?',
+    /** The failed attempts in a row, the last error, and when to try again. */
     failures: 'integer',
     error: 'text?',
     retryMs: 'integer?',
-    /** When to renew by the authority's advice (RFC 9773), and when to ask it again. */
+    /** When to renew according to the authority (RFC 9773), and when to ask it again. */
     renewMs: 'integer?',
     askMs: 'integer?',
   }),
@@ -72,5 +73,4 @@ export const PROGRESS = defineRecordKind({
 type ValueOf<Kind> = Kind extends RecordKind<infer Value> ? Value : never
 
 export type StoredCertificate = ValueOf<typeof CERTIFICATE>
-export type StoredChallenge = ValueOf<typeof CHALLENGE>
 export type Progress = ValueOf<typeof PROGRESS>

@@ -4,7 +4,7 @@ import { list, section, type ConfigOf, type Diagnostic } from '../../../config/s
 import { address, choice, secret, text, url } from '../../../config/schema/text-fields.ts'
 import { unusableAuthorities } from '../../../net/tls/settings.ts'
 
-export const CHALLENGE_TYPES = ['dns-01', 'tls-alpn-01', 'http-01'] as const
+const CHALLENGE_TYPES = ['dns-01', 'tls-alpn-01', 'http-01'] as const
 
 export type ChallengeType = (typeof CHALLENGE_TYPES)[number]
 
@@ -69,7 +69,7 @@ const externalAccountSection = section(
   },
 )
 
-/** `acme` */
+/** The section `acme` of a node's settings. */
 export const acmeSection = section(
   {
     email: text({
@@ -116,7 +116,7 @@ export const acmeSection = section(
   },
 )
 
-export type AcmeConfig = ConfigOf<typeof acmeSection>
+type AcmeConfig = ConfigOf<typeof acmeSection>
 export type AcmeDnsConfig = ConfigOf<typeof dnsSection>
 
 type Ports = Readonly<
@@ -143,7 +143,7 @@ interface NodeSettings {
   }
 }
 
-/** The mistakes of automatic certificates that involve other settings of the node. */
+/** Checks what automatic certificates need from the other settings of the node. */
 export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnostic> {
   if (!usesAcme(config)) return
   const { stateDir, stateUrl, cluster } = config

@@ -15,7 +15,7 @@ export interface DnsRecord {
 }
 
 /** A record of a response, with the offsets of itself and of its data. */
-export interface ReadRecord extends DnsRecord {
+interface ReadRecord extends DnsRecord {
   readonly start: number
   readonly dataStart: number
 }
@@ -23,13 +23,13 @@ export interface ReadRecord extends DnsRecord {
 export interface DnsResponse {
   readonly bytes: Buffer
   readonly code: number
-  /** Those of all sections, in order. Names are in lower case and end with a dot. */
+  /** The records of all sections, in order. Names are in lower case and end with a dot. */
   readonly records: readonly ReadRecord[]
 }
 
 /**
- * A message that names the SOA of `name` (RFC 1035 §4.1). As a query it asks for that record. As an
- * update (RFC 2136 §2) it changes that zone:
+ * Writes a query for the SOA record of `name` (RFC 1035 §4.1), or an update of the zone `name` (RFC
+ * 2136 §2). Both have the same layout:
  *
  *     header │ question, or zone │ no prerequisites │ updates
  */
@@ -51,7 +51,7 @@ export function writeRecord(record: DnsRecord): Buffer {
   return Buffer.concat([writeName(name), fields, data])
 }
 
-/** A name in canonical form: lower case, not compressed. Throws if it is no name. */
+/** Writes a name in canonical form: lower case, not compressed. Throws for an invalid name. */
 export function writeName(name: string): Buffer {
   const labels = name === '.' ? [] : name.toLowerCase().replace(/\.$/, '').split('.')
   const parts = labels.map((label) => Buffer.from(label))
@@ -61,7 +61,7 @@ export function writeName(name: string): Buffer {
   return bytes
 }
 
-/** Numbers of 16 bits, in network order. */
+/** Writes 16-bit numbers in network byte order. */
 export function words(...values: readonly number[]): Buffer {
   return Buffer.from(values.flatMap((value) => [value >> 8, value & 0xff]))
 }
@@ -85,7 +85,7 @@ export function readResponse(bytes: Buffer): DnsResponse {
   return { bytes, code: bytes.readUInt8(3) & 0x0f, records }
 }
 
-/** Reads a name that may be compressed (RFC 1035 §4.1.4). `end` is the offset behind it. */
+/** Reads a name that may be compressed (RFC 1035 §4.1.4). `end` is the offset after it. */
 export function readName(bytes: Buffer, start: number): { name: string; end: number } {
   let name = ''
   let end: number | undefined

@@ -1,28 +1,27 @@
 import { createHash } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
+import { SerialQueue } from '../../../../std/serial-queue.ts'
 import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts'
 import type { AcmeDnsConfig } from '../settings.ts'
 import { runHook } from './run-hook.ts'
 import { updateZone, type TxtChange } from './update-zone.ts'
 
-/** The limit of time for one change of a record. */
+/** How long one change of a DNS record may take. */
 const CHANGE_TIMEOUT_MS = 120_000
 
 /**
- * Answers DNS-01 (RFC 8555 §8.4) through the hook or the name server of `acme.dns`. It makes one
- * change at a time, since many hooks read a zone, edit it and write it back. `onLeftOver` hears of
- * records that it could not remove.
+ * Answers dns-01 (RFC 8555 §8.4) through the hook or the name server of `acme.dns`. It makes one
+ * change at a time, since many hooks read a zone, edit it and write it back. It does not check that
+ * the record has spread to all name servers, but waits for `acme.dns.delay`. `onLeftOver` gets the
+ * error if a record cannot be removed.
  */
 export function dnsSolver(
   config: AcmeDnsConfig,
   onLeftOver: (error: unknown) => void = () => {},
 ): ChallengeSolver {
-  let last: Promise<unknown> = Promise.resolve()
-  const change = (txt: TxtChange, signal?: AbortSignal): Promise<void> => {
-    const done = last.then(() => apply(config, txt, signal))
-    last = done.catch(() => {})
-    return done
-  }
+  const queue = new SerialQueue()
+  const change = (txt: TxtChange, signal?: AbortSignal): Promise<void> =>
+    queue.run(() => apply(config, txt, signal))
   return {
     type: 'dns-01',
     present: (challenge, signal) => change({ action: 'present', ...recordOf(challenge) }, signal),

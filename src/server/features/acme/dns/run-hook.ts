@@ -5,22 +5,22 @@ import { MASK } from '../../../../std/mask-url.ts'
 import { oneLine } from '../protocol/acme-error.ts'
 
 const OUTPUT_LENGTH_MAX = 300
-/** A child of the hook may keep its standard error open. */
+/** How long to wait for the rest of standard error, which a child of the hook may keep open. */
 const OUTPUT_WAIT_MS = 1_000
-/** Shorter values of variables are too likely to be ordinary words. */
+/** Shorter values are not masked, because they are likely to be ordinary words. */
 const SECRET_LENGTH_MIN = 8
 const SECRET_VARIABLE = /KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH/i
 
 /**
- * Runs the program of `acme.dns.hook`, without a shell. It rejects with the end of the program's
- * standard error unless that exits with 0. The signal kills the program and its children.
+ * Runs the program of `acme.dns.hook`, without a shell. Unless the program exits with 0, it rejects
+ * with the end of the program's standard error. An abort kills the program and its children.
  */
 export async function runHook(
   path: string,
   args: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  // Piko's own variables may hold its keys.
+  // The hook does not get Piko's own variables, which may hold keys.
   const variables = Object.entries(process.env).filter(([name]) => !/^PI[KC]O_/.test(name))
   const child = spawn(resolve(path), args, {
     env: Object.fromEntries(variables),
@@ -35,8 +35,8 @@ export async function runHook(
     await once(child, 'exit', { signal })
     if (child.exitCode === 0) return
     if (!child.stderr.closed) {
-      const patience = { signal: AbortSignal.timeout(OUTPUT_WAIT_MS) }
-      await once(child.stderr, 'close', patience).catch(() => {})
+      const timeout = { signal: AbortSignal.timeout(OUTPUT_WAIT_MS) }
+      await once(child.stderr, 'close', timeout).catch(() => {})
     }
   } catch (cause) {
     kill(child)
@@ -44,12 +44,15 @@ export async function runHook(
   } finally {
     child.stderr.destroy()
   }
-  const said = oneLine(withoutSecrets(output).trimEnd().slice(-OUTPUT_LENGTH_MAX))
+  const reason = oneLine(withoutSecrets(output).trimEnd().slice(-OUTPUT_LENGTH_MAX))
   const end = child.signalCode ?? `exit code ${child.exitCode}`
-  throw new Error(`the hook ${path} ended with ${end}${said === '' ? '' : `: ${said}`}`)
+  throw new Error(`the hook ${path} ended with ${end}${reason === '' ? '' : `: ${reason}`}`)
 }
 
-/** The text reaches logs and the API, and a hook that traces itself prints its credentials. */
+/**
+ * Masks the values of environment variables that look like secrets. The output reaches logs and the
+ * API, and a hook that runs with `set -x` prints its credentials.
+ */
 function withoutSecrets(output: string): string {
   let text = output
   for (const [name, value = ''] of Object.entries(process.env)) {

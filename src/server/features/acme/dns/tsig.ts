@@ -41,8 +41,8 @@ export function signMessage(
 }
 
 /**
- * Why a response is not the key's answer to the request with `requestMac` (RFC 8945 §5.4), or
- * undefined if it is. Throws a RangeError if the signature is malformed.
+ * Verifies that a response is signed with the key, and answers the request with `requestMac` (RFC
+ * 8945 §5.4). Returns what is wrong, or undefined. Throws a RangeError for a malformed signature.
  */
 export function signatureProblem(
   { bytes, records }: DnsResponse,
@@ -69,7 +69,10 @@ export function signatureProblem(
   return skewSeconds > bytes.readUInt16BE(end + 6) ? ERRORS[18] : undefined
 }
 
-/** RFC 8945 §4.3: the message, the key's name, class, TTL and algorithm, then times and errors. */
+/**
+ * The MAC covers the message, the key's name, class, TTL and algorithm, and then `rest`: the times
+ * and the error (RFC 8945 §4.3).
+ */
 function macOf(key: TsigKey, message: readonly Buffer[], rest: readonly Buffer[]): Buffer {
   const { keyName, keyAlgorithm, keySecret } = key
   const variables = [writeName(keyName), words(CLASS.any, 0, 0), writeName(keyAlgorithm), ...rest]

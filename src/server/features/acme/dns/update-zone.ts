@@ -15,9 +15,9 @@ export interface TxtChange {
   readonly value: string
 }
 
-export interface NameServer extends TsigKey {
+interface NameServer extends TsigKey {
   readonly server: HostPort | undefined
-  /** Empty: the server is asked. */
+  /** If it is empty, the server is asked for the zone. */
   readonly zone: string
 }
 
@@ -28,11 +28,11 @@ interface Request {
 }
 
 const TTL_SECONDS = 30
-const SILENCE_MS = 10_000
+const IDLE_TIMEOUT_MS = 10_000
 const ALIASES_MAX = 8
 const NO_SUCH_NAME = 3
 
-/** RFC 2136 §2.2. */
+/** The names of the response codes (RFC 2136 §2.2). */
 const CODES: Readonly<Record<number, string>> = {
   1: 'FORMERR',
   2: 'SERVFAIL',
@@ -43,7 +43,7 @@ const CODES: Readonly<Record<number, string>> = {
   10: 'NOTZONE',
 }
 
-/** Changes a TXT record by a signed dynamic update (RFC 2136). A repetition changes nothing. */
+/** Changes a TXT record by a signed dynamic update (RFC 2136). It is safe to repeat. */
 export async function updateZone(
   target: NameServer,
   change: TxtChange,
@@ -71,7 +71,7 @@ export async function updateZone(
   }
 }
 
-/** The name at the end of any aliases, and its zone. An answer names the zone in its SOA record. */
+/** Follows CNAME records to the final name, and reads its zone from the answer's SOA record. */
 async function locate(
   first: string,
   ask: (request: Request) => Promise<DnsResponse>,
@@ -109,9 +109,12 @@ async function exchange(
   }
 }
 
-/** Over TCP, where a message follows its length (RFC 1035 §4.2.2) and none is lost or cut. */
+/**
+ * Sends a message over TCP, where each message follows its length (RFC 1035 §4.2.2). Unlike UDP,
+ * that needs no handling of lost or truncated messages.
+ */
 async function send(server: HostPort, message: Buffer, signal: AbortSignal): Promise<Buffer> {
-  const socket = addAbortSignal(signal, connect({ ...server, timeout: SILENCE_MS }))
+  const socket = addAbortSignal(signal, connect({ ...server, timeout: IDLE_TIMEOUT_MS }))
   socket.once('timeout', () => socket.destroy(new Error('it did not answer in time')))
   socket.write(Buffer.concat([words(message.length), message]))
   let received = Buffer.of()

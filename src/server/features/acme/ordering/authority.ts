@@ -6,12 +6,16 @@ import { AcmeClient } from '../protocol/acme-client.ts'
 import { newPrivateKey } from '../protocol/x509.ts'
 import { ACCOUNT } from '../records.ts'
 
-/** The client for the account of the cluster. Each directory has an account of its own. */
+/**
+ * Provides the AcmeClient for the cluster's account. All nodes share one account for each
+ * directory. If several nodes create its key at once, a compare-and-set picks one key for all.
+ */
 export class Authority {
   private readonly node: Pick<NodeServices, 'config' | 'records'>
   private readonly trust: ClientTlsFiles
+  /** The cached client, and the key, trust and binding that it was made with. */
   private known: { readonly parts: readonly unknown[]; readonly client: AcmeClient } | undefined
-  private making: Promise<unknown> | undefined
+  private keyCreation: Promise<unknown> | undefined
 
   constructor(node: Authority['node'], logger: Logger) {
     const { rootCas } = node.config.acme
@@ -20,7 +24,7 @@ export class Authority {
     this.trust = new ClientTlsFiles(settings, 'acme', logger)
   }
 
-  /** Makes the key of the account if no node has. Rejects with a RecordError. */
+  /** Creates the account's key if no node has yet. Rejects if the key cannot be written or read. */
   async client(): Promise<AcmeClient> {
     const { directory, email, externalAccount } = this.node.config.acme
     const [accountKey, tls] = [await this.accountKey(), this.trust.current]
@@ -37,12 +41,12 @@ export class Authority {
     const { config, records } = this.node
     const id = hashOf(config.acme.directory).toString('hex')
     if (records.get(ACCOUNT, id) === undefined) {
-      this.making ??= records
+      this.keyCreation ??= records
         .compareAndSet(ACCOUNT, id, (held) =>
           held === undefined ? { value: { key: newPrivateKey() } } : undefined,
         )
-        .finally(() => (this.making = undefined))
-      await this.making
+        .finally(() => (this.keyCreation = undefined))
+      await this.keyCreation
     }
     const key = records.get(ACCOUNT, id)?.value.key
     if (key === undefined) throw new Error('the account that another node made has not arrived')

@@ -2,25 +2,30 @@ import type { Logger } from '../../../../log/logger.ts'
 import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { RepeatFilter } from '../../../../std/repeat-filter.ts'
+import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import { DIRECTORY } from '../calls.ts'
-import { challengesOf } from './challenge-choice.ts'
+import { hasDns, type ChallengeType } from '../settings.ts'
 import { NameOrders } from './name-orders.ts'
 import { OrderLease } from './order-lease.ts'
 import { OrderPlan, type PlannedName } from './order-plan.ts'
 import { dueMs, latestRenewalMs } from './schedule.ts'
 
 const TICK_MS = 250
-/** With many endpoints, plans are made less often: they take a fiftieth of the time at most. */
+/** The next plan waits this many times as long as the last one took: 2 % of the time at most. */
 const PLAN_SPACING = 50
-/** Jobs at once in each lane. */
+/** How many jobs run at once in each lane. */
 const JOBS_MAX = 4
-/** How long a name rests when its records could not be written. */
-const REST_MS = 10_000
+/** The wait after a name's records could not be written, or a newer node had another directory. */
+const BACKOFF_MS = 10_000
+/** The same warning is logged at most once in this time. */
 const REPEAT_MS = 3_600_000
 
-/** New names of endpoints have a lane of their own, so they never hold up a renewal. */
-type Lane = 'renewals' | 'new' | 'advice'
+/**
+ * Each lane has its own limit of jobs, so that a flood of new endpoints never delays a renewal. The
+ * names of the settings always count as renewals.
+ */
+type Lane = 'renewals' | 'new' | 'renewal-info'
 
 interface Job {
   readonly planned: PlannedName
@@ -28,10 +33,15 @@ interface Job {
 }
 
 /**
- * Orders and renews the certificates of the cluster. Every node makes the same plan, and the one
- * that gets the lease carries it out. All that must outlast a node is in the records.
+ * Orders and renews the certificates of the cluster. It runs on every node with `tls.acme`. Each
+ * node computes the plan by itself, and the node that gets the lease carries out what is due.
  *
- *     settings, endpoints, records ─▶ OrderPlan ─▶ due names ─▶ OrderLease ─▶ NameOrders ─▶ records
+ *     settings, endpoints, records ─▶ OrderPlan ─▶ OrderLease ─▶ NameOrders ─▶ records
+ *
+ * The manager keeps nothing that another node would need: the state of each order is in the
+ * records. When the node stops or loses the lease, its jobs are aborted, and the next holder
+ * resumes them. While jobs wait for a slow authority, the node keeps renewing the lease, and the
+ * existing certificates stay in use.
  */
 export class CertificateManager {
   private readonly node: NodeServices
@@ -39,10 +49,12 @@ export class CertificateManager {
   private readonly logger: Logger
   private readonly lease: OrderLease
   private readonly orders: NameOrders
+  /** The lane of each name that has a job. */
   private readonly running = new Map<string, Lane>()
-  private readonly resting = new Set<string>()
+  /** The names that wait for BACKOFF_MS. */
+  private readonly backingOff = new Set<string>()
   private readonly repeats = new RepeatFilter(REPEAT_MS, 1_000)
-  private last: OrderPlan | undefined
+  private lastPlan: OrderPlan | undefined
   private nextPlanMs = 0
   private isStopped = false
 
@@ -73,14 +85,15 @@ export class CertificateManager {
     await this.lease.release()
   }
 
-  /** Leaves the orders that have begun to another node. */
+  /** Aborts the jobs and releases the lease, so that another node can resume the orders at once. */
   async stop(): Promise<void> {
     this.isStopped = true
     await this.lease.release()
   }
 
   private async tick(): Promise<void> {
-    // Until then the ports are closed, and could not respond to a challenge.
+    // A node announces its proxy address once its ports are open. Before, it cannot answer a
+    // challenge.
     if (this.node.table.localNode.proxyAddress === '') return undefined
     if (this.running.size > 0) await this.lease.hold()
     if (performance.now() < this.nextPlanMs) return undefined
@@ -93,8 +106,9 @@ export class CertificateManager {
   }
 
   /**
-   * Without the records of the cluster, a node would order what exists. It only renews what it
-   * would soon lose: the other nodes may never return.
+   * Whether this node knows enough to run the job. A node that lacks the cluster's records, or
+   * hears no other node, might order certificates that exist already. It still renews a certificate
+   * in the last sixth of its lifetime, because the other nodes may never return.
    */
   private isSafe({ planned: { isRenewal, certificate } }: Job): boolean {
     if (!this.primary.isUninformed() && !this.primary.isDeaf()) return true
@@ -104,40 +118,47 @@ export class CertificateManager {
   }
 
   private dueJobs(): Job[] {
-    const [before, beganMs] = [this.last, performance.now()]
+    const [before, beganMs] = [this.lastPlan, performance.now()]
     const plan = this.plan()
-    this.last = plan
+    this.lastPlan = plan
     this.nextPlanMs = beganMs + PLAN_SPACING * (performance.now() - beganMs)
-    this.logGaps(plan)
+    this.logUnordered(plan)
     const nowMs = Date.now()
     return [...plan.names.values()].flatMap((planned) => {
       const { name, deferral } = planned
-      // Gossip may tell of an endpoint a moment before it tells that its TLS passes through.
+      // A name must be in two plans in a row. Gossip may announce an endpoint a moment before it
+      // announces that the endpoint uses TLS passthrough, and so needs no certificate.
       if (before?.names.has(name) !== true || deferral !== undefined) return []
       const lane = laneOf(planned, nowMs)
-      return lane && !this.running.has(name) && !this.resting.has(name) ? { planned, lane } : []
+      return lane && !this.running.has(name) && !this.backingOff.has(name) ? { planned, lane } : []
     })
   }
 
+  /** Starts a job unless its lane is full. A job that is skipped is due again in the next plan. */
   private begin({ planned, lane }: Job, signal: AbortSignal): void {
     const { name } = planned
     if ([...this.running.values()].filter((other) => other === lane).length >= JOBS_MAX) return
     this.running.set(name, lane)
     const { orders } = this
     const types = challengesOf(this.primary.configuration.inForce)
-    void (lane === 'advice' ? orders.ask(planned, signal) : orders.order(planned, types, signal))
+    void (
+      lane === 'renewal-info'
+        ? orders.askRenewalInfo(planned, signal)
+        : orders.order(planned, types, signal)
+    )
       .catch((error: unknown) => {
         if (signal.aborted) return
         this.warn('state of a certificate not saved', { name, reason: describeError(error) })
-        this.resting.add(name)
-        SYSTEM_TIMERS.after(REST_MS, () => this.resting.delete(name))
+        this.backingOff.add(name)
+        SYSTEM_TIMERS.after(BACKOFF_MS, () => this.backingOff.delete(name))
       })
       .finally(() => this.running.delete(name))
   }
 
   /**
-   * Whether a node that started later has another directory. While a cluster is rolled from one
-   * authority to the next, its nodes would else replace each other's certificates without end.
+   * Whether the newest node with `tls.acme` started after this one and has another directory. This
+   * node then leaves the orders to it. Otherwise, during a rolling change of the authority, old and
+   * new nodes would replace each other's certificates without end.
    */
   private async isSuperseded(): Promise<boolean> {
     const { calls, config } = this.node
@@ -149,13 +170,14 @@ export class CertificateManager {
       this.warn('a newer node has another acme.directory, and orders the certificates', {
         'node-id': id,
       })
-      this.nextPlanMs = performance.now() + REST_MS
+      this.nextPlanMs = performance.now() + BACKOFF_MS
       return true
     }
     return false
   }
 
-  private logGaps({ names, unserved }: OrderPlan): void {
+  /** Warns of the names that need a certificate, but get no order now. */
+  private logUnordered({ names, unserved }: OrderPlan): void {
     const [host] = unserved
     if (host !== undefined) {
       this.warn('a wildcard host gets a certificate only with acme.dns', { host })
@@ -173,10 +195,20 @@ export class CertificateManager {
   }
 }
 
-/** Undefined when nothing is due. */
+/** The lane of the job that is due for a name; undefined if none is. */
 function laneOf(planned: PlannedName, nowMs: number): Lane | undefined {
   const { isRenewal, source, progress } = planned
   if (dueMs(planned) <= nowMs) return isRenewal || source === 'settings' ? 'renewals' : 'new'
   const mayAsk = isRenewal && progress?.retryMs === undefined
-  return mayAsk && (progress?.askMs ?? 0) <= nowMs ? 'advice' : undefined
+  return mayAsk && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined
+}
+
+/** The types of challenge that a node uses, in the order in which it tries them. */
+function challengesOf({ acme, proxy }: ServerConfig): readonly ChallengeType[] {
+  if (acme.challenges.length > 0) return [...new Set(acme.challenges)] as ChallengeType[]
+  return [
+    ...(hasDns(acme.dns) ? (['dns-01'] as const) : []),
+    'tls-alpn-01',
+    ...(proxy.redirectAddr === undefined ? [] : (['http-01'] as const)),
+  ]
 }

@@ -1,4 +1,5 @@
 import type { Logger } from '../../../../log/logger.ts'
+import { DAY_MS } from '../../../../std/duration.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { timeText } from '../../../admin/api/schema.ts'
 import { eventId } from '../../../events/event-bus.ts'
@@ -11,34 +12,47 @@ import { CERTIFICATE, PROGRESS, type Progress } from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
 import { Authority } from './authority.ts'
 import { RecordSolver } from './record-solver.ts'
-import { dueMs, pauseMs, settled, standingOf, WEEK_MS, type Standing } from './schedule.ts'
+import {
+  dueMs,
+  retryDelayMs,
+  progressAfterIssue,
+  statusOf,
+  WEEK_MS,
+  type NameStatus,
+} from './schedule.ts'
 import { isWildcard, type WantedName } from './wanted-names.ts'
 
-const DAY_MS = 86_400_000
-/** When to ask again after no advice, or an error (RFC 9773 §4.3.3). */
+/** When to ask again if the authority gave no renewal information (RFC 9773 §4.3.3). */
 const ASK_AGAIN_MS = DAY_MS / 4
 const ERROR_CHARACTERS_MAX = 1_000
 
 type Services = Pick<NodeServices, 'config' | 'records' | 'calls' | 'table' | 'events'>
 
-/** One name while this node has the lease. */
-interface Attempt extends WantedName, Standing {
+/** The state of one name during one job. `signal` aborts when this node loses the lease. */
+interface Attempt extends WantedName, NameStatus {
   progress: Progress
   readonly signal: AbortSignal
 }
 
 /**
- * Takes one name a step further. Each step is in the records before the next begins, so that any
- * node can go on behind a crash. Methods reject when a write fails, or the signal aborts.
+ * Runs the jobs for single names: an order, or a request for renewal information. Each step is
+ * saved in the records before the next one begins:
  *
- *     place in the budget ─▶ URL and key of the order ─┬─▶ certificate ─▶ the authority's advice
+ *     place in the budget ─▶ URL and key of the order ─┬─▶ certificate ─▶ renewal information
  *                                                      └─▶ error, and the time of the next attempt
+ *
+ * So any node can continue after a crash. If the order's URL was saved, the next node resumes that
+ * order, and downloads the certificate if it was issued meanwhile. If not, it places a new order;
+ * the lost one had not been finalized, so no certificate is issued twice.
+ *
+ * A failure of the authority or of a challenge is saved with the time of the next attempt, and does
+ * not reject. The methods reject when the records cannot be read or written, or the signal aborts.
  */
 export class NameOrders {
   private readonly node: Services
   private readonly logger: Logger
   private readonly authority: Authority
-  /** One for all orders: it changes one DNS record at a time. */
+  /** All orders share this solver, so that only one DNS record changes at a time. */
   private readonly dns: ChallengeSolver
 
   constructor(node: Services, logger: Logger) {
@@ -59,10 +73,8 @@ export class NameOrders {
     const attempt = await this.read(wanted, signal)
     if (dueMs(attempt) > Date.now()) return
     const types = isWildcard(wanted.name) ? (['dns-01'] as const) : allowed
-    const at = Math.max(
-      0,
-      types.findIndex((type) => type === attempt.progress.challenge),
-    )
+    const saved = types.findIndex((type) => type === attempt.progress.challenge)
+    const at = saved === -1 ? 0 : saved
     const challenge = types[at] as ChallengeType
     await this.save(attempt, { challenge })
     let issued: IssuedCertificate
@@ -72,11 +84,11 @@ export class NameOrders {
       signal.throwIfAborted()
       return this.failed(attempt, error, types[(at + 1) % types.length] as ChallengeType)
     }
-    return this.keep(attempt, issued)
+    return this.succeeded(attempt, issued)
   }
 
-  /** Asks the authority when to renew, and takes a random time in its window (RFC 9773 §4.2). */
-  async ask(wanted: WantedName, signal: AbortSignal): Promise<void> {
+  /** Asks the authority when to renew, and saves a random time in its window (RFC 9773 §4.2). */
+  async askRenewalInfo(wanted: WantedName, signal: AbortSignal): Promise<void> {
     const attempt = await this.read(wanted, signal)
     const { name, certificate, progress } = attempt
     if (certificate === undefined || (progress.askMs ?? 0) > Date.now()) return
@@ -92,7 +104,10 @@ export class NameOrders {
     })
   }
 
-  /** Reads from the keeper: the last writes of the node before may not have arrived here. */
+  /**
+   * Reads the newest records of a name. The last writes of the lease's previous holder may not have
+   * reached this node yet. A compare-and-set fetches them, even if it writes nothing.
+   */
   private async read(wanted: WantedName, signal: AbortSignal): Promise<Attempt> {
     const { records, config } = this.node
     const { name, source, tenantId } = wanted
@@ -100,16 +115,16 @@ export class NameOrders {
     await records.compareAndSet(PROGRESS, name, () => undefined)
     await records.compareAndSet(CERTIFICATE, name, () => undefined)
     const [certificate, saved] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
-    const standing = standingOf(directory, certificate?.value, saved?.value)
-    const renewed = standing.isRenewal ? standing.certificate : undefined
-    const progress = standing.progress ?? {
+    const status = statusOf(directory, certificate?.value, saved?.value)
+    const renewed = status.isRenewal ? status.certificate : undefined
+    const progress = status.progress ?? {
       directory,
       replacesMs: renewed?.notAfterMs ?? 0,
       admittedMs: renewed === undefined ? Date.now() : 0,
       tenantId,
       failures: 0,
     }
-    return { name, source, tenantId, ...standing, progress, signal }
+    return { name, source, tenantId, ...status, progress, signal }
   }
 
   private async obtain(attempt: Attempt, challenge: ChallengeType): Promise<IssuedCertificate> {
@@ -133,7 +148,11 @@ export class NameOrders {
     return type === 'dns-01' ? this.dns : new RecordSolver(type, this.node)
   }
 
-  private async keep(attempt: Attempt, issued: IssuedCertificate): Promise<void> {
+  /**
+   * Saves the certificate, then the progress. The certificate is written even if the lease was lost
+   * meanwhile, since it is valid either way. `statusOf` copes with a crash between the writes.
+   */
+  private async succeeded(attempt: Attempt, issued: IssuedCertificate): Promise<void> {
     const { name, tenantId, isRenewal, progress } = attempt
     const { chain, key, notBeforeMs, notAfterMs } = issued
     const { directory } = progress
@@ -144,15 +163,20 @@ export class NameOrders {
     const id = eventId('certificate.issued', chain)
     const data = { expires, renewal: isRenewal }
     this.node.events.emit({ type: 'certificate.issued', subject: name, tenantId, data, id })
-    // The authority's week begins with the first certificate, however long that took.
+    // The authority counts a new name from its first certificate, so the budget's week restarts
+    // now.
     const admittedMs = progress.replacesMs === 0 ? Date.now() : progress.admittedMs
-    await this.save({ ...attempt, progress: settled(progress, certificate) }, { admittedMs })
+    await this.save(
+      { ...attempt, progress: progressAfterIssue(progress, certificate) },
+      { admittedMs },
+    )
   }
 
+  /** Saves the error and the time of the next attempt. It obeys Retry-After for up to a week. */
   private async failed(attempt: Attempt, error: unknown, nextType: ChallengeType): Promise<void> {
     const { name, tenantId, certificate, progress } = attempt
     const problem = error instanceof AcmeError ? error : undefined
-    const waitMs = Math.max(pauseMs(attempt), Math.min(problem?.retryAfterMs ?? 0, WEEK_MS))
+    const waitMs = Math.max(retryDelayMs(attempt), Math.min(problem?.retryAfterMs ?? 0, WEEK_MS))
     const retryMs = Math.ceil(Date.now() + waitMs)
     const reason = describeError(error).slice(0, ERROR_CHARACTERS_MAX)
     const failures = progress.failures + 1
@@ -160,8 +184,8 @@ export class NameOrders {
       failures,
       error: reason,
       retryMs,
-      ...(problem && isOfChallenge(problem) && { challenge: nextType }),
-      ...(problem && isOfOrder(problem) && { orderUrl: undefined, orderKey: undefined }),
+      ...(problem && isChallengeAtFault(problem) && { challenge: nextType }),
+      ...(problem && isOrderAtFault(problem) && { orderUrl: undefined, orderKey: undefined }),
     })
     const next = timeText(retryMs)
     this.logger.warn('certificate not issued; retrying', { name, reason, 'next-attempt': next })
@@ -170,7 +194,10 @@ export class NameOrders {
     this.node.events.emit({ type: 'certificate.failed', subject: name, tenantId, data })
   }
 
-  /** The record ends when neither the certificate, the budget nor a pause needs it. */
+  /**
+   * Writes the progress, unless the lease is lost. The record lasts as long as the certificate, the
+   * name's week in the budget, and a day beyond the next attempt, whichever ends last.
+   */
   private async save(attempt: Attempt, change: Partial<Progress>): Promise<void> {
     attempt.signal.throwIfAborted()
     const progress = { ...attempt.progress, ...change }
@@ -181,12 +208,15 @@ export class NameOrders {
   }
 }
 
-/** Whether another type of challenge may fare better. A refused request has a status. */
-function isOfChallenge({ code, status }: AcmeError): boolean {
+/**
+ * Whether another type of challenge may succeed. `refused` without an HTTP status means that the
+ * validation or the order failed; with a status, the authority refused the request itself.
+ */
+function isChallengeAtFault({ code, status }: AcmeError): boolean {
   return code === 'solver' || code === 'timeout' || (code === 'refused' && status === undefined)
 }
 
 /** Whether the order itself is at fault, so that resuming it would fail again. */
-function isOfOrder({ code }: AcmeError): boolean {
+function isOrderAtFault({ code }: AcmeError): boolean {
   return code === 'timeout' || code === 'certificate'
 }

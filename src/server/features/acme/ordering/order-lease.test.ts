@@ -8,15 +8,15 @@ function leaseOf(lease) {
   return new OrderLease({ lease }, 'n1', SYSTEM_TIMERS)
 }
 
-test('OrderLease: a term lasts while renewed, and ends early without the keeper', async () => {
-  const keeper = vi.fn(async () => true)
-  const lease = leaseOf(keeper)
+test('OrderLease: a term lasts while renewed, and ends early without the backend', async () => {
+  const backend = vi.fn(async () => true)
+  const lease = leaseOf(backend)
   const signal = await lease.hold()
   for (let round = 0; round < 4; round++) {
     vi.advanceTimersByTime(LEASE_MS / 2)
     expect(await lease.hold()).toBe(signal)
   }
-  keeper.mockRejectedValue(new Error('away'))
+  backend.mockRejectedValue(new Error('away'))
   vi.advanceTimersByTime(LEASE_MS / 2)
   await expect(lease.hold()).rejects.toThrow('away')
   expect(signal.aborted).toBe(false)

@@ -3,16 +3,27 @@ import type { RecordStore } from '../../../records/record-store.ts'
 
 const LEASE = 'acme'
 
-/** Orders of a node that crashed rest for so long. */
+/** How long the lease lasts without a renewal. After a crash, orders pause for up to this long. */
 export const LEASE_MS = 10_000
+/** How often `hold` asks the records. Calls in between return the last result. */
 const RENEW_MS = 2_000
-/** The holder stops so much sooner than another node can begin. */
+/** The holder gives up this long before the lease expires, in case its timer fires late. */
 const MARGIN_MS = 1_000
 
 /**
- * The right to order for the cluster. A node holds it only while it has work, so a cluster that has
- * its certificates writes nothing. The signal of a term aborts before the lease can pass to another
- * node, also when the keeper is out of reach.
+ * The right to order certificates for the cluster. A node holds it only while it has work, so an
+ * idle cluster writes nothing. The holder must keep calling `hold`, which renews the lease.
+ *
+ * A term is the time for which this node holds the lease without a break, and it has one
+ * AbortSignal. The signal aborts when the node releases the lease, finds that another node has it,
+ * or has not renewed it in time. That deadline runs on the node's own clock from before its
+ * request, so the signal aborts before the lease can pass on, even if the records' backend is
+ * unreachable. The lease of a node that crashes expires by itself.
+ *
+ * The lease is not a fence. A request that was already sent may take effect after the term, and so
+ * may the work of a process that stalls for longer than MARGIN_MS. Without a database, each side of
+ * a partition grants a lease of its own. A name may then be ordered twice, which counts against the
+ * authority's rate limits, but either certificate is valid.
  */
 export class OrderLease {
   private readonly records: Pick<RecordStore, 'lease'>
@@ -31,7 +42,11 @@ export class OrderLease {
     return this.term !== undefined
   }
 
-  /** Takes or renews it; undefined while another node has it. Rejects with a RecordError. */
+  /**
+   * Takes or renews the lease, and resolves with the signal of the term; with undefined if this
+   * node does not have the lease. Rejects with a RecordError; a current term then lasts until its
+   * deadline.
+   */
   async hold(): Promise<AbortSignal | undefined> {
     const { records, nodeId, timers } = this
     const nowMs = timers.nowMs()
@@ -47,7 +62,7 @@ export class OrderLease {
     return this.term.ending.signal
   }
 
-  /** Gives it back. If that fails, it runs out. */
+  /** Ends the term and releases the lease. If the write fails, the lease expires by itself. */
   async release(): Promise<void> {
     if (!this.isHeld) return
     this.end()

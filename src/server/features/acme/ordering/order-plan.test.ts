@@ -3,16 +3,16 @@ import { settingsFile } from '../../../../../test/support/piko.ts'
 import { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import { endpointKey, hostKey, tlsKey } from '../../../../cluster/node.ts'
 import { loadConfig } from '../../../../config/read/load-config.ts'
+import { DAY_MS } from '../../../../std/duration.ts'
 import { serverConfig } from '../../../settings.ts'
 import { routeKeyOf } from '../../../tenants/route-key.ts'
 import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import { CERTIFICATE, PROGRESS } from '../records.ts'
 import { OrderPlan } from './order-plan.ts'
-import { dueMs, pauseMs, standingOf, WEEK_MS } from './schedule.ts'
+import { dueMs, retryDelayMs, statusOf, WEEK_MS } from './schedule.ts'
 import { FAILING_NAMES_MAX, registeredDomain } from './weekly-budget.ts'
 
 const directory = 'https://localhost/dir'
-const DAY_MS = 86_400_000
 const NOW_MS = 1_000 * DAY_MS
 const FLAGS = [
   `--acme.directory=${directory}`,
@@ -84,7 +84,7 @@ test('OrderPlan: settings, claims and endpoints give the names that can be order
   ])
 })
 
-test('OrderPlan: wildcards stand for endpoints, and files go first', () => {
+test('OrderPlan: wildcards replace the names of endpoints, and files replace both', () => {
   expect(names({ ...SCENE, allowsWildcards: true, files: ['*.shop.test', 'agents.test'] })).toEqual(
     ['*.acme.test', '*.piko.test', '*.preview.test', 'www.customer.test'],
   )
@@ -127,7 +127,7 @@ test('OrderPlan: a tenant gets half of a domain that it shares', () => {
 test.each([
   [FAILING_NAMES_MAX - 1, 'pending'],
   [FAILING_NAMES_MAX, 'deferred'],
-])('OrderPlan: behind %i failing claims the next of that tenant is %s', (count, state) => {
+])('OrderPlan: after %i failing claims the next name of that tenant is %s', (count, state) => {
   const failing = Array.from({ length: count }, (_, i) => `made-up-${i}.test`)
   const claims = [...failing, 'next.test'].map((host) => [hostKey(host), keyOf('x/a')])
   const keys = { ...Object.fromEntries(claims), [hostKey('other.test')]: keyOf('y/a') }
@@ -145,23 +145,27 @@ test.each([
   ['as advised', { renewMs: NOW_MS + 10 * DAY_MS }, 10],
   ['not at once, whatever the advice', { renewMs: 0 }, 0.25],
   ['before its end, whatever the advice', { renewMs: NOW_MS + 100 * DAY_MS }, 75],
-  ['behind the pause of a failure', { retryMs: NOW_MS + 70 * DAY_MS }, 70],
-  ['without the order that brought it', { replacesMs: 0, orderUrl: 'https://localhost/1' }, 60],
+  ['after the delay that follows a failure', { retryMs: NOW_MS + 70 * DAY_MS }, 70],
+  [
+    'on time, although its finished order is still saved',
+    { replacesMs: 0, orderUrl: 'https://localhost/1' },
+    60,
+  ],
 ])('dueMs: a certificate is renewed %s', (_, facts, days) => {
   const certificate = lasting(90)
   const saved = progress({ replacesMs: certificate.notAfterMs, ...facts })
-  expect(dueMs(standingOf(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
+  expect(dueMs(statusOf(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
 })
 
-test('pauseMs: a name that always fails has 30 attempts on its first day', () => {
+test('retryDelayMs: a name that always fails has 30 attempts on its first day', () => {
   let failures = 0
   for (let atMs = 0; atMs < DAY_MS; failures++) {
-    atMs += pauseMs(standingOf(directory, undefined, progress({ failures })))
+    atMs += retryDelayMs(statusOf(directory, undefined, progress({ failures })))
   }
   expect(failures).toBe(30)
   const short = lasting(1 / 1_440)
   const saved = progress({ failures: 9, replacesMs: short.notAfterMs })
-  expect(pauseMs(standingOf(directory, short, saved))).toBe(3_000)
+  expect(retryDelayMs(statusOf(directory, short, saved))).toBe(3_000)
 })
 
 test.each([

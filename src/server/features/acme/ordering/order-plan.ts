@@ -3,23 +3,28 @@ import { timeText } from '../../../admin/api/schema.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 import type { CertificateDocument, CertificateState } from '../certificate-documents.ts'
 import { CERTIFICATE, PROGRESS } from '../records.ts'
-import { dueMs, standingOf, type Standing } from './schedule.ts'
+import { dueMs, statusOf, type NameStatus } from './schedule.ts'
 import { WantedNames, type NameSources, type WantedName } from './wanted-names.ts'
 import { registeredDomain, WeeklyBudget, type Deferral } from './weekly-budget.ts'
 
-export interface PlannedName extends WantedName, Standing {
+export interface PlannedName extends WantedName, NameStatus {
+  /** Set if the name is new and the budget has no place for it now. */
   readonly deferral?: Deferral | undefined
 }
 
-export interface PlanSources extends NameSources {
+interface PlanSources extends NameSources {
   readonly records: Pick<RecordStore, 'get' | 'list'>
 }
 
-/** What is to become of each name, by the settings, the endpoints and the records of one moment. */
+/**
+ * A snapshot of all names that need a certificate, each with its status and, for a new name, the
+ * decision of the weekly budget. It follows from the settings, the endpoints and the records, and
+ * writes nothing. A name takes its place in the budget for good only when its job saves progress.
+ */
 export class OrderPlan {
   /** The names of the settings come first. */
   readonly names = new Map<string, PlannedName>()
-  /** See WantedNames. */
+  /** See `WantedNames.unserved`. */
   readonly unserved: ReadonlySet<string>
   private readonly sources: PlanSources
   private readonly nowMs: number
@@ -29,14 +34,14 @@ export class OrderPlan {
     this.nowMs = nowMs
     const { names, unserved } = new WantedNames(sources)
     this.unserved = unserved
-    for (const [name, wanted] of names) this.names.set(name, { ...wanted, ...this.standing(name) })
+    for (const [name, wanted] of names) this.names.set(name, { ...wanted, ...this.status(name) })
     const fresh = [...this.names.values()].filter((one) => !one.isRenewal && !one.progress)
     if (fresh.length === 0) return
     const budget = this.budget()
     for (const one of fresh) this.names.set(one.name, { ...one, deferral: budget.admit(one) })
   }
 
-  /** The wanted names, and those whose certificates are left to expire. */
+  /** The list for the API: the wanted names, and certificates that nothing needs any more. */
   documents(): CertificateDocument[] {
     const left = this.sources.records.list(CERTIFICATE).filter(({ key }) => !this.names.has(key))
     return [
@@ -60,10 +65,10 @@ export class OrderPlan {
     ].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  private standing(name: string): Standing {
+  private status(name: string): NameStatus {
     const { config, records } = this.sources
     const [certificate, progress] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
-    return standingOf(config.acme.directory, certificate?.value, progress?.value)
+    return statusOf(config.acme.directory, certificate?.value, progress?.value)
   }
 
   private budget(): WeeklyBudget {
@@ -86,7 +91,7 @@ export class OrderPlan {
   }
 }
 
-/** Whether several tenants have their names below a registered domain. */
+/** Returns a function that tells whether several tenants have names below a registered domain. */
 function sharedDomains(
   tenants: ReturnType<NameSources['tenants']['all']>,
   publicUrl: string,
@@ -108,7 +113,7 @@ function stateOf({ isRenewal, progress, deferral }: PlannedName): CertificateSta
 }
 
 function validityOf(
-  certificate: Standing['certificate'],
+  certificate: NameStatus['certificate'],
 ): Pick<CertificateDocument, 'issued' | 'expires'> {
   if (certificate === undefined) return {}
   return { issued: timeText(certificate.notBeforeMs), expires: timeText(certificate.notAfterMs) }

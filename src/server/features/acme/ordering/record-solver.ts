@@ -6,15 +6,18 @@ import { HAS_CHALLENGE } from '../calls.ts'
 import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts'
 import { CHALLENGE, challengeKey } from '../records.ts'
 
-/** Longer than an authority may take to validate. */
+/** When the record of a challenge expires if nobody cleans it up. Validation takes less time. */
 const KEPT_MS = 600_000
-/** Gossip needs some of this to find that a node which does not respond is dead. */
-const SPREAD_MS = 20_000
+/** How long to wait for all nodes. It includes the time that gossip needs to give up a dead one. */
+const CONFIRM_TIMEOUT_MS = 20_000
 const CHECK_MS = 200
 
 type Services = Pick<NodeServices, 'records' | 'calls' | 'table'>
 
-/** Publishes challenges as records: the authority may ask any process of any node. */
+/**
+ * Publishes the responses to http-01 and tls-alpn-01 as shared records. The authority's request may
+ * reach any process of any node, so all must have the response before it is asked to validate.
+ */
 export class RecordSolver implements ChallengeSolver {
   readonly type: 'http-01' | 'tls-alpn-01'
   private readonly node: Services
@@ -24,19 +27,19 @@ export class RecordSolver implements ChallengeSolver {
     this.node = node
   }
 
-  /** Resolves when every node in reach has confirmed the record for all its workers. */
+  /** Resolves when every reachable node has confirmed that all its processes have the record. */
   async present(challenge: Challenge, signal: AbortSignal): Promise<void> {
     await this.write(challenge, Date.now() + KEPT_MS)
-    const untilMs = performance.now() + SPREAD_MS
+    const untilMs = performance.now() + CONFIRM_TIMEOUT_MS
     for (;;) {
-      const [lack] = await this.lacks(challenge)
-      if (lack === undefined) return
-      if (performance.now() > untilMs) throw new Error(lack)
+      const [problem] = await this.unconfirmed(challenge)
+      if (problem === undefined) return
+      if (performance.now() > untilMs) throw new Error(problem)
       await pause(CHECK_MS, undefined, { signal, ref: false })
     }
   }
 
-  /** Lets the record end: a deletion would be kept for a month. */
+  /** Lets the record expire now. A deletion would be kept by all nodes for 30 days. */
   async cleanUp(challenge: Challenge): Promise<void> {
     await this.write(challenge, Date.now())
   }
@@ -46,17 +49,18 @@ export class RecordSolver implements ChallengeSolver {
     await this.node.records.put(CHALLENGE, this.keyOf(challenge), { name, keyAuthorization }, endMs)
   }
 
-  private async lacks(challenge: Challenge): Promise<string[]> {
+  /** One message for each reachable node that has not confirmed the record. */
+  private async unconfirmed(challenge: Challenge): Promise<string[]> {
     const { calls, table } = this.node
     const body = { key: this.keyOf(challenge), keyAuthorization: challenge.keyAuthorization }
-    const lacks = reachableIds(table).map(async (id) => {
+    const problems = reachableIds(table).map(async (id) => {
       try {
         return (await calls.call(id, HAS_CHALLENGE, body)) ? [] : [`the node ${id} has not got it`]
       } catch (error) {
         return [`the node ${id} has not confirmed it: ${describeError(error)}`]
       }
     })
-    return (await Promise.all(lacks)).flat()
+    return (await Promise.all(problems)).flat()
   }
 
   private keyOf({ name, token }: Challenge): string {

@@ -28,7 +28,7 @@ export interface NameSources {
   readonly tenants: Pick<TenantDirectory, 'all' | 'routeKeyOf' | 'get'>
   /** The names in the certificate files of a port. */
   readonly namesInFiles: (port: Port) => ReadonlySet<string>
-  /** Whether dns-01 can be used. */
+  /** Whether dns-01 can be used. No other challenge can validate a wildcard. */
   readonly allowsWildcards: boolean
 }
 
@@ -38,7 +38,10 @@ export interface NameSources {
  */
 export class WantedNames {
   readonly names = new Map<string, WantedName>()
-  /** Wildcards whose names nobody can list, so that they have no certificate without dns-01. */
+  /**
+   * The wildcard hosts that get no certificate. They need dns-01, because the single names below
+   * them cannot be derived from the endpoints.
+   */
   readonly unserved = new Set<string>()
   private readonly sources: NameSources
   private readonly inFiles: Readonly<Record<Port, ReadonlySet<string>>>
@@ -46,12 +49,11 @@ export class WantedNames {
   constructor(sources: NameSources) {
     const { config, namesInFiles } = sources
     this.sources = sources
-    const [proxy, upstream, admin] = [
-      namesInFiles('proxy'),
-      namesInFiles('upstream'),
-      namesInFiles('admin'),
-    ]
-    this.inFiles = { proxy, upstream, admin }
+    this.inFiles = {
+      proxy: namesInFiles('proxy'),
+      upstream: namesInFiles('upstream'),
+      admin: namesInFiles('admin'),
+    }
     const named = namesOfSettings(sources).filter(({ port }) => config[port].tls.acme)
     // Wildcards first: the names that they cover need no certificate of their own.
     for (const { port, name } of named) if (isWildcard(name)) this.add(port, name)
@@ -64,6 +66,7 @@ export class WantedNames {
     this.addEndpoints()
   }
 
+  /** Adds the host names that listeners have claimed, except those with TLS passthrough. */
   private addClaims(): void {
     const { table } = this.sources
     for (const host of table.claimedHosts()) {
@@ -74,6 +77,7 @@ export class WantedNames {
     }
   }
 
+  /** Without wildcards, adds each host name at which an online endpoint can be reached. */
   private addEndpoints(): void {
     const { config, table, tenants, allowsWildcards } = this.sources
     if (allowsWildcards) return
@@ -111,7 +115,10 @@ export class WantedNames {
     if (isWildcard(host) && !this.isCovered('proxy', host)) this.unserved.add(host)
   }
 
-  /** A wildcard that a listener claims covers no other name: its order may never succeed. */
+  /**
+   * Whether a certificate file or a wanted name covers the name. Of the wanted wildcards, only
+   * those of the settings count: the order for one that a listener claims may never succeed.
+   */
   private isCovered(port: Port, name: string): boolean {
     const [files, wildcard] = [this.inFiles[port], name.replace(/^[^.]+/, '*')]
     if (files.has(name) || files.has(wildcard) || this.names.has(name)) return true
@@ -137,7 +144,7 @@ function namesOfSettings({ config, table, tenants }: NameSources): { port: Port;
   ]
 }
 
-/** The label that leads to the endpoint by a rule with `{1}`; '' if none does. */
+/** The DNS label that a host rule with `{1}` maps to this endpoint; '' if there is none. */
 function labelOf({ endpoint }: HostRule, endpointId: string): string {
   const parts = endpoint.split(LABEL)
   const length = (endpointId.length - parts.join('').length) / (parts.length - 1)
@@ -154,7 +161,7 @@ export function isWildcard(name: string): boolean {
   return name.startsWith('*.')
 }
 
-/** Neither an IP address, nor a name of one label or of this machine (RFC 6761 §6.3). */
+/** Authorities refuse IP addresses, names of one label, and `.localhost` (RFC 6761 §6.3). */
 function isOrderable(name: string): boolean {
   const labels = name.replace(/^\*\./, '').split('.')
   if (name.length > NAME_CHARACTERS_MAX || labels.length < 2) return false

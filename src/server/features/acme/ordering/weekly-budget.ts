@@ -2,40 +2,44 @@ import { NAMES_MAX, type Progress } from '../records.ts'
 import { WEEK_MS } from './schedule.ts'
 import type { WantedName } from './wanted-names.ts'
 
-/** Endpoints leave a tenth of the records to the names of the settings. */
+/** Names of endpoints may fill 90 % of the records. The rest is for the names of the settings. */
 const ENDPOINT_NAMES_MAX = NAMES_MAX * 0.9
 
 /**
- * A tenant with so many names that fail gets no further ones. With 7 attempts for each in its first
- * hour, they stay below the 300 orders in 3 hours that Let's Encrypt allows an account.
+ * A tenant with this many failing new names gets no further ones. Each name has 7 attempts in its
+ * first hour, so together they stay below Let's Encrypt's 300 orders in 3 hours for an account.
  */
 export const FAILING_NAMES_MAX = 20
 
 const REMEDY = 'a wildcard certificate serves all endpoints: set acme.dns'
 
-/** Why a name gets no first order now. */
+/** Why the first order for a name has to wait. */
 export interface Deferral {
   readonly reason: string
-  /** When a place becomes free, if that is known. */
+  /** When a place in the budget becomes free, if that is known. */
   readonly untilMs?: number | undefined
 }
 
-export interface WeeklyBudgetOptions {
+interface WeeklyBudgetOptions {
+  /** How many new names each registered domain gets within a week. */
   readonly perDomain: number
-  /** With several tenants, none gets more than half of a domain that they share. */
+  /**
+   * Whether several tenants share the domain. Each of them then gets at most half of its budget.
+   */
   readonly isShared: (domain: string) => boolean
-  /** How many names have records. */
+  /** How many names have a PROGRESS record. */
   readonly nameCount: number
   readonly nowMs: number
 }
 
 /**
- * Decides which new names of endpoints are ordered. It is filled from the records for each
- * decision, so restarts and other nodes count alike. Renewals never ask it.
+ * Decides which new names of endpoints may be ordered, so that agents cannot use up the authority's
+ * rate limits. Each plan fills a new budget from the PROGRESS records, so the count is the same on
+ * every node and after a restart. Renewals do not need a place.
  */
 export class WeeklyBudget {
   private readonly options: WeeklyBudgetOptions
-  /** By domain, and by domain and tenant: how many names, and when the first was admitted. */
+  /** The names of the last 7 days, by domain and by domain and tenant, with the earliest time. */
   private readonly spent = new Map<string, { count: number; firstMs: number }>()
   private readonly failing = new Map<string, number>()
   private nameCount: number
@@ -54,7 +58,7 @@ export class WeeklyBudget {
     }
   }
 
-  /** A name of an endpoint that is online has no certificate, and its last order failed. */
+  /** Counts a name of one of the tenant's endpoints whose first order keeps failing. */
   countFailing(tenantId: string): void {
     this.failing.set(tenantId, (this.failing.get(tenantId) ?? 0) + 1)
   }
@@ -93,8 +97,8 @@ export class WeeklyBudget {
 }
 
 /**
- * The domain by which authorities count: `example.com`, `example.co.uk`. Without the public suffix
- * list it is sometimes too short, and domains then share a budget.
+ * The domain by which authorities count certificates: `example.com`, `example.co.uk`. Piko has no
+ * public suffix list, so the result may be too short. Unrelated domains then share one budget.
  */
 export function registeredDomain(name: string): string {
   const labels = /\.(co|com|org|net|ac|edu|gov|ne|or)\.[a-z]{2}$/.test(name) ? 3 : 2

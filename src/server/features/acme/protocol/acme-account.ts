@@ -8,7 +8,7 @@ import { accepted, exchange, required, type AcmeResponse } from './acme-transpor
 
 export interface AcmeAccountOptions {
   readonly directory: URL | string
-  /** The trust for the connections to the authority. */
+  /** The TLS settings for connections to the authority, such as the roots to trust. */
   readonly tls?: ClientTls | undefined
   /** PEM, from `newPrivateKey`. The key identifies the account, which the first order creates. */
   readonly accountKey: string
@@ -17,7 +17,7 @@ export interface AcmeAccountOptions {
   readonly binding?: { readonly keyId: string; readonly hmacKey: SecretText } | undefined
 }
 
-/** An authority may refuse any nonce (RFC 8555 §6.5). */
+/** An authority may refuse any nonce (RFC 8555 §6.5), so a request is sent up to this often. */
 const NONCE_ATTEMPTS_MAX = 10
 const NONCES_MAX = 16
 const DIRECTORY_AGE_MAX_MS = 3_600_000
@@ -36,10 +36,12 @@ export class AcmeAccount {
   readonly #key: KeyObject
   private readonly options: Omit<AcmeAccountOptions, 'accountKey'>
   private readonly jwk: JWK
-  /** The newest is the last. */
+  /** Unused nonces from earlier responses, the newest last. */
   private readonly nonces: string[] = []
   private known: { readonly directory: Directory; readonly untilMs: number } | undefined
-  /** Concurrent orders share one registration. */
+  /**
+   * The account's URL, which concurrent orders share, and the signal of the order that asked first.
+   */
   private registration: { readonly url: Promise<string>; readonly signal: AbortSignal } | undefined
 
   constructor({ accountKey, ...options }: AcmeAccountOptions) {
@@ -58,7 +60,7 @@ export class AcmeAccount {
     return directory
   }
 
-  /** RFC 8555 §8.1. */
+  /** The response to a challenge: its token and the thumbprint of the key (RFC 8555 §8.1). */
   async keyAuthorization(token: string): Promise<string> {
     const { calculateJwkThumbprint } = await import('jose')
     return `${token}.${await calculateJwkThumbprint(this.jwk)}`
@@ -68,7 +70,10 @@ export class AcmeAccount {
     return accepted(await exchange({ method: 'GET', url, tls: this.options.tls, signal }))
   }
 
-  /** Without a payload it reads the resource (RFC 8555 §6.3). */
+  /**
+   * Sends a signed request. Without a payload it is a POST-as-GET (RFC 8555 §6.3). If the authority
+   * no longer knows the account, it registers again and repeats the request once.
+   */
   async post(url: string, payload: object | undefined, signal: AbortSignal): Promise<AcmeResponse> {
     const send = async (): Promise<AcmeResponse> =>
       this.send({ url, kid: await this.accountUrl(signal) }, payload, signal)
@@ -87,12 +92,15 @@ export class AcmeAccount {
       return await registration.url
     } catch (error) {
       if (this.registration === registration) this.registration = undefined
+      // The order that began the registration was aborted, but this one was not: begin another.
       if (registration.signal.aborted && !signal.aborted) return this.accountUrl(signal)
       throw error
     }
   }
 
-  /** Looks the account up first, since some authorities accept a binding only once. */
+  /**
+   * Returns the account's URL. It tries a look-up first: some authorities accept a binding once.
+   */
   private async register(signal: AbortSignal): Promise<string> {
     const { newAccount: url } = await this.directory(signal)
     const header = { url, jwk: this.jwk }

@@ -2,6 +2,8 @@ import { CodedError } from '../../../../std/errors.ts'
 import { isObject, shaped } from '../../../../std/shape.ts'
 
 /**
+ * What went wrong:
+ *
  * - `network`: the authority gave no response.
  * - `refused`: it refused a request, or could not validate a challenge; `type` says why.
  * - `response`: its response breaks RFC 8555, or a limit.
@@ -9,15 +11,9 @@ import { isObject, shaped } from '../../../../std/shape.ts'
  * - `solver`: the response to a challenge could not be published.
  * - `certificate`: it issued a certificate that cannot be used.
  */
-export type AcmeErrorCode =
-  | 'network'
-  | 'refused'
-  | 'response'
-  | 'timeout'
-  | 'solver'
-  | 'certificate'
+type AcmeErrorCode = 'network' | 'refused' | 'response' | 'timeout' | 'solver' | 'certificate'
 
-export interface AcmeErrorFacts extends ErrorOptions {
+interface AcmeErrorFacts extends ErrorOptions {
   readonly type?: string | undefined
   readonly detail?: string | undefined
   readonly status?: number | undefined
@@ -38,7 +34,7 @@ export class AcmeError extends CodedError<AcmeErrorCode> {
   readonly detail: string | undefined
   /** The HTTP status of a refused request. */
   readonly status: number | undefined
-  /** The wait that the authority asked for, without an upper bound; else 0. */
+  /** The wait that the authority asked for, or 0. It has no upper bound. */
   readonly retryAfterMs: number
 
   constructor(code: AcmeErrorCode, message: string, facts: AcmeErrorFacts = {}) {
@@ -62,7 +58,7 @@ export function problemError(what: string, body: unknown, facts: AcmeErrorFacts 
   return new AcmeError('refused', message, { ...facts, type, detail })
 }
 
-/** Text of another program, made fit for logs, records and terminals. */
+/** Makes another program's text safe for logs and terminals: one short line, no control codes. */
 export function oneLine(text: string): string {
   return text
     .replaceAll(/[\p{C}\s]+/gu, ' ')

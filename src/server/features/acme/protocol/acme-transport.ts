@@ -3,13 +3,14 @@ import { readText, retryAfterMs, sendRequest } from '../../../../net/outbound/ht
 import { networkError } from '../../../../net/outbound/route.ts'
 import type { ClientTls } from '../../../../net/tls/client-tls.ts'
 import { toError } from '../../../../std/errors.ts'
+import { jsonOf } from '../../../../std/shape.ts'
 import { AcmeError, oneLine, problemError } from './acme-error.ts'
 
 const REQUEST_TIMEOUT_MS = 30_000
 const RESPONSE_BYTES_MAX = 256 * 1_024
 const URL_LENGTH_MAX = 2_048
 
-export interface AcmeRequest {
+interface AcmeRequest {
   readonly method: 'GET' | 'HEAD' | 'POST'
   readonly url: string
   readonly body?: string
@@ -20,15 +21,15 @@ export interface AcmeRequest {
 export interface AcmeResponse {
   readonly status: number
   readonly text: string
-  /** Undefined if the text is no JSON. */
+  /** Undefined if the text is not JSON. */
   readonly json: unknown
   readonly location: string | undefined
   readonly nonce: string | undefined
-  /** 0 without the field. */
+  /** The wait that Retry-After asks for; 0 without that header. */
   readonly retryAfterMs: number
 }
 
-/** One request to the authority, bounded in time and size. Resolves whatever the status is. */
+/** Sends one request to the authority, with limits on time and size. Resolves for any status. */
 export async function exchange(request: AcmeRequest): Promise<AcmeResponse> {
   const { method, body, tls, signal } = request
   const url = httpsUrl(request.url)
@@ -56,7 +57,7 @@ export async function exchange(request: AcmeRequest): Promise<AcmeResponse> {
   }
 }
 
-/** Returns a response of success, and throws the problem of any other. */
+/** Returns a 2xx response. For any other, it throws the problem that the authority reported. */
 export function accepted(response: AcmeResponse): AcmeResponse {
   const { status, json } = response
   if (status >= 200 && status < 300) return response
@@ -82,18 +83,10 @@ function responseOf(status: number, headers: IncomingHttpHeaders, text: string):
   return {
     status,
     text,
-    json: parseJson(text),
+    json: jsonOf(text),
     location: headers.location,
     // RFC 8555 §6.5.1: clients ignore invalid values.
     nonce: typeof nonce === 'string' && /^[\w-]+$/.test(nonce) ? nonce : undefined,
     retryAfterMs: retryAfterMs(headers['retry-after'], Date.now()),
-  }
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
   }
 }

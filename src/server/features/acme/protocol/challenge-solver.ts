@@ -1,10 +1,10 @@
-export type ChallengeType = 'http-01' | 'tls-alpn-01' | 'dns-01'
+import type { ChallengeType } from '../settings.ts'
 
 /** One proof of control that the authority asks for (RFC 8555 §8). */
 export interface Challenge {
   /** The host name; for a wildcard, the name without `*.`. */
   readonly name: string
-  /** Has only characters of base64url. */
+  /** Contains only characters of base64url, so it is safe in a path. */
   readonly token: string
   readonly keyAuthorization: string
 }
@@ -17,11 +17,14 @@ export interface ChallengeSolver {
    * base name have two challenges with one name at the same time.
    */
   present(challenge: Challenge, signal: AbortSignal): Promise<void>
-  /** Resolves when the authority can see all that was presented, if that takes longer. */
+  /**
+   * Waits until the authority can see all that was presented, if `present` does not ensure that.
+   */
   settle?(challenges: readonly Challenge[], signal: AbortSignal): Promise<void>
   /**
-   * Follows each `present`, also one that failed. It does not follow when the caller aborts the
-   * order: the authority may still be validating, and another node may resume. Errors are ignored.
+   * Withdraws a response. It is called after each `present`, even a failed one, unless the order
+   * was aborted: the authority may still be validating, and another node may resume the order. Its
+   * errors are ignored.
    */
   cleanUp(challenge: Challenge): Promise<void>
 }

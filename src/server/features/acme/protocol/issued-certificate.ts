@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { AcmeError } from './acme-error.ts'
 
-/** A certificate that fits its key and names. Times are milliseconds since 1970. */
+/** A certificate that matches its key and names. Times are milliseconds since 1970. */
 export interface IssuedCertificate {
   /** PEM: the certificate, then its issuers. */
   readonly chain: string
@@ -21,7 +21,7 @@ export function issuedCertificate(
   const [leaf, ...issuers] = parseChain(text)
   if (leaf === undefined) throw unusable('is missing')
   if (!leaf.checkPrivateKey(createPrivateKey(key))) throw unusable('is for another key')
-  // Node quotes a name that contains a comma, and escapes the comma.
+  // The split is safe: Node quotes a name that contains a comma, and escapes the comma.
   const covered = leaf.subjectAltName?.toLowerCase().split(', ') ?? []
   const missing = names.find((name) => !covered.includes(`dns:${name.toLowerCase()}`))
   if (missing !== undefined) throw unusable(`is not for ${missing}`)

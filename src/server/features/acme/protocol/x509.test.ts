@@ -1,8 +1,7 @@
 import { createPublicKey, X509Certificate } from 'node:crypto'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { der, readDer, sequence, TAG } from './der.ts'
-import { alpnCertificate, certificateId } from './x509.ts'
+import { alpnCertificate, certificateId, der, readDer, sequence, TAG } from './x509.ts'
 
 const hex = (text: string) => Buffer.from(text, 'hex')
 const whole = ({ tag, content }: { tag: number; content: Buffer }) => der(tag, content)

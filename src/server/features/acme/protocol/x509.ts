@@ -7,7 +7,7 @@ import {
   sign,
   X509Certificate,
 } from 'node:crypto'
-import { der, readDer, sequence, TAG } from './der.ts'
+import { DAY_MS } from '../../../../std/duration.ts'
 
 // node:crypto reads certificates, but writes none and hides their extensions.
 
@@ -20,8 +20,20 @@ const OID = {
   ecdsaWithSha256: Buffer.from('06082a8648ce3d040302', 'hex'),
 } as const
 
+/** The tags of X.690 that certificates use. */
+export const TAG = {
+  boolean: 0x01,
+  integer: 0x02,
+  bitString: 0x03,
+  octetString: 0x04,
+  utf8String: 0x0c,
+  utcTime: 0x17,
+  generalizedTime: 0x18,
+  sequence: 0x30,
+  set: 0x31,
+} as const
+
 const CRITICAL = der(TAG.boolean, Buffer.of(0xff))
-const DAY_MS = 86_400_000
 
 /** A new private key of the curve P-256 as PEM, for an account or a certificate. */
 export function newPrivateKey(): string {
@@ -67,8 +79,8 @@ export function alpnCertificate(
 }
 
 /**
- * The name of a chain's first certificate at its authority (RFC 9773 §4.1). Undefined if it has no
- * authority key identifier.
+ * The id by which the authority knows a chain's first certificate (RFC 9773 §4.1). Undefined if the
+ * certificate has no authority key identifier.
  */
 export function certificateId(chain: string): string | undefined {
   const [certificate] = readDer(new X509Certificate(chain).raw)
@@ -105,4 +117,39 @@ function time(dateMs: number): Buffer {
   const text = `${new Date(dateMs).toISOString().slice(0, 19).replaceAll(/\D/g, '')}Z`
   if (text >= '2050') return der(TAG.generalizedTime, Buffer.from(text))
   return der(TAG.utcTime, Buffer.from(text.slice(2)))
+}
+
+/**
+ * Encodes one value in DER (X.690 §8.1): tag, length, content. The content must be below 64 KiB.
+ */
+export function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
+  const content = Buffer.concat(parts)
+  const { length } = content
+  const long = length < 256 ? [0x81, length] : [0x82, length >> 8, length & 0xff]
+  return Buffer.concat([Buffer.of(tag, ...(length < 128 ? [length] : long)), content])
+}
+
+export function sequence(...parts: readonly Uint8Array[]): Buffer {
+  return der(TAG.sequence, ...parts)
+}
+
+interface DerValue {
+  readonly tag: number
+  readonly content: Buffer
+}
+
+/** The values that follow each other in `bytes`, up to the first one that is malformed. */
+export function readDer(bytes: Buffer | undefined): DerValue[] {
+  const values: DerValue[] = []
+  for (let rest = bytes ?? Buffer.of(); rest.length >= 2;) {
+    const first = rest.readUInt8(1)
+    const lengthBytes = first < 128 ? 0 : first - 128
+    const start = 2 + lengthBytes
+    if (first === 128 || lengthBytes > 3 || start > rest.length) break
+    const end = start + (lengthBytes === 0 ? first : rest.readUIntBE(2, lengthBytes))
+    if (end > rest.length) break
+    values.push({ tag: rest.readUInt8(0), content: rest.subarray(start, end) })
+    rest = rest.subarray(end)
+  }
+  return values
 }

@@ -1,16 +1,18 @@
-import type { CertificatePair } from '../../../../net/tls/server-tls.ts'
-import { recordHandler } from '../../../records/record-kind.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
-import type { FeatureParts } from '../../feature.ts'
-import { alpnCertificate } from '../protocol/x509.ts'
-import { CERTIFICATE, CHALLENGE, challengeKey } from '../records.ts'
+import type { CertificatePair } from '../../../net/tls/server-tls.ts'
+import { recordHandler } from '../../records/record-kind.ts'
+import type { RecordStore } from '../../records/record-store.ts'
+import type { FeatureParts } from '../feature.ts'
+import { alpnCertificate } from './protocol/x509.ts'
+import { CERTIFICATE, CHALLENGE, challengeKey } from './records.ts'
 
 const ALPN_PREFIX = challengeKey('tls-alpn-01', '')
 
 /**
- * Gives the ports of a process the certificates and challenges in the records. It only reads: no
- * name in a ClientHello causes an order. A certificate is parsed at its first handshake, and what
- * was made of a record lasts as long as the record, so the budgets of the kinds bound it.
+ * Gives the ports of a process the certificates and the responses to challenges from the records.
+ * It only reads, so no name in a ClientHello can cause an order.
+ *
+ * The pair for a record is made at its first handshake, and cached by the record's value in a
+ * WeakMap. It is freed with the record, so the budgets of the record kinds also bound the cache.
  */
 export function serving(records: Pick<RecordStore, 'get'>) {
   const pendingAlpn = new Set<string>()
