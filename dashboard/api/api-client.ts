@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals'
-import type { Written } from '../../src/server/records/record-keeper.ts'
+import type { Written } from '../../src/server/records/record-backend.ts'
 
 const TOKEN_KEY = 'piko-token'
 

@@ -97,7 +97,7 @@ export class Server implements Reloadable<ServerConfig> {
     await parts.records.settle()
     await parts.features.restore()
     void parts.features.start()
-    if (parts.membership.isUninformed) {
+    if (parts.membership.isUnsynced) {
       parts.events.emit({ type: 'node.uninformed', subject: this.nodeId })
     }
     // Listeners before clients, so that a request finds upstreams when it can be sent.

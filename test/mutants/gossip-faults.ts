@@ -36,7 +36,7 @@ export const GOSSIP_FAULTS: readonly Fault[] = [
   {
     name: 'silence-is-not-waited-for',
     file: 'src/server/peers/readiness.ts',
-    search: "hasRecords || findings.has('pending')",
+    search: "needsRecords || findings.has('pending')",
     replace: "findings.has('pending')",
     why: 'A node that cannot reach its peers admits revoked tokens after a second.',
     tests: ['src/server/peers/readiness.test.ts'],

@@ -1,14 +1,14 @@
 import type { Fault } from './fault.ts'
 
 const SIM = 'test/campaigns/record-sim.test.ts'
-const KEEPER = 'test/infrastructure/record-keeper.test.ts'
+const BACKEND = 'test/infrastructure/record-backend.test.ts'
 const STORE = 'src/server/records/record-store.test.ts'
 
 /** Faults in the shared records. */
 export const RECORD_FAULTS: readonly Fault[] = [
   {
     name: 'write-not-awaited',
-    file: 'src/server/records/embedded-keeper.ts',
+    file: 'src/server/records/embedded-backend.ts',
     search: 'sharing.push(records),',
     replace: '{ isSaved: false, missing: [] },',
     why: 'A revocation is acknowledged, and ends with its node.',
@@ -32,7 +32,7 @@ export const RECORD_FAULTS: readonly Fault[] = [
   },
   {
     name: 'unsaved-write-acknowledged',
-    file: 'src/server/records/embedded-keeper.ts',
+    file: 'src/server/records/embedded-backend.ts',
     search: '!durable && !isSaved',
     replace: 'false',
     why: 'A full disk goes unnoticed until all nodes have stopped.',
@@ -49,7 +49,7 @@ export const RECORD_FAULTS: readonly Fault[] = [
   {
     name: 'older-digests-not-pulled',
     file: 'src/server/records/record-sharing.ts',
-    search: 'isNewer || count % PATIENCE === 0',
+    search: 'isNewer || count % DIFFERING_TICKS === 0',
     replace: 'isNewer',
     why: 'After a partition, the side with the newest write never learns of the others.',
     tests: [SIM],
@@ -100,22 +100,22 @@ export const RECORD_FAULTS: readonly Fault[] = [
     search: 'WHERE held.revision <= $2',
     replace: '',
     why: 'Two nodes get the same lease from PostgreSQL.',
-    tests: [KEEPER],
+    tests: [BACKEND],
   },
   {
     name: 'coordinator-does-not-compare',
-    file: 'src/server/records/embedded-keeper.ts',
+    file: 'src/server/records/embedded-backend.ts',
     search: 'host.parse(sent.seen))',
     replace: 'host.set.latest(record.kind, record.key))',
     why: 'Two nodes get the same lease from the coordinating node.',
-    tests: [KEEPER],
+    tests: [BACKEND],
   },
   {
     name: 'restored-database-not-noticed',
-    file: 'src/server/records/database-keeper.ts',
-    search: 'if (isAnew) this.changed([...host.set.all()])',
+    file: 'src/server/records/database-backend.ts',
+    search: 'if (isReset) this.changed([...host.set.all()])',
     replace: '',
     why: 'A revocation that a failover has lost lapses with the next stop of all nodes.',
-    tests: [KEEPER],
+    tests: [BACKEND],
   },
 ]

@@ -6,7 +6,7 @@ test.each([
   ['postgresql://piko:s3@cret@[::1]:6432/piko?sslmode=require&password=s3cret', '[::1]:6432/piko'],
   ['postgres://piko:s3cret@/piko?host=/run/postgresql', '/piko'],
   ['postgres://db.internal', 'db.internal'],
-])('%s is taken, and shown as %s', (url, place) => {
+])('%s is accepted, and shown as %s', (url, place) => {
   expect([urlMistake(url), placeOf(url)]).toEqual([undefined, place])
 })
 

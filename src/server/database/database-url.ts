@@ -1,12 +1,15 @@
-/** As libpq reads them: https://www.postgresql.org/docs/current/libpq-ssl.html */
+/** The values of `sslmode` in libpq: https://www.postgresql.org/docs/current/libpq-ssl.html */
 const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full']
 
 const USER = String.raw`postgres(?:ql)?://(?:[^/?#]*@)?`
-/** Host, port and database. The host may be in the parameters instead. */
+/** Matches host, port and database. The host may be empty, because a parameter can name it. */
 const PLACE = String.raw`(?:\[[^\]]+\]|[^/?#:@,]*)(?::\d{1,5})?(?:/[^?#@]*)?`
 const FORM = new RegExp(String.raw`^(${USER})(${PLACE})(?:\?([^#]*))?$`)
 
-/** Why a text is no URL of a database. It never quotes the text, which has a password. */
+/**
+ * Returns why a text is not a usable PostgreSQL URL, or undefined if it is one. The reason never
+ * quotes the URL, which may contain a password.
+ */
 export function urlMistake(url: string): string | undefined {
   if (!/^postgres(ql)?:\/\//.test(url)) return 'the URL does not begin with postgres://'
   const parts = FORM.exec(url.trim())
@@ -20,14 +23,16 @@ export function urlMistake(url: string): string | undefined {
   return lacksAuthority ? 'sslmode=verify-ca needs a file as sslrootcert' : undefined
 }
 
-/** Host, port and database, without the user and the password. */
+/** Returns the host, port and database of a URL. Logs may show them: the password is left out. */
 export function placeOf(url: string): string {
   return FORM.exec(url.trim())?.[2] ?? ''
 }
 
 /**
- * The URLs for `pg`, which reads `sslmode` otherwise than libpq by default, and never falls back:
- * the second one, if there is one, is for a server without TLS.
+ * Translates a URL into connection strings for `pg`, so that `sslmode` works as it does with
+ * `psql`. By default `pg` gives the modes other meanings, and it never falls back to a connection
+ * without TLS. So where TLS is optional there is a second string, which the caller tries when the
+ * server does not offer TLS.
  */
 export function connectionStrings(url: string): readonly [string, string?] {
   const mistake = urlMistake(url)

@@ -1,31 +1,40 @@
 import type { Client } from 'pg'
 import type { SecretText } from '../../config/schema/secret-text.ts'
 import { errorCode, toError } from '../../std/errors.ts'
+import { SerialQueue } from '../../std/serial-queue.ts'
 import { connectionStrings, placeOf } from './database-url.ts'
 import { migrate } from './migrations.ts'
 
-/** For a connection, and for each statement. */
+/** The time limit for connecting, and for each statement. */
 const TIMEOUT_MS = 5_000
 
 /**
- * A statement that lost against another one has changed nothing, and is run again: a deadlock, or
- * a serialization failure where the database's isolation is stricter than read committed.
+ * PostgreSQL's codes for a deadlock and for a serialization failure, which occurs if the database's
+ * default isolation is stricter than read committed. The statement was rolled back, so it is safe
+ * to run it again.
  */
-const LOST: ReadonlySet<string | undefined> = new Set(['40P01', '40001'])
+const CONFLICT_CODES: ReadonlySet<string | undefined> = new Set(['40P01', '40001'])
 const TRIES_MAX = 50
 
-/** `pg` gives this error no code. */
+/** `pg` gives this error no code, so only its message identifies it. */
 const NO_TLS = 'The server does not support SSL connections'
 
 /**
- * One connection to the PostgreSQL of `state_url`, with its tables in place. After any failure the
- * next statement makes a new one: it may reach a new primary, with a new password from the file.
- * Nothing is kept in the session, so a pooler may give each statement to another one.
+ * The node's one connection to the PostgreSQL of `state_url`. Statements run one at a time, in the
+ * order of the calls. The first one connects, and creates or migrates the tables.
+ *
+ * Any failure closes the connection, and the next statement opens a new one. That is how the node
+ * finds a new primary after a failover, and uses a new password from the URL's file. A statement
+ * that rejects may still have been committed, for example if its response was lost or came too
+ * late.
+ *
+ * No statement relies on session state, so a pooler may run each one in a different session.
  */
 export class Database {
   private readonly url: SecretText
+  private readonly queue = new SerialQueue()
   private client: Client | undefined
-  private work: Promise<unknown> = Promise.resolve()
+  /** The error of the last statement; undefined if that statement succeeded. */
   private failure: Error | undefined
   private isClosed = false
 
@@ -33,58 +42,56 @@ export class Database {
     this.url = url
   }
 
-  /** For logs: without the password. */
+  /** Host, port and database, for logs. */
   get place(): string {
     return placeOf(this.url.reveal())
   }
 
-  /** Runs a statement, after those that came before it. */
+  /** Runs a statement after all earlier ones have finished, and resolves with its rows. */
   async query<Row extends object>(text: string, values: unknown[] = []): Promise<readonly Row[]> {
-    return this.inTurn(async () => this.run<Row>(text, values))
+    return this.queue.run(async () => this.run<Row>(text, values))
   }
 
   /**
-   * The same, but fails at once after a failure, until a `query` succeeds: neither a caller nor the
-   * stop of the node should wait for a database that is known to be silent.
+   * Works like `query`, but rejects at once if the last statement failed, until a call of `query`
+   * succeeds. This keeps requests and the node's shutdown from waiting for a database that is known
+   * to be down.
    */
   async queryIfUp<Row extends object>(
     text: string,
     values: unknown[] = [],
   ): Promise<readonly Row[]> {
-    const check = (): void => {
+    if (this.failure !== undefined) throw this.failure
+    return this.queue.run(async () => {
       if (this.failure !== undefined) throw this.failure
-    }
-    check()
-    return this.inTurn(async () => {
-      check()
       return this.run<Row>(text, values)
     })
   }
 
   close(): void {
     this.isClosed = true
-    this.drop()
-  }
-
-  private async inTurn<Result>(run: () => Promise<Result>): Promise<Result> {
-    const result = this.work.then(run)
-    this.work = result.then(
-      () => (this.failure = undefined),
-      (error: unknown) => {
-        this.failure = toError(error)
-        this.drop()
-      },
-    )
-    return result
+    this.disconnect()
   }
 
   private async run<Row extends object>(text: string, values: unknown[]): Promise<readonly Row[]> {
+    try {
+      const rows = await this.execute<Row>(text, values)
+      this.failure = undefined
+      return rows
+    } catch (error) {
+      this.failure = toError(error)
+      this.disconnect()
+      throw error
+    }
+  }
+
+  private async execute<Row extends object>(text: string, values: unknown[]): Promise<Row[]> {
     const client = this.client ?? (await this.open())
     for (let tries = 1; ; tries++) {
       try {
         return (await client.query<Row>(text, values)).rows
       } catch (error) {
-        if (!LOST.has(errorCode(error)) || tries === TRIES_MAX) throw error
+        if (!CONFLICT_CODES.has(errorCode(error)) || tries === TRIES_MAX) throw error
       }
     }
   }
@@ -102,7 +109,7 @@ export class Database {
 
   private async connect(connectionString: string): Promise<Client> {
     const { default: pg } = await import('pg')
-    this.drop()
+    this.disconnect()
     if (this.isClosed) throw new Error('the node has stopped')
     const client = new pg.Client({
       connectionString,
@@ -111,20 +118,20 @@ export class Database {
       query_timeout: TIMEOUT_MS,
     })
     this.client = client
-    // A statement in flight fails by itself.
+    // This covers errors of an idle connection. A statement in flight rejects by itself.
     client.on('error', () => {
-      if (this.client === client) this.drop()
+      if (this.client === client) this.disconnect()
     })
     await client.connect()
     return client
   }
 
-  private drop(): void {
+  private disconnect(): void {
     const { client } = this
     this.client = undefined
     if (client === undefined) return
     client.end().catch(() => {})
-    // `end` waits for the server, which may be silent.
+    // `end` alone would wait for the server, which may never answer.
     client.connection.stream.destroy()
   }
 }

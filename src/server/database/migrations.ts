@@ -2,8 +2,9 @@ import type { ClientBase } from 'pg'
 import { errorCode } from '../../std/errors.ts'
 
 /**
- * Each step leads to the next format. A released step never changes, and a new one only adds:
- * nodes of the release before run beside it.
+ * Step n migrates the tables from format n to format n + 1; format 0 is an empty database. Never
+ * change a step that was released. A new step may only add things, because nodes of the previous
+ * release keep using the tables during a rolling upgrade.
  */
 const STEPS: readonly string[] = [
   `CREATE TABLE piko_head (revision bigint NOT NULL, since_ms bigint);
@@ -27,13 +28,20 @@ const STEPS: readonly string[] = [
    ALTER TABLE piko_format REPLICA IDENTITY FULL`,
 ]
 
-/** "piko" in ASCII: the key of the advisory lock. */
+/** The key of the advisory lock: "piko" in ASCII. */
 const LOCK = 0x70_69_6b_6f
 const UNDEFINED_TABLE = '42P01'
 
-/** Makes or migrates the tables. Of nodes that start together, one does it and the others wait. */
+/**
+ * Creates the tables, or migrates them to the current format. Rejects if they have a newer format.
+ *
+ * All steps run in one transaction, so a crash leaves the old format intact. If several nodes start
+ * together, one migrates while the others wait for its lock. If that node freezes, PostgreSQL ends
+ * its session after 10 s and so releases the lock.
+ */
 export async function migrate(client: ClientBase): Promise<void> {
-  // Without a lock first: a user that may not create tables can work with those that are there.
+  // Check before the transaction, so that a user without the right to create tables can still use
+  // tables that are up to date.
   const found = await formatOf(client).catch((error: unknown) => {
     if (errorCode(error) === UNDEFINED_TABLE) return 0
     throw error

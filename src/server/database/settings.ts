@@ -5,7 +5,7 @@ import type { Diagnostic } from '../../config/schema/section.ts'
 import { secret, text } from '../../config/schema/text-fields.ts'
 import { urlMistake } from './database-url.ts'
 
-/** Where a node keeps what must outlive it. */
+/** The settings that say where a node stores its state. */
 export const stateFields = {
   stateDir: text({
     help:
@@ -26,7 +26,7 @@ export const stateFields = {
   ),
 }
 
-/** Why the start could neither use nor make the directory. */
+/** Yields the reason why the node could neither use nor create `state_dir`, if there is one. */
 export function* stateDirMistakes(stateDir: string): Generator<Diagnostic> {
   if (stateDir === '') return
   const wanted = resolve(stateDir)

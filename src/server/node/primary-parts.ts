@@ -44,8 +44,8 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly admin: AdminServer
   /** Undefined without `proxy.redirect_addr`. Its responses cost too little for workers. */
   readonly redirect: LocalServer | undefined
-  readonly isDeaf = (): boolean => this.membership.isDeaf
-  readonly isUninformed = (): boolean => this.membership.isUninformed
+  readonly isDeaf = (): boolean => this.membership.isIsolated
+  readonly isUninformed = (): boolean => this.membership.isUnsynced
 
   constructor(
     config: ServerConfig,

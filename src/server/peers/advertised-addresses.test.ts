@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest'
 import { formatHostPort, parseHostPort } from '../../std/host-port.ts'
 import { AdvertisedAddresses } from './advertised-addresses.ts'
-import { SYSTEM_NETWORK } from './host-network.ts'
-import { addressesOf, resolveJoinAddress } from './join-address.ts'
+import { addressesOf, resolveJoinAddress, SYSTEM_NETWORK } from './host-network.ts'
 
 /** A machine, its routes and its name server. `names` may change while the node waits. */
 async function find(machine) {

@@ -7,7 +7,7 @@ import { isIpAddress, isLoopback, parseHostPort, type HostPort } from '../../std
 import type { HostNetwork } from './host-network.ts'
 import { isAnyAddress, takesFamilyOf } from './node-address.ts'
 
-export interface AdvertisingOptions {
+interface AdvertisingOptions {
   readonly config: {
     readonly join: readonly string[]
     readonly joinTimeoutMs: number
@@ -15,24 +15,27 @@ export interface AdvertisingOptions {
   }
   readonly network: HostNetwork
   readonly timers: Pick<Timers, 'nowMs' | 'wait'>
-  /** Hears why the advertised name is not resolved yet. */
+  /** Called once if the advertised name does not resolve at the first attempt. */
   readonly waiting: (name: string, reason: string) => void
 }
 
 const SETTING = 'cluster.gossip.advertise_addr'
 const LOOPBACK = '127.0.0.1'
 
-/** How long the names to join may take to be looked up. Without them the interfaces decide. */
+/** How long to wait for the join names to resolve. After that the interfaces decide the address. */
 const LOOKUP_MS = 2_000
 const RETRY_MS = 1_000
 
-/** Routes that are looked up, of a name with many addresses. */
+/** Bounds the route look-ups, since a join name can have many addresses. */
 const ROUTES_MAX = 16
 
-/** Addresses that lead to no other network (RFC 6890 §2.2). */
+/** Loopback and link-local addresses, which routers do not forward (RFC 6890 §2.2). */
 const LOCAL = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10']
 
-/** Networks of interfaces, best first: private (RFC 1918), shared (RFC 6598), and so on. */
+/**
+ * Ranks the addresses of interfaces, best first: private IPv4 (RFC 1918), shared IPv4 (RFC 6598),
+ * any IPv4, unique local IPv6, any IPv6.
+ */
 const PREFERRED = [
   ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'],
   ['100.64.0.0/10'],
@@ -42,14 +45,15 @@ const PREFERRED = [
 ]
 
 /**
- * The addresses at which other nodes reach the ports of this one. For each port the first of:
+ * Chooses the addresses at which other nodes reach the ports of this one. Each port gets the first
+ * of these that exists:
  *
- *     its `advertise_addr`; a name is resolved once for gossip, which carries IP addresses only
- *     the one address that it is bound to
- *     the advertised address of gossip, if the machine has it
- *     the address from which the machine reaches the nodes to join
- *     the best address of an interface
- *     loopback, but not to other machines
+ *     1. its `advertise_addr`; for gossip, which carries no names, a name is resolved once
+ *     2. the address that it is bound to, unless it listens on all addresses
+ *     3. the advertised address of gossip, if that belongs to this machine
+ *     4. the source address of this machine's route to the nodes to join
+ *     5. the best address of an interface
+ *     6. loopback; `find` refuses that for gossip if a node to join is on another machine
  */
 export class AdvertisedAddresses {
   private readonly gossipHost: string
@@ -61,12 +65,15 @@ export class AdvertisedAddresses {
     this.hosts = hosts.includes(gossipHost) ? [gossipHost, ...hosts] : hosts
   }
 
-  /** Rejects with a ListenError when the nodes to join could not reach this one. */
+  /**
+   * Rejects with a ListenError if the gossip port's name does not resolve, or if nodes on other
+   * machines would be told a loopback address.
+   */
   static async find(options: AdvertisingOptions): Promise<AdvertisedAddresses> {
     const { config, network } = options
     const { bindAddr, advertiseAddr } = config.gossip
     const own = network.interfaces()
-    // A port on loopback reaches no other machine, so it tells none of itself.
+    // A port that is bound to loopback cannot reach other machines, so it cannot mislead them.
     const targets = isLoopback(bindAddr.host) ? [] : await joinTargets(options)
     const hosts = bestHosts(await routeSources(targets, network), own)
     const named = [advertiseAddr?.host ?? '', bindAddr.host].find((host) => !isAnyAddress(host))
@@ -81,7 +88,7 @@ export class AdvertisedAddresses {
     return { host: this.gossipHost, port: portOf(bound, configured) }
   }
 
-  /** The address of the proxy port or the admin port. */
+  /** Returns the address to advertise for the proxy port or the admin port. */
   of(bound: HostPort, configured: HostPort | undefined): HostPort {
     const named = [configured?.host ?? '', bound.host].find((host) => !isAnyAddress(host))
     const host = named ?? this.hosts.find((own) => takesFamilyOf(bound.host, own)) ?? LOOPBACK
@@ -93,7 +100,7 @@ function portOf(bound: HostPort, configured: HostPort | undefined): number {
   return configured === undefined || configured.port === 0 ? bound.port : configured.port
 }
 
-/** The addresses of the nodes to join; the name of those that are not resolved. */
+/** Returns the IP addresses of the nodes to join, and the names that did not resolve in time. */
 async function joinTargets({ config, network, timers }: AdvertisingOptions): Promise<string[]> {
   if (config.join.length === 0) return []
   const late = timers.wait(LOOKUP_MS)
@@ -104,8 +111,9 @@ async function joinTargets({ config, network, timers }: AdvertisingOptions): Pro
   return (await Promise.all(lists)).flat().filter((target) => !isAnyAddress(target))
 }
 
+/** Returns the addresses from which this machine would send to the targets. */
 async function routeSources(targets: readonly string[], network: HostNetwork): Promise<string[]> {
-  // IPv4 first: nodes of 0.2.0 gossip over no other family by default.
+  // IPv4 comes first, because by default nodes of 0.2.0 gossip only over IPv4.
   const addresses = targets.filter(isIpAddress).toSorted(ipv4First).slice(0, ROUTES_MAX)
   const sources = await Promise.all(addresses.map(async (target) => network.sourceFor(target)))
   return sources.filter((source) => source !== undefined)
@@ -121,21 +129,28 @@ function bestHosts(sources: readonly string[], own: readonly string[]): string[]
     const set = new NetworkSet(networks)
     return own.filter((address) => set.includes(address) && !local.includes(address))
   })
-  // Link-local IPv4 works between the machines of one link; IPv6 would need a zone.
+  // A route may start at a link-local IPv4 address, which works within one link. A link-local IPv6
+  // address needs a zone (`%eth0`), which means nothing to another machine.
   const routed = sources.filter((source) => !isLoopback(source) && !source.includes('%'))
   return [...routed, ...ranked]
 }
 
-/** Of the addresses that the port takes: one of this machine, else any that others can reach. */
+/**
+ * Chooses among the candidates in `found`. It prefers those of an IP family that the port listens
+ * on: first an address of this machine, then any other that is not loopback.
+ */
 function chooseHost(bound: string, found: readonly string[], hosts: readonly string[]): string {
   const usable = found.filter((host) => takesFamilyOf(bound, host)).toSorted(ipv4First)
   const own = hosts.find((host) => usable.includes(host))
-  // An address of the other family may be translated on its way.
+  // A configured address of the other family is accepted, because a NAT may translate it.
   const translated = found === hosts ? undefined : found[0]
   return own ?? usable.find((host) => !isLoopback(host)) ?? usable[0] ?? translated ?? LOOPBACK
 }
 
-/** The record of a pod or a machine may appear some time after its start. */
+/**
+ * Resolves the gossip port's name. An advertised name is retried until the join timeout, because
+ * the DNS record of a pod or a machine may appear some time after its start.
+ */
 async function resolved(name: string, options: AdvertisingOptions): Promise<readonly string[]> {
   const { config, network, timers, waiting } = options
   const deadlineMs = timers.nowMs() + config.joinTimeoutMs

@@ -1,100 +1,118 @@
 import type { Logger } from '../../log/logger.ts'
-import { describeError, toError } from '../../std/errors.ts'
+import { formatDuration } from '../../std/duration.ts'
+import { CodedError, describeError, toError } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import { resolveJoinAddress } from './join-address.ts'
-import { JoinWait } from './join-wait.ts'
+import { resolveJoinAddress } from './host-network.ts'
 import { OwnAddresses, type GossipPlace } from './own-addresses.ts'
-import { Readiness, type Finding } from './readiness.ts'
+import { Readiness, type Finding, type StartVerdict } from './readiness.ts'
 import type { ClusterConfig } from './settings.ts'
 
-/** The pause before the next visit of an address where a node answered, and where none did. */
+/** The pause before an address is visited again: if something answered there, and if not. */
 const PENDING_PAUSE_MS = 50
 const SILENT_PAUSE_MS = 1_000
+/** When a waiting node first logs what it waits for, and how often after that. */
+const FIRST_LOG_MS = 1_000
+const LOG_INTERVAL_MS = 10_000
+/** How often a waiting node checks whether its id has become free. */
+const ID_CHECK_MS = 200
 
-export interface ClusterJoinOptions {
+/** None of the nodes to join answered, or another node has the id of this one. */
+export class JoinError extends CodedError<'join'> {
+  override readonly name = 'JoinError'
+}
+
+interface ClusterJoinOptions {
   readonly config: Pick<ClusterConfig, 'join' | 'joinTimeoutMs' | 'abortIfJoinFails'>
   readonly needsRecords: boolean
   readonly place: GossipPlace
-  /** Asks the nodes at these addresses, which are not this node's own. */
+  /** Makes gossip contact these addresses. This node's own are left out. */
   readonly contact: (addresses: readonly string[], nowMs: number) => void
-  /** See NodeVisits. */
+  /** Copies the state of the node at an address (`NodeVisits.visit`). */
   readonly visit: (address: string) => Promise<Finding>
-  /** The text of an error while another living node has the id of this one. */
+  /** Returns an error message while another living node has the id of this one. */
   readonly idTaken: () => string | undefined
   readonly timers: Timers
   readonly logger: Logger
 }
 
 /**
- * How a node finds the nodes to join: looks up the join addresses whenever gossip asks for that,
- * and visits them until it has the state of the cluster.
+ * Joins a starting node to its cluster. It resolves the join addresses whenever gossip asks for
+ * that, visits them, and reports the results to Readiness, which decides when the node may serve.
  *
- *     waiting ──▶ done
- *        └──▶ uninformed ──▶ done      it serves already, and goes on visiting
+ *     idle ──▶ waiting ──▶ done
+ *                 └──▶ unsynced ──▶ done
+ *
+ * A node is *unsynced* if the join timeout ended its wait before it had the cluster's state. It
+ * serves with what it has, which may lack revocations, and keeps visiting until it has caught up.
  */
 export class ClusterJoin {
   private readonly options: ClusterJoinOptions
   private readonly own: OwnAddresses
   private readonly readiness: Readiness
-  /** Addresses with a visit, or with the pause after one. */
+  /** The addresses with a visit in progress, or in the pause after one. */
   private readonly visiting = new Set<string>()
-  private state: 'idle' | 'waiting' | 'uninformed' | 'done' = 'idle'
-  private joinWait: JoinWait | undefined
+  private state: 'idle' | 'waiting' | 'unsynced' | 'done' = 'idle'
+  /** Ends `wait`. It is set only while the outcome is open. */
+  private endWait: ((outcome: StartVerdict['kind'] | JoinError) => void) | undefined
+  private cancelTimer: (() => void) | undefined
+  private nextLogMs = 0
 
   constructor(options: ClusterJoinOptions) {
-    const { config, place, needsRecords: hasRecords } = options
+    const { config, place, needsRecords } = options
     this.options = options
     this.own = new OwnAddresses(place)
-    this.readiness = new Readiness({ ...config, hasRecords }, options.timers.nowMs())
+    this.readiness = new Readiness({ ...config, needsRecords }, options.timers.nowMs())
   }
 
-  /** Whether the node began when the time to join was over, and still lacks the state. */
-  get isUninformed(): boolean {
-    return this.state === 'uninformed'
+  get isUnsynced(): boolean {
+    return this.state === 'unsynced'
   }
 
-  /** Whether the node still fetches the state of the cluster. */
+  /** Whether the node is still fetching the state of the cluster. */
   get isVisiting(): boolean {
-    return this.state === 'waiting' || this.isUninformed
+    return this.state === 'waiting' || this.isUnsynced
   }
 
   /**
-   * Resolves when the node may serve; rejects with a JoinError when it has to meet another one and
-   * none answered within the time.
+   * Resolves when the node may serve. With `abortIfJoinFails`, it rejects with a JoinError at the
+   * join timeout if another node still has this node's id, or if Readiness says `fail`.
    */
   async wait(): Promise<void> {
-    const { readiness, options } = this
     this.state = 'waiting'
-    this.joinWait = new JoinWait({ ...options, readiness })
-    this.review()
-    try {
-      if ((await this.joinWait.over) === 'uninformed') this.state = 'uninformed'
-    } finally {
-      if (!this.isUninformed) this.state = 'done'
-    }
+    this.nextLogMs = this.options.timers.nowMs() + FIRST_LOG_MS
+    const outcome = await new Promise<StartVerdict['kind'] | JoinError>((resolve) => {
+      this.endWait = resolve
+      this.review()
+    })
+    this.state = outcome === 'unsynced' ? 'unsynced' : 'done'
+    if (outcome instanceof JoinError) throw outcome
   }
 
-  /** Another node was met. */
+  /** Notes that gossip has reported another node at this address. */
   met(address: string): void {
     if (this.state === 'done') return
     this.readiness.met(address)
     this.review()
   }
 
-  /** What was sent to this address came back to this node. */
+  /** Notes that a datagram to this address came back to this node. */
   cameBack(address: string): void {
     this.readiness.visited(address, 'own')
     this.review()
   }
 
-  /** The node is stopped. */
+  /** Stops visiting. A `wait` in progress never settles, so that the start does not continue. */
   cancel(): void {
     this.state = 'done'
-    this.joinWait?.cancel()
+    this.endWait = undefined
+    this.cancelTimer?.()
   }
 
-  /** Looks up a join address, and contacts the addresses that may lead to other nodes. */
+  /**
+   * Resolves a join address, and contacts the addresses that may lead to other nodes. Gossip keeps
+   * asking for this after the start, which is how a long partition heals.
+   */
   lookUp(joinAddress: string): void {
     const { place, logger } = this.options
     resolveJoinAddress(joinAddress, place.advertised.port).then(
@@ -120,18 +138,16 @@ export class ClusterJoin {
     this.review()
   }
 
-  /** Acts on new facts. */
+  /** Acts on new facts: ends the wait or the unsynced state if it can, and starts visits. */
   private review(): void {
-    this.joinWait?.check()
-    if (
-      this.isUninformed &&
-      this.readiness.decide(this.options.timers.nowMs()).kind !== 'uninformed'
-    ) {
+    const { timers, logger } = this.options
+    this.checkWait()
+    if (this.isUnsynced && this.readiness.decide(timers.nowMs()).kind !== 'unsynced') {
       this.state = 'done'
-      this.options.logger.info('caught up with the cluster')
+      logger.info('caught up with the cluster')
     }
     if (!this.isVisiting) return
-    for (const address of this.readiness.open) {
+    for (const address of this.readiness.toVisit) {
       if (!this.visiting.has(address)) void this.visit(address)
     }
   }
@@ -146,5 +162,72 @@ export class ClusterJoin {
       this.review()
     }
     this.options.timers.after(finding === 'silent' ? SILENT_PAUSE_MS : PENDING_PAUSE_MS, again)
+  }
+
+  /** Ends `wait` if its outcome is known, or else sets the timer for the next check. */
+  private checkWait(): void {
+    if (this.endWait === undefined) return
+    this.cancelTimer?.()
+    const { config, idTaken, timers } = this.options
+    const nowMs = timers.nowMs()
+    // Waiting for the id is not logged here, because IdConflicts already does that.
+    const conflict = idTaken()
+    if (conflict !== undefined) {
+      const givesUp = config.abortIfJoinFails && nowMs >= this.readiness.deadlineMs
+      return givesUp ? this.finish(new JoinError('join', conflict)) : this.checkAfter(ID_CHECK_MS)
+    }
+    const verdict = this.readiness.decide(nowMs)
+    if (verdict.kind === 'wait') return this.waitUntil(verdict.untilMs, nowMs)
+    if (verdict.kind === 'fail') return this.finish(this.noAnswerError())
+    this.logStart(verdict.kind, nowMs)
+    this.finish(verdict.kind)
+  }
+
+  private finish(outcome: StartVerdict['kind'] | JoinError): void {
+    this.endWait?.(outcome)
+    this.endWait = undefined
+  }
+
+  private waitUntil(untilMs: number, nowMs: number): void {
+    if (nowMs >= this.nextLogMs) {
+      this.options.logger.info('waiting for the nodes to join', {
+        ...this.progress(nowMs),
+        'gives-up-in': formatDuration(Math.round(this.readiness.deadlineMs - nowMs)),
+      })
+      this.nextLogMs = nowMs + LOG_INTERVAL_MS
+    }
+    // Timers fire up to a millisecond early.
+    this.checkAfter(Math.min(untilMs, this.nextLogMs) - nowMs + 1)
+  }
+
+  private checkAfter(delayMs: number): void {
+    this.cancelTimer = this.options.timers.after(delayMs, () => this.checkWait())
+  }
+
+  private logStart(verdict: StartVerdict['kind'], nowMs: number): void {
+    const { logger } = this.options
+    const { isAlone, hasMet } = this.readiness
+    const about = this.progress(nowMs)
+    if (verdict === 'unsynced') {
+      logger.warn(
+        'starting without the state of the cluster; revoked tokens may be admitted',
+        about,
+      )
+    } else if (isAlone) logger.info('no other node to join yet; still looking', about)
+    else if (!hasMet) logger.warn('failed to join the cluster; retrying', about)
+  }
+
+  private progress(nowMs: number): Record<string, string> {
+    return { tried: this.readiness.tried(), waited: this.readiness.waited(nowMs) }
+  }
+
+  private noAnswerError(): JoinError {
+    const within = formatDuration(this.options.config.joinTimeoutMs)
+    return new JoinError(
+      'join',
+      `cluster: none of the nodes to join answered within ${within}: ` +
+        `${this.readiness.tried()}; check the addresses and the secret, or set ` +
+        'cluster.abort_if_join_fails to false',
+    )
   }
 }

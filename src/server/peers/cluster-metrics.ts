@@ -23,7 +23,7 @@ export function measureCluster(
   metrics.gauge(
     'piko_node_uninformed',
     'Whether the node serves without the records of the cluster: 1, else 0.',
-    () => Number(membership.isUninformed),
+    () => Number(membership.isUnsynced),
   )
   const counts = () => membership.core?.counts
   metrics.counterOf(
@@ -58,7 +58,7 @@ export function measureCluster(
   )
 }
 
-/** Items of messages, in datagrams and on streams. */
+/** Counts the entries in gossip messages, both in datagrams and on streams. */
 function measureItems(metrics: Metrics, membership: Membership): void {
   const sent = () => membership.core?.sent
   const received = () => membership.core?.received
@@ -84,7 +84,7 @@ function measureItems(metrics: Metrics, membership: Membership): void {
   )
 }
 
-/** Reconciliations over streams. */
+/** Counts the connections and bytes of reconciliations over TCP. */
 function measureStreams(metrics: Metrics, { syncs }: Membership): void {
   metrics.counterOf(
     'piko_gossip_connections_inbound_total',

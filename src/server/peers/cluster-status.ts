@@ -4,8 +4,8 @@ import { ADDRESS_KEY } from '../../gossip/entry.ts'
 import { shownName } from '../tenants/route-key.ts'
 import type { Membership } from './membership.ts'
 
-/** A node's status in the words of the status API (compatibility, §1.5). */
-export type StatusWord = 'active' | 'unreachable' | 'left'
+/** A node's status in the words of the status API, which are those of the Go Piko. */
+type StatusWord = 'active' | 'unreachable' | 'left'
 
 export interface NodeIdentity {
   readonly id: string
@@ -20,7 +20,7 @@ export interface AdminPort {
   readonly tls: boolean
 }
 
-export interface GossipNode {
+interface GossipNode {
   readonly id: string
   readonly addr: string
   readonly version: number
@@ -38,17 +38,17 @@ export interface GossipEntry {
   readonly deleted: boolean
 }
 
-/** Entries of one node. */
+/** How many gossip entries this node holds of one node. */
 export interface EntryCount {
   readonly id: string
-  /** Keys of the node. */
+  /** Keys that the node has published and not deleted. */
   readonly live: number
-  /** Keys of gossip itself. */
+  /** Keys that the gossip protocol uses for itself. */
   readonly internal: number
   readonly deleted: number
 }
 
-/** Go's zero time: what the Go Piko shows for a node that does not expire. */
+/** Go's zero time, which the Go Piko shows for a node that does not expire. */
 const NO_EXPIRY = '0001-01-01T00:00:00Z'
 
 /** The cluster as this node sees it, for operators. */
@@ -61,17 +61,16 @@ export class ClusterStatus {
     this.membership = membership
   }
 
-  /** Of this node. */
   get nodeId(): string {
     return this.table.localNode.id
   }
 
-  /** Endpoints of all nodes, each counted once. */
+  /** The number of distinct endpoints in the cluster. */
   get endpointCount(): number {
     return this.table.endpointCount
   }
 
-  /** Every known node with its number of endpoints and upstreams, the local one first. */
+  /** Lists every known node with its numbers of endpoints and upstreams, this node first. */
   nodes(): (NodeIdentity & { endpoints: number; upstreams: number })[] {
     return Array.from(this.table.nodes(), (node) => ({
       ...identityOf(node),
@@ -80,7 +79,10 @@ export class ClusterStatus {
     }))
   }
 
-  /** One node with the upstreams of each endpoint, null when it has none; `local` is this one. */
+  /**
+   * Returns one node with the number of upstreams of each endpoint; `endpoints` is null if it has
+   * none. The id `local` means this node.
+   */
   node(id: string): (NodeIdentity & { endpoints: ReadonlyMap<string, number> | null }) | undefined {
     const node = id === 'local' ? this.table.localNode : this.table.node(id)
     if (node === undefined) return undefined
@@ -90,7 +92,7 @@ export class ClusterStatus {
     return { ...identityOf(node), endpoints: endpoints.size > 0 ? endpoints : null }
   }
 
-  /** The address of a node's admin port; undefined for an unknown node or address. */
+  /** Returns how to reach a node's admin port; undefined if the node or its address is unknown. */
   adminPort(id: string): AdminPort | undefined {
     const { adminAddress: address = '', adminTls: tls = false } = this.table.node(id) ?? {}
     return address === '' ? undefined : { address, tls }
@@ -122,7 +124,7 @@ export class ClusterStatus {
     })).sort((a, b) => (a.id < b.id ? -1 : 1))
   }
 
-  /** The same of one node, with its entries. */
+  /** Returns one node as gossip knows it, with its entries. */
   gossipNode(id: string): (GossipNode & { Entries: GossipEntry[] }) | undefined {
     const node = this.gossipNodes().find((known) => known.id === id)
     if (node === undefined) return undefined

@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto'
+import { BoundedMap } from '../../std/bounded-map.ts'
 import type { ClusterKey, KeyRing } from './key-ring.ts'
-import { ReplayWindow } from './replay-window.ts'
 
 const ALGORITHM = 'aes-256-gcm'
 const KEY_ID_BYTES = 8
@@ -8,6 +8,11 @@ const NONCE_BYTES = 12
 const PROCESS_BYTES = 6
 const COUNTER_BYTES = NONCE_BYTES - PROCESS_BYTES
 const TAG_BYTES = 16
+
+/** A datagram is refused if it arrives after one whose counter is higher by this much or more. */
+const WINDOW = 1_024
+/** Bounds the senders that have a replay window. Only authenticated senders get one. */
+const SENDERS_MAX = 4_096
 
 /** Bytes that sealing adds to a packet. */
 export const SEAL_BYTES = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES
@@ -21,16 +26,23 @@ export const SEAL_BYTES = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES
  *     └────────┴────────────┴───────────┴───────────────────────┴─────────┘
  *               ╰─────── nonce ────────╯
  *
- * A nonce must never be used twice under a key: each process draws its part at random, and counts.
- * The counter also shows that a datagram was recorded and sent again. A process takes its own
- * datagrams once as well: gossip learns from them which addresses lead back to it.
+ * A nonce must never be used twice with one key, and all nodes share the key. So each process draws
+ * the first half of its nonces at random, and counts in the second half.
+ *
+ * The counter also exposes replays: a receiver opens each datagram at most once. It remembers the
+ * counters only in memory, so after a restart it can open a recorded datagram again. The gossip
+ * core limits that with address proofs that expire (`gossip/address-proof.ts`).
+ *
+ * A process also opens its own datagrams, because gossip learns from them which addresses lead back
+ * to this node.
  */
 export class DatagramSeal {
   private readonly keys: KeyRing
   private readonly process = randomBytes(PROCESS_BYTES)
-  private readonly guard = new ReplayWindow()
+  /** The window of each sending process. The one that was silent the longest is dropped first. */
+  private readonly windows = new BoundedMap<string, ReplayWindow>(SENDERS_MAX)
   private counter = 0
-  /** Datagrams that were received before. */
+  /** How many datagrams were refused because they were opened before, or are too old to tell. */
   replays = 0
 
   constructor(keys: KeyRing) {
@@ -47,7 +59,7 @@ export class DatagramSeal {
     return Buffer.concat([id, nonce, cipher.update(packet), cipher.final(), cipher.getAuthTag()])
   }
 
-  /** The packet inside; undefined if it was sealed with no key of this cluster, or is a replay. */
+  /** Returns the packet inside; undefined if it is a replay, was altered, or has an unknown key. */
   open(sealed: Buffer): Buffer | undefined {
     if (sealed.length < SEAL_BYTES) return undefined
     const id = sealed.subarray(0, KEY_ID_BYTES)
@@ -56,19 +68,66 @@ export class DatagramSeal {
     const nonce = sealed.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
     const sender = nonce.toString('latin1', 0, PROCESS_BYTES)
     const counter = nonce.readUIntBE(PROCESS_BYTES, COUNTER_BYTES)
-    // Before anything is decrypted: a replay must not cost more to refuse than to send.
-    if (!this.isFresh(sender, counter)) return undefined
+    // Check before decrypting, so that refusing a replay costs no more than sending it.
+    if (this.windows.get(sender)?.isFresh(counter) === false) {
+      this.replays += 1
+      return undefined
+    }
     const packet = decrypt(sealed, key)
-    // Only a packet that was authenticated proves that the counter is the sender's.
-    if (packet !== undefined) this.guard.take(sender, counter)
+    // Remember the counter only now, or a forged datagram could block the real one.
+    if (packet !== undefined) this.remember(sender, counter)
     return packet
   }
 
-  private isFresh(sender: string, counter: number): boolean {
-    if (this.guard.isFresh(sender, counter)) return true
-    this.replays += 1
-    return false
+  private remember(sender: string, counter: number): void {
+    const window = this.windows.get(sender) ?? new ReplayWindow()
+    window.accept(counter)
+    this.windows.delete(sender)
+    this.windows.set(sender, window)
   }
+}
+
+/**
+ * Remembers which counters of one sender were accepted, so that none is accepted twice. It is the
+ * sliding window of RFC 4303 §3.4.3:
+ *
+ *      too old: refused │ one bit each: seen or not │ new: accepted
+ *     ──────────────────┼───────────────────────────┼──────────────▶ counter
+ *               highest − WINDOW                 highest
+ */
+export class ReplayWindow {
+  private highest = -1
+  /** Bit `counter % WINDOW` says whether that counter was accepted. */
+  private readonly seen = new Uint32Array(WINDOW / 32)
+
+  isFresh(counter: number): boolean {
+    if (counter > this.highest) return true
+    return counter > this.highest - WINDOW && (this.word(counter) & bit(counter)) === 0
+  }
+
+  accept(counter: number): void {
+    // Slide the window: the bits up to the new counter still belong to counters of the last lap.
+    if (counter - this.highest >= WINDOW) this.seen.fill(0)
+    else for (let next = this.highest + 1; next < counter; next++) this.forget(next)
+    this.highest = Math.max(this.highest, counter)
+    this.seen[wordOf(counter)] = this.word(counter) | bit(counter)
+  }
+
+  private forget(counter: number): void {
+    this.seen[wordOf(counter)] = this.word(counter) & ~bit(counter)
+  }
+
+  private word(counter: number): number {
+    return this.seen[wordOf(counter)] as number
+  }
+}
+
+function wordOf(counter: number): number {
+  return Math.floor((counter % WINDOW) / 32)
+}
+
+function bit(counter: number): number {
+  return 1 << (counter % 32)
 }
 
 function decrypt(sealed: Buffer, { id, packetKey }: ClusterKey): Buffer | undefined {

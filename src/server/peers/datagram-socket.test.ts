@@ -53,7 +53,7 @@ async function tell(socket: Socket, { number, heard }: OpenPort, text: string): 
   }
 }
 
-/** Sends so much that the port closes: the system tells the sockets connected to it. */
+/** Floods the port until its shared socket closes, which the sender sees as an error. */
 async function flood(number: number): Promise<void> {
   const socket = await openSocket('127.0.0.2')
   const errors: Error[] = []
@@ -78,7 +78,7 @@ test('DatagramSocket: in a flood strangers are not even read, and nodes are', as
   }
 })
 
-test('DatagramSocket: in a flood, replies of an address that was written to arrive', async () => {
+test('DatagramSocket: in a flood, an address that the node has sent to can reply', async () => {
   const node = await openSocket('127.0.0.1')
   const port = await openPort([])
   await flood(port.number)
@@ -88,7 +88,7 @@ test('DatagramSocket: in a flood, replies of an address that was written to arri
   await tell(node, port, 'answer')
 })
 
-test('DatagramSocket: strangers are received from again after a flood', async () => {
+test('DatagramSocket: datagrams of strangers are received again after a flood', async () => {
   const node = await openSocket('127.0.0.1')
   const port = await openPort([addressOf(node)])
   await flood(port.number)

@@ -6,52 +6,59 @@ import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
 import { isAnyAddress, parseNodeAddress, takesFamilyOf } from './node-address.ts'
 
-export interface DatagramSocketHandler {
+interface DatagramSocketHandler {
   packet(from: string, bytes: Buffer): void
-  /** A stranger's datagram was dropped. `address` is without its port. */
+  /** A stranger's datagram was dropped. `address` is the sender's IP address, without a port. */
   refused(address: string): void
-  /** The addresses of known nodes: their datagrams are received even in a flood. */
+  /** Returns the addresses of the known nodes, whose datagrams are received even in a flood. */
   nodeAddresses(): Iterable<string>
 }
 
 type Family = 'udp4' | 'udp6'
 
-/** Connected sockets at once: the system searches the sockets of a port one by one. */
-const LANES_MAX = 256
+/** Bounds the connected sockets, because the kernel searches the sockets of a port one by one. */
+const CONNECTED_MAX = 256
 
-/** After so long without a flood the connected sockets are closed. */
+/** The connected sockets are closed after this long without a flood. */
 const CALM_MS = 10_000
 
 /**
- * A port for datagrams from any sender. In a flood from unknown addresses each known node gets a
- * socket of its own, connected to it, and the open socket is closed until the next second: to read
- * a datagram costs far more than to look at it, and nodes do not queue behind strangers.
+ * The UDP side of the gossip port. It keeps a flood from *strangers*, the senders that are not
+ * known nodes, from crowding out the nodes.
  *
- *     calm      all senders ─▶ [ open socket ]
+ * Normally one shared socket receives from everyone. Dropping a flood in JavaScript would not help,
+ * because most of the cost is in reading each datagram. So when strangers exceed their limit, each
+ * known node gets a socket that is connected to its address, and the shared socket is closed for
+ * the rest of the second. The kernel then drops the flood.
  *
- *     flood     node A ──────▶ [ lane to A ]
- *               node B ──────▶ [ lane to B ]
- *               strangers ───▶ dropped by the system
+ *     normal    all senders ─▶ [ shared socket ]
  *
- * A port on `::` has an open socket for each family: whether one socket takes both depends on the
- * system's settings.
+ *     flood     node A ──────▶ [ socket connected to A ]
+ *               node B ──────▶ [ socket connected to B ]
+ *               strangers ───▶ dropped by the kernel
  *
- * Sockets can share the port only because each allows that (SO_REUSEADDR). A second node on the
- * port fails at the TCP port of the same number.
+ * A node that is new counts as a stranger, so its datagrams can be lost during a flood. With more
+ * than CONNECTED_MAX known nodes, the shared socket stays open, and the flood is read and dropped.
+ *
+ * A port on `::` has one shared socket for each IP family, because whether a single socket receives
+ * both depends on the system's settings.
+ *
+ * All these sockets bind the same port with SO_REUSEADDR. So UDP would not notice a second node on
+ * the same port; that node fails when it binds the TCP side.
  */
 export class DatagramSocket {
   private readonly handler: DatagramSocketHandler
   private readonly gate: DatagramGate
-  private readonly lanes = new Map<string, Socket>()
+  private readonly connected = new Map<string, Socket>()
   private address: HostPort = { host: '', port: 0 }
-  /** The open sockets; none while the port rests. */
-  private open: ReadonlyMap<Family, Socket> = new Map()
-  private isResting = false
+  /** The shared sockets; empty while a flood is being shed. */
+  private shared: ReadonlyMap<Family, Socket> = new Map()
+  private isShedding = false
   private isClosed = false
-  private next: NodeJS.Timeout | undefined
-  private calm: NodeJS.Timeout | undefined
+  private reopenTimer: NodeJS.Timeout | undefined
+  private calmTimer: NodeJS.Timeout | undefined
 
-  /** Of strangers up to `strangersPerSecond` datagrams are received. */
+  /** Beyond `strangersPerSecond` datagrams in a second, only those of known nodes are received. */
   constructor(handler: DatagramSocketHandler, strangersPerSecond: number) {
     this.handler = handler
     this.gate = new DatagramGate(strangersPerSecond, () => handler.nodeAddresses())
@@ -61,7 +68,7 @@ export class DatagramSocket {
   async bind(address: HostPort): Promise<void> {
     this.address = address
     try {
-      this.open = await this.openSockets()
+      this.shared = await this.bindShared()
     } catch (cause) {
       const place = `${formatHostPort(address)} (UDP)`
       throw new ListenError('listen', `gossip port: listen on ${place}: failed`, { cause })
@@ -70,112 +77,113 @@ export class DatagramSocket {
 
   /** Sends a datagram; it may be lost. */
   send(address: string, bytes: Uint8Array): void {
-    if (this.open.size > 0) {
+    if (this.shared.size > 0) {
       const { host, port } = parseNodeAddress(address)
-      this.open.get(familyOf(host))?.send(bytes, port, host)
+      this.shared.get(familyOf(host))?.send(bytes, port, host)
     } else {
-      void this.sendByLane(address, bytes)
+      void this.sendConnected(address, bytes)
     }
   }
 
   async close(): Promise<void> {
     this.isClosed = true
-    clearTimeout(this.next)
-    clearTimeout(this.calm)
-    this.closeLanes()
-    await this.closeOpen()
+    clearTimeout(this.reopenTimer)
+    clearTimeout(this.calmTimer)
+    this.closeConnected()
+    await this.closeShared()
   }
 
   private received(bytes: Buffer, from: { address: string; port: number }): void {
-    // No node has a link-local address, which comes with its zone, and no reply reaches port 0.
+    // An address with a zone is link-local, which no node advertises. Port 0 cannot be answered.
     if (from.address.includes('%') || from.port === 0) return
     const address = formatHostPort({ host: from.address, port: from.port })
     if (this.gate.admits(address, performance.now())) return this.handler.packet(address, bytes)
     this.handler.refused(from.address)
-    if (!this.isResting) void this.rest()
+    if (!this.isShedding) void this.shed()
   }
 
-  /** Receives from known nodes only, until the gate's next window. */
-  private async rest(): Promise<void> {
+  /** Switches to the connected sockets until the gate's next window begins. */
+  private async shed(): Promise<void> {
     const nodes = this.gate.known
-    if (nodes.size > LANES_MAX) return
-    this.isResting = true
-    clearTimeout(this.calm)
-    await this.openLanes(nodes)
+    if (nodes.size > CONNECTED_MAX) return
+    this.isShedding = true
+    clearTimeout(this.calmTimer)
+    await this.connectAll(nodes)
     if (this.isClosed) return
-    void this.closeOpen()
-    this.wakeAfter(this.gate.window.endsMs - performance.now())
+    void this.closeShared()
+    this.reopenAfter(this.gate.window.endsMs - performance.now())
   }
 
-  private wakeAfter(delayMs: number): void {
-    this.next = setTimeout(() => void this.wake(), Math.max(0, delayMs))
+  private reopenAfter(delayMs: number): void {
+    this.reopenTimer = setTimeout(() => void this.reopen(), Math.max(0, delayMs))
   }
 
-  private async wake(): Promise<void> {
-    const open = await this.openSockets().catch(() => undefined)
-    if (this.isClosed) return open?.forEach((socket) => void socket.close())
-    // Another program may have taken the port meanwhile, and may give it back.
-    if (open === undefined) return this.wakeAfter(CALM_MS)
-    this.open = open
-    this.isResting = false
-    this.calm = setTimeout(() => this.closeLanes(), CALM_MS)
+  private async reopen(): Promise<void> {
+    const shared = await this.bindShared().catch(() => undefined)
+    if (this.isClosed) return shared?.forEach((socket) => void socket.close())
+    // Another program may have taken the port in the meantime, so try again later.
+    if (shared === undefined) return this.reopenAfter(CALM_MS)
+    this.shared = shared
+    this.isShedding = false
+    this.calmTimer = setTimeout(() => this.closeConnected(), CALM_MS)
   }
 
-  private async openLanes(nodes: ReadonlySet<string>): Promise<void> {
-    for (const [address, lane] of this.lanes) {
+  private async connectAll(nodes: ReadonlySet<string>): Promise<void> {
+    for (const [address, socket] of this.connected) {
       if (nodes.has(address)) continue
-      this.lanes.delete(address)
-      lane.close()
+      this.connected.delete(address)
+      socket.close()
     }
-    const missing = [...nodes].filter((address) => !this.lanes.has(address))
-    await Promise.all(missing.map(async (address) => this.openLane(address)))
+    const missing = [...nodes].filter((address) => !this.connected.has(address))
+    await Promise.all(missing.map(async (address) => this.connect(address)))
   }
 
-  /** Opens a lane to an unknown address too, so that its reply is received in the flood. */
-  private async sendByLane(address: string, bytes: Uint8Array): Promise<void> {
+  /** Sends during a flood. An unknown address gets a socket too, so that its reply can arrive. */
+  private async sendConnected(address: string, bytes: Uint8Array): Promise<void> {
     if (this.isClosed) return
-    if (!this.lanes.has(address) && this.lanes.size < LANES_MAX) await this.openLane(address)
-    this.lanes.get(address)?.send(bytes)
+    const hasRoom = this.connected.size < CONNECTED_MAX
+    if (hasRoom && !this.connected.has(address)) await this.connect(address)
+    this.connected.get(address)?.send(bytes)
   }
 
-  private async openLane(address: string): Promise<void> {
+  private async connect(address: string): Promise<void> {
     const { host, port } = parseNodeAddress(address)
     if (!takesFamilyOf(this.address.host, host)) return
-    const lane = await this.bound(familyOf(host)).catch(() => undefined)
-    if (lane === undefined) return
+    const socket = await this.bindSocket(familyOf(host)).catch(() => undefined)
+    if (socket === undefined) return
     const failure = await new Promise<Error | undefined>((resolve) => {
-      const connected: (error?: Error) => void = resolve
-      lane.connect(port, host, connected)
+      const done: (error?: Error) => void = resolve
+      socket.connect(port, host, done)
     })
-    // The connect fails for an address without a route.
-    if (failure !== undefined || this.isClosed || this.lanes.has(address)) lane.close()
-    else this.lanes.set(address, lane)
+    // Connecting fails if there is no route to the address.
+    if (failure !== undefined || this.isClosed || this.connected.has(address)) socket.close()
+    else this.connected.set(address, socket)
   }
 
-  private closeLanes(): void {
-    for (const lane of this.lanes.values()) lane.close()
-    this.lanes.clear()
+  private closeConnected(): void {
+    for (const socket of this.connected.values()) socket.close()
+    this.connected.clear()
   }
 
-  private async closeOpen(): Promise<void> {
-    const sockets = [...this.open.values()]
-    this.open = new Map()
+  private async closeShared(): Promise<void> {
+    const sockets = [...this.shared.values()]
+    this.shared = new Map()
     await Promise.all(sockets.map(async (socket) => once(socket.close(), 'close')))
   }
 
-  private async openSockets(): Promise<ReadonlyMap<Family, Socket>> {
+  private async bindShared(): Promise<ReadonlyMap<Family, Socket>> {
     const { host } = this.address
-    const first = await this.bound(familyOf(host))
-    const open = new Map([[familyOf(host), first]])
+    const first = await this.bindSocket(familyOf(host))
+    const shared = new Map([[familyOf(host), first]])
     try {
-      return host === '::' ? open.set('udp4', await this.bound('udp4')) : open
+      return host === '::' ? shared.set('udp4', await this.bindSocket('udp4')) : shared
     } catch (error) {
       first.close()
       throw error
     }
   }
 
-  private async bound(type: Family): Promise<Socket> {
+  private async bindSocket(type: Family): Promise<Socket> {
     const { host, port } = this.address
     const socket = createSocket({ type, reuseAddr: true, ipv6Only: type === 'udp6' })
     socket.on('message', (bytes, from) => this.received(bytes, from))
@@ -185,7 +193,7 @@ export class DatagramSocket {
       socket.close()
       throw error
     }
-    // An unreachable peer is reported as an error of the socket; gossip finds that out by itself.
+    // The socket reports an unreachable peer as an error. Gossip detects that by itself.
     socket.on('error', () => {})
     return socket
   }
@@ -196,8 +204,8 @@ function familyOf(host: string): Family {
 }
 
 /**
- * Bounds how many datagrams a second are received: from any address up to a number, above it from
- * known addresses only, so that a flood from elsewhere silences no node.
+ * Limits the datagrams that are received in a second. Up to the limit it admits every sender.
+ * Beyond it, it admits only known addresses, so that a flood from elsewhere silences no node.
  */
 export class DatagramGate {
   private readonly strangersPerSecond: number
@@ -216,7 +224,7 @@ export class DatagramGate {
     return count <= this.strangersPerSecond || this.known.has(from)
   }
 
-  /** Read once a window, when the first datagram above the limit comes. */
+  /** The known addresses. They are read at most once in a window, and only in a flood. */
   get known(): ReadonlySet<string> {
     this.knownNow ??= new Set(this.knownAddresses())
     return this.knownNow

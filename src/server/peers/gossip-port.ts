@@ -14,57 +14,58 @@ import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import { SocketDialer, type Dialled } from '../../net/socket/socket-dialer.ts'
 import { Tarpit } from '../../net/limits/tarpit.ts'
 
-/** The purpose of a stream between nodes: its first byte. */
+/** The first byte of a stream between nodes, which says what the stream is for. */
 export const StreamKind = { sync: 0x53, relay: 0x52 } as const
 export type StreamKind = (typeof StreamKind)[keyof typeof StreamKind]
 
-/** Handles what the port receives, authenticated if the cluster has a secret. */
-export interface GossipPortHandler {
+/** Handles what the port receives. If the cluster has a secret, all of it is authenticated. */
+interface GossipPortHandler {
   packet(from: string, bytes: Uint8Array): void
-  /** A node opened a stream. Only its kind was read. */
+  /** Another node opened a stream. Its first byte has been read, and the socket is paused. */
   stream(kind: StreamKind, socket: Socket): void
-  /** The addresses of known nodes: their datagrams are received even in a flood. */
+  /** Returns the addresses of the known nodes, whose datagrams are received even in a flood. */
   nodeAddresses(): Iterable<string>
 }
 
 /** Limits of the port, for all senders together. */
 export interface GossipPortLimits {
-  /** Streams to this node at once. */
+  /** How many TCP connections the port accepts at a time. */
   readonly maxConnections: number
-  /** Datagrams a second from addresses that are no known node's. */
+  /** Beyond this many datagrams in a second, only those of known nodes are received. */
   readonly maxStrangerPackets: number
   readonly exceeded: (limit: 'max_connections' | 'max_stranger_packets', address: string) => void
 }
 
-export interface GossipPortOptions {
-  /** The cluster's secrets; undefined: everything is in the clear. */
+interface GossipPortOptions {
+  /** The keys of the cluster. Without them nothing is encrypted or authenticated. */
   readonly keys: KeyRing | undefined
-  /** The port takes nothing: streams are closed, and datagrams are dropped. */
+  /** If true, the port is bound, but closes every connection and drops every datagram. */
   readonly isClosed?: boolean
   readonly limits: GossipPortLimits
-  /** Counts the garbage of datagrams. */
+  /** Is told how much garbage the datagrams leave, so that it can collect in time. */
   readonly youngGc: YoungGenerationGc
-  /** Takes the connections of other nodes, for another process. */
+  /** If set, it gets each accepted connection unread, to pass it to a worker process. */
   readonly handOver?: ((socket: Socket) => void) | undefined
 }
 
-/** Takes nothing: nothing comes before the port listens. */
+/** The handler until `attach` is called. */
 const NO_HANDLER: GossipPortHandler = {
   packet: () => {},
   stream: (_kind, socket) => socket.destroy(),
   nodeAddresses: () => [],
 }
 
-/** Streams whose first byte has not come yet, at once. */
+/** How many streams may wait for their first byte at a time, and for how long. */
 const UNDECLARED_MAX = 256
 const DECLARE_MS = 5_000
 
-/** Streams of an unknown kind that are held open; nodes must find room beside them. */
+/** Bounds the streams of an unknown kind in the tarpit, so that connections remain for nodes. */
 const HELD_MAX = 256
 
 /**
- * The garbage that a datagram counts for. It leaves less, but the cost of a collection grows with
- * the number: that of a thousand takes a third of a millisecond, which delays requests in a flood.
+ * How much garbage each datagram is counted as. The figure is too high on purpose, so that
+ * collections are frequent and short: collecting a thousand datagrams takes a third of a
+ * millisecond, which delays requests during a flood.
  */
 const DATAGRAM_GARBAGE_BYTES = 8_192
 
@@ -72,10 +73,10 @@ const DATAGRAM_GARBAGE_BYTES = 8_192
 const HTTP_METHOD = /^[A-Z]{3,7} /
 const HTTP_METHOD_BYTES = 8
 
-/** Reconciliations that other nodes ask for, at once: each may hold a whole message. */
+/** Bounds the reconciliations that other nodes run at a time. Each may buffer a whole message. */
 const SYNCS_MAX = 16
 
-/** Only for a pre-shared key, with an ephemeral exchange: recorded streams stay secret. */
+/** TLS with a pre-shared key and an ephemeral key exchange, which gives forward secrecy. */
 const PSK_OPTIONS = {
   ciphers: 'ECDHE-PSK-CHACHA20-POLY1305',
   minVersion: 'TLSv1.2',
@@ -83,9 +84,12 @@ const PSK_OPTIONS = {
 } as const
 
 /**
- * The port for nodes only, UDP and TCP: datagrams carry gossip, streams carry gossip that does not
- * fit into datagrams, and relayed requests. With a cluster secret datagrams are sealed and streams
- * are TLS with a pre-shared key (RFC 5489); without one both are plain.
+ * The port on which nodes talk to each other, over UDP and TCP. Datagrams carry gossip. Streams
+ * carry relay sessions, and gossip that does not fit into datagrams.
+ *
+ * With a cluster secret, datagrams are sealed (datagram-seal.ts) and streams use TLS with a
+ * pre-shared key (RFC 5489). Without one both are plain, and any host that reaches the port can act
+ * as a node.
  */
 export class GossipPort {
   private handler: GossipPortHandler = NO_HANDLER
@@ -95,7 +99,7 @@ export class GossipPort {
   private readonly server: Server
   private readonly packets: DatagramSocket
   private readonly dialer = new SocketDialer()
-  /** Calls off each dial that has no outcome yet. */
+  /** The functions that cancel the dials in progress. */
   private readonly dials = new Map<symbol, () => void>()
   private readonly sockets = new Set<Socket>()
   private readonly limits: GossipPortLimits
@@ -104,7 +108,7 @@ export class GossipPort {
   private readonly tarpit = new Tarpit(HELD_MAX)
   private undeclared = 0
   private syncs = 0
-  /** Datagrams that were sealed with an unknown key, were replays, or came to a closed port. */
+  /** How many datagrams failed authentication, were replays, or came to a closed port. */
   foreignPackets = 0
 
   constructor({ keys, limits, youngGc, handOver, isClosed = false }: GossipPortOptions) {
@@ -114,32 +118,38 @@ export class GossipPort {
     this.keys = keys
     this.isClosed = isClosed
     this.seal = keys && new DatagramSeal(keys)
-    this.packets = this.createDatagramSocket()
+    const handler = {
+      packet: (from: string, bytes: Buffer) => this.received(from, bytes),
+      refused: (address: string) => this.refusedPacket(address),
+      nodeAddresses: () => this.handler.nodeAddresses(),
+    }
+    this.packets = new DatagramSocket(handler, limits.maxStrangerPackets)
     this.server = this.createServer()
     this.server.maxConnections = limits.maxConnections
     this.server.on('drop', (dropped) => this.tooMany(dropped?.remoteAddress ?? ''))
   }
 
-  /** Sealed datagrams that were received before. */
+  /** How many sealed datagrams were refused as replays. */
   get replayedPackets(): number {
     return this.seal?.replays ?? 0
   }
 
-  /** Sets the handler of datagrams and streams; before `listen`. */
+  /** Sets the handler of datagrams and streams. Call it before `listen`. */
   attach(handler: GossipPortHandler): void {
     this.handler = handler
   }
 
-  /** Opens both sides on one port. Rejects with a ListenError. */
+  /** Binds TCP and UDP to the same port number. Rejects with a ListenError. */
   async listen(address: HostPort): Promise<HostPort> {
     const bound = await listen(this.server, address, 'gossip')
-    // The system has chosen: one address of a name, and for every address `::` where it has IPv6.
+    // Bind UDP to the address that the system chose for TCP. A name has become one of its
+    // addresses, and an empty host has become `::` if the machine has IPv6.
     const { address: host } = this.server.address() as AddressInfo
     await this.packets.bind({ ...bound, host })
     return address.host === '' ? bound : { ...bound, host }
   }
 
-  /** Takes a connection that another process has accepted, in place of `listen`. */
+  /** In a worker, which does not listen: takes a connection that the primary process accepted. */
   adopt(socket: Socket): void {
     if (this.sockets.size >= this.limits.maxConnections) this.refuse(socket)
     else adoptConnection(this.server, socket)
@@ -150,7 +160,7 @@ export class GossipPort {
     this.packets.send(address, this.seal?.seal(bytes) ?? bytes)
   }
 
-  /** Opens a stream to another node. The returned call calls the dial off. */
+  /** Opens a stream to another node, and returns a function that cancels the dial. */
   dial(address: string, kind: StreamKind, done: Dialled): () => void {
     const dial = Symbol('dial')
     const cancel = this.dialer.dial(parseNodeAddress(address), {}, (outcome) => {
@@ -227,7 +237,7 @@ export class GossipPort {
     })
   }
 
-  /** A program that was configured with the wrong port learns which port this is. */
+  /** Tarpits a stream of an unknown kind. An HTTP client is first told which port this is. */
   private refuseUnknown(socket: Socket, chunk: Buffer): void {
     if (HTTP_METHOD.test(chunk.toString('latin1', 0, HTTP_METHOD_BYTES))) {
       socket.write(replyBytes(GOSSIP_PORT_RESPONSE))
@@ -257,18 +267,6 @@ export class GossipPort {
     this.sockets.add(socket)
     socket.on('error', () => socket.destroy())
     socket.once('close', () => this.sockets.delete(socket))
-  }
-
-  private createDatagramSocket(): DatagramSocket {
-    const { limits } = this
-    return new DatagramSocket(
-      {
-        packet: (from, bytes) => this.received(from, bytes),
-        refused: (address) => this.refusedPacket(address),
-        nodeAddresses: () => this.handler.nodeAddresses(),
-      },
-      limits.maxStrangerPackets,
-    )
   }
 
   private received(from: string, bytes: Buffer): void {

@@ -1,27 +1,29 @@
 import { createSocket } from 'node:dgram'
+import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { addressesOf } from './join-address.ts'
+import { parseHostPort, type HostPort } from '../../std/host-port.ts'
+import { ipBytes, ipText } from '../../std/ip-address.ts'
 
-/** What the system knows of the machine's network. */
+/** What the operating system knows about the machine's network. */
 export interface HostNetwork {
   /** The addresses of all interfaces. */
   interfaces(): readonly string[]
   /** The addresses of a name; rejects when it cannot be resolved. */
   resolve(host: string): Promise<readonly string[]>
-  /** The address that datagrams to `target` come from; undefined without a route. */
+  /** The source address of datagrams to `target`; undefined if there is no route. */
   sourceFor(target: string): Promise<string | undefined>
 }
 
-/** Routes do not depend on the port. */
+/** Any port would do, because routes do not depend on it. */
 const DISCARD_PORT = 9
 
 export const SYSTEM_NETWORK: HostNetwork = {
   interfaces: () =>
     Object.values(networkInterfaces()).flatMap((found = []) => found.map(({ address }) => address)),
   resolve: addressesOf,
-  // To connect a UDP socket chooses the route, and sends nothing.
+  // Connecting a UDP socket makes the system choose a route, and sends nothing.
   async sourceFor(target) {
     const socket = createSocket(isIPv6(target) ? 'udp6' : 'udp4')
     try {
@@ -34,4 +36,28 @@ export const SYSTEM_NETWORK: HostNetwork = {
       socket.close()
     }
   },
+}
+
+/**
+ * Resolves an entry of `cluster.join`, such as `10.0.0.1`, `[fd00::1]:8003` or a domain, to all its
+ * IP addresses. Rejects if a domain cannot be resolved.
+ */
+export async function resolveJoinAddress(
+  joinAddress: string,
+  defaultPort: number,
+): Promise<HostPort[]> {
+  const { host, port } = parseHostPort(joinAddress) ?? { host: joinAddress, port: defaultPort }
+  return (await addressesOf(host)).map((address) => ({ host: address, port }))
+}
+
+/**
+ * Resolves a name or an address to IP addresses. They are spelled as the system spells the senders
+ * of datagrams, so that the two can be compared as text.
+ */
+export async function addressesOf(host: string): Promise<string[]> {
+  const bytes = ipBytes(host.replace(/^\[(.*)\]$/, '$1'))
+  if (bytes !== undefined) return [ipText(bytes)]
+  const found = await lookup(host, { all: true })
+  // An address with a zone (`%eth0`) means nothing to another machine.
+  return found.map(({ address }) => address).filter((address) => ipBytes(address) !== undefined)
 }

@@ -1,13 +1,13 @@
 import { hkdfSync } from 'node:crypto'
 import type { ClusterConfig } from './settings.ts'
 
-/** The keys of one secret, for datagrams and for streams, and the name that peers know it by. */
+/** The keys that are derived from one secret. */
 export interface ClusterKey {
-  /** 8 bytes, the same on every node that has the secret; reveals nothing of the secret. */
+  /** Names the secret on the wire without revealing it. It is the same 8 bytes on every node. */
   readonly id: Buffer
-  /** AES-256-GCM. */
+  /** Seals datagrams with AES-256-GCM. */
   readonly packetKey: Buffer
-  /** TLS-PSK. */
+  /** The pre-shared key of TLS streams. */
   readonly streamKey: Buffer
 }
 
@@ -15,43 +15,44 @@ const KEY_BYTES = 32
 const ID_BYTES = 8
 
 /**
- * The keys of a cluster. This node sends with the first one and accepts all of them, so that a
- * secret can be replaced node by node:
+ * The keys of a cluster. A node sends with the keys of its current secret, and accepts those of all
+ * its secrets. So the secret can be replaced without downtime, if each step reaches all nodes
+ * before the next one begins:
  *
- *     secret: old                         every node
- *     secret: old, previous: [new]        every node learns to read the new one
- *     secret: new, previous: [old]        every node begins to write it
- *     secret: new                         the old one is accepted no more
+ *     secret: old                         the starting point
+ *     secret: old, previous: [new]        nodes accept the new secret
+ *     secret: new, previous: [old]        nodes send with the new secret
+ *     secret: new                         nodes no longer accept the old secret
  */
 export class KeyRing {
   readonly current: ClusterKey
   private readonly byId: ReadonlyMap<string, ClusterKey>
 
-  /** Undefined without a secret. */
+  /** Returns undefined if no secret is configured. */
   static configured(config: ClusterConfig): KeyRing | undefined {
     const [current, ...previous] = clusterSecrets(config)
     return current === undefined ? undefined : new KeyRing([current, ...previous])
   }
 
-  /** `secrets` holds at least one, the one in use first. */
+  /** The first secret is the one to send with. */
   constructor([current, ...others]: readonly [string, ...string[]]) {
     const keys = [current, ...others].map(deriveKey)
     this.current = keys[0] as ClusterKey
     this.byId = new Map(keys.map((key) => [key.id.toString('hex'), key]))
   }
 
-  /** The key with this id; undefined for the key of another cluster. */
+  /** Returns the key with this id; undefined if this node does not have its secret. */
   find(id: Buffer): ClusterKey | undefined {
     return this.byId.get(id.toString('hex'))
   }
 }
 
-/** The secret in use, then the previous ones; none without a secret. */
+/** Returns the current secret followed by the previous ones; empty if no secret is configured. */
 export function clusterSecrets({ secret, previousSecrets }: ClusterConfig): string[] {
   return secret.isSet ? [secret, ...previousSecrets].map((text) => text.reveal()) : []
 }
 
-/** RFC 5869. The info texts keep the keys apart from each other and from any other use. */
+/** Derives the keys with HKDF (RFC 5869). A different info text for each makes them independent. */
 function deriveKey(secret: string): ClusterKey {
   const derive = (use: string, byteLength: number): Buffer =>
     Buffer.from(hkdfSync('sha256', secret, 'piko cluster secret', use, byteLength))

@@ -5,8 +5,8 @@ import type { Logger } from '../../log/logger.ts'
 import { unreachable } from '../../std/assert.ts'
 
 /**
- * Events of other nodes, as far as the routing table needs them (gossip/events.ts). Those of this
- * node's own id and addresses concern its start only.
+ * The events of gossip (gossip/events.ts) that concern other nodes, with the fields that the
+ * routing table needs. Membership handles the events about this node itself.
  */
 export type PeerEvent =
   | { readonly type: 'joined'; readonly id: string; readonly address: string }
@@ -19,7 +19,7 @@ export interface MembershipEventsOptions {
   readonly logger: Pick<Logger, 'info' | 'debug'>
   /** An endpoint got an upstream on another node. */
   readonly appeared: (routeKey: RouteKey) => void
-  /** Another node announced a host that listeners claim, or that none claims it there any more. */
+  /** Listeners on another node have claimed a host name, or released it. */
   readonly hostClaimed: (host: string) => void
   /** Another node has opened its ports, or is reachable again. */
   readonly opened: () => void
@@ -27,8 +27,8 @@ export interface MembershipEventsOptions {
   readonly gone: (nodeId: string) => void
 }
 
-/** A key of a node with its new value. */
-interface Fact {
+/** A key of a node with its new value, which is '' if the key was deleted. */
+interface KeyChange {
   readonly id: string
   readonly key: string
   readonly value: string
@@ -57,7 +57,8 @@ export class MembershipEvents {
         table.unreachable(event.id, nowMs)
         return gone(event.id)
       case 'left':
-        // Requests in flight end by themselves: a node that leaves finishes them.
+        // Do not call `gone`: a node that leaves still finishes the requests that were relayed to
+        // it.
         return table.left(event.id, nowMs)
       case 'expired':
         table.expired(event.id, nowMs)
@@ -73,8 +74,8 @@ export class MembershipEvents {
     }
   }
 
-  /** A node changed one of its keys. */
-  private notify({ id, key, value }: Fact): void {
+  /** Logs a changed key, and calls the callback that depends on it. */
+  private notify({ id, key, value }: KeyChange): void {
     const { logger, appeared, opened, hostClaimed } = this.options
     const parsed = parseNodeKey(key)
     if (parsed.kind === 'listener') {

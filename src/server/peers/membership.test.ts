@@ -52,15 +52,15 @@ class Network {
   readonly members = new Map<string, Member>()
   /** Addresses that are cut off. */
   readonly cut = new Set<string>()
-  /** Addresses that can send and dial, but get no datagram and no connection. */
-  readonly deaf = new Set<string>()
+  /** Addresses that can send and dial, but receive no datagram and no connection. */
+  readonly isolated = new Set<string>()
   /** Whether streams reach those addresses. */
   passesStreams = false
 
   carry(from: string, to: string, bytes: Uint8Array): void {
     const copy = Uint8Array.from(bytes)
     setImmediate(() => {
-      if (this.cut.has(from) || this.cut.has(to) || this.deaf.has(to)) return
+      if (this.cut.has(from) || this.cut.has(to) || this.isolated.has(to)) return
       this.members.get(to)?.membership.packet(from, copy)
     })
   }
@@ -68,7 +68,7 @@ class Network {
   dial(from: string, to: string, done: Dialled): () => void {
     const dial = setImmediate(() => {
       const member = this.members.get(to)
-      const isBlocked = this.deaf.has(to) && !this.passesStreams
+      const isBlocked = this.isolated.has(to) && !this.passesStreams
       if (member === undefined || isBlocked || this.cut.has(from) || this.cut.has(to)) {
         return done(new Error('no route'))
       }
@@ -80,7 +80,7 @@ class Network {
   }
 }
 
-/** A node's membership, and what it was told. */
+/** A node's membership, and a record of its callbacks. */
 class Member {
   readonly logger = new RecordingLogger()
   readonly table: ClusterTable
@@ -197,7 +197,7 @@ test('Membership: a node that is stopped while it waits to join never begins', a
   expect(begun).not.toHaveBeenCalled()
 })
 
-test('Membership: a name that cannot be looked up is told with the reason', async () => {
+test('Membership: a name that cannot be looked up is reported with the reason', async () => {
   const flags = ['--cluster.join-timeout', '1s']
   const name = 'no-such-host.invalid'
   const { membership } = new Member(new Network(), { ...SECOND, join: [name], flags })
@@ -225,7 +225,7 @@ test('Membership: a node that advertises its proxy port has opened its ports', a
   expect([second.opened, second.table.node('n1')?.proxyAddress]).toEqual([1, '10.0.0.1:8000'])
 })
 
-test('Membership: what a node reads is known before any of its endpoints', async () => {
+test('Membership: the features of a node are known before any of its endpoints', async () => {
   const { first, second } = await twoMembers()
   first.membership.advertiseEndpoint(asRouteKey('shop'), 1)
   await vi.advanceTimersByTimeAsync(1_000)
@@ -262,7 +262,7 @@ test('Membership: a node that leaves waits a second for peers that do not answer
   expect(performance.now() - startMs).toBeLessThan(1_500)
 })
 
-test('Membership: a node that is out of reach is gone, again when it is forgotten', async () => {
+test('Membership: a node is reported gone when unreachable, and again when forgotten', async () => {
   const { network, first, second } = await twoMembers()
   network.cut.add(first.address)
   await vi.advanceTimersByTimeAsync(15_000)
@@ -271,7 +271,7 @@ test('Membership: a node that is out of reach is gone, again when it is forgotte
   expect([second.statuses['n1'], second.gone]).toEqual([undefined, ['n1', 'n1']])
 })
 
-test('Membership: a node that is reachable again may be the goal of tunnels', async () => {
+test('Membership: a node that is reachable again is reported as open for tunnels', async () => {
   const { network, first, second } = await twoMembers()
   network.cut.add(first.address)
   await vi.advanceTimersByTimeAsync(15_000)
@@ -280,36 +280,40 @@ test('Membership: a node that is reachable again may be the goal of tunnels', as
   expect([second.statuses['n1'], second.opened]).toEqual(['reachable', 1])
 })
 
-test('Membership: a node that hears nobody is unreachable, and knows that first', async () => {
+test('Membership: an isolated node becomes unreachable, and notices that first', async () => {
   const { network, first, second } = await twoMembers()
-  network.deaf.add(first.address)
+  network.isolated.add(first.address)
   await vi.advanceTimersByTimeAsync(3_500)
-  expect([first.membership.isDeaf, first.statuses['n2']]).toEqual([true, 'reachable'])
+  expect([first.membership.isIsolated, first.statuses['n2']]).toEqual([true, 'reachable'])
   await vi.advanceTimersByTimeAsync(10_000)
   expect(second.statuses['n1']).toBe('unreachable')
   await vi.advanceTimersByTimeAsync(120_000)
-  expect([first.membership.isDeaf, second.membership.isDeaf]).toEqual([true, false])
-  network.deaf.clear()
+  expect([first.membership.isIsolated, second.membership.isIsolated]).toEqual([true, false])
+  network.isolated.clear()
   await vi.advanceTimersByTimeAsync(10_000)
   const both = { n1: 'reachable', n2: 'reachable' }
-  expect([first.membership.isDeaf, first.statuses, second.statuses]).toEqual([false, both, both])
+  expect([first.membership.isIsolated, first.statuses, second.statuses]).toEqual([
+    false,
+    both,
+    both,
+  ])
 })
 
-test('Membership: the last survivor is not deaf, even if it was', async () => {
+test('Membership: the last survivor is not isolated, even if it was', async () => {
   const { network, first, second } = await twoMembers()
-  network.deaf.add(first.address)
+  network.isolated.add(first.address)
   await vi.advanceTimersByTimeAsync(10_000)
   network.cut.add(second.address)
   await vi.advanceTimersByTimeAsync(6_000)
-  expect([first.membership.isDeaf, second.membership.isDeaf]).toEqual([false, false])
+  expect([first.membership.isIsolated, second.membership.isIsolated]).toEqual([false, false])
 })
 
-test('Membership: where no datagram passes at all, no node gives up', async () => {
+test('Membership: if UDP fails for all nodes, none of them is isolated', async () => {
   const { network, first, second } = await twoMembers()
   network.passesStreams = true
-  network.deaf.add(first.address).add(second.address)
+  network.isolated.add(first.address).add(second.address)
   await vi.advanceTimersByTimeAsync(15_000)
-  expect([first.membership.isDeaf, second.membership.isDeaf]).toEqual([false, false])
+  expect([first.membership.isIsolated, second.membership.isIsolated]).toEqual([false, false])
 })
 
 test('Membership: a node that is killed after it announced its leave has left', async () => {

@@ -21,9 +21,9 @@ import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { RELAY_VERSION } from '../relay/preamble.ts'
 import { ClusterJoin } from './cluster-join.ts'
 import { SEAL_BYTES } from './datagram-seal.ts'
-import { Deafness } from './deafness.ts'
+import { Isolation } from './isolation.ts'
 import { StreamKind, type GossipPort } from './gossip-port.ts'
-import { IdRivals } from './id-rivals.ts'
+import { IdConflicts } from './id-conflicts.ts'
 import {
   MembershipEvents,
   type MembershipEventsOptions,
@@ -34,29 +34,29 @@ import type { GossipPlace } from './own-addresses.ts'
 import type { ClusterConfig } from './settings.ts'
 import { SyncTally, runSync } from './sync-stream.ts'
 
-export interface MembershipOptions extends MembershipEventsOptions {
+interface MembershipOptions extends MembershipEventsOptions {
   readonly nodeId: string
   readonly config: ClusterConfig
   readonly port: Pick<GossipPort, 'send' | 'dial'>
   readonly logger: Logger
   /** Merges the records of another node; undefined where the nodes share none. */
   readonly catchUp?: ((nodeId: string) => Promise<void>) | undefined
-  /** Whether the node has to wait for the records of a serving node. Asked at the start. */
+  /** Whether the node must get its records from other nodes. `start` asks this once. */
   readonly needsRecords?: () => boolean
-  /** Hears what changed at other nodes, after the routing table. */
+  /** Called with each event of another node, after the routing table has been updated. */
   readonly changed?: ((event: PeerEvent) => void) | undefined
 }
 
-/** Tells the other nodes of this one. */
+/** The part of Membership that publishes this node's keys to the other nodes. */
 export type Announcer = Pick<
   Membership,
   'advertise' | 'withdraw' | 'advertiseEndpoint' | 'advertiseHost'
 >
 
-/** How many peers have to know that this node leaves before it stops, and for how long it waits. */
-const FAREWELLS = 3
-const FAREWELL_MS = 1_000
-/** An address that does not answer a survey within this time is silent. */
+/** How many peers should confirm that this node leaves, and how long it waits for them. */
+const LEAVE_ACKS = 3
+const LEAVE_MS = 1_000
+/** An address that does not answer a survey within this time counts as silent. */
 const SURVEY_MS = 5_000
 
 /** The parts that exist from `start` on, when the address of this node is known. */
@@ -66,28 +66,32 @@ interface Started {
 }
 
 /**
- * This node's part in the cluster: runs the gossip core on a clock and the gossip port, and feeds
- * the events of the core to the routing table.
+ * This node's membership in the cluster. It connects the gossip core to a clock and to the gossip
+ * port, and feeds the core's events to the routing table.
+ *
+ * The view of the cluster is eventually consistent. A node that crashes stays reachable in the
+ * table until the failure detector notices, so relays to it can fail meanwhile. In a partition,
+ * each side sees the other as unreachable and keeps serving with its own nodes.
  */
 export class Membership implements GossipHost {
   readonly syncs = new SyncTally()
   private readonly options: MembershipOptions
-  private readonly rivals: IdRivals
+  private readonly idConflicts: IdConflicts
   private readonly events: MembershipEvents
-  private readonly deafness = new Deafness()
+  private readonly isolation = new Isolation()
   private started: Started | undefined
   private timer: NodeJS.Timeout | undefined
-  private onFarewell: (() => void) | undefined
+  private checkLeaveAcks: (() => void) | undefined
 
   constructor(options: MembershipOptions) {
     this.options = options
-    this.rivals = new IdRivals(options.nodeId, options.logger)
+    this.idConflicts = new IdConflicts(options.nodeId, options.logger)
     this.events = new MembershipEvents(options)
   }
 
-  /** Resolves when this node left because an older one has its id. */
+  /** Resolves when this node has left the cluster because an older node has its id. */
   get displaced(): Promise<Error> {
-    return this.rivals.displaced
+    return this.idConflicts.displaced
   }
 
   /** The gossip core; undefined before `start`. */
@@ -95,24 +99,22 @@ export class Membership implements GossipHost {
     return this.started?.gossiper
   }
 
-  /** Whether this node receives no datagrams although other nodes live. */
-  get isDeaf(): boolean {
-    return this.deafness.isDeaf(performance.now())
+  /** Whether this node receives no datagrams although other nodes are alive (isolation.ts). */
+  get isIsolated(): boolean {
+    return this.isolation.isIsolated(performance.now())
   }
 
-  /** Whether this node began without the state of the cluster, and still lacks it. */
-  get isUninformed(): boolean {
-    return this.started?.join.isUninformed === true
+  /** Whether this node began to serve without the state of the cluster, and still lacks it. */
+  get isUnsynced(): boolean {
+    return this.started?.join.isUnsynced === true
   }
 
-  /**
-   * Begins to gossip. The port of the advertised address is that of join addresses which name none.
-   */
+  /** Begins to gossip. A join address without a port gets the port of the advertised address. */
   start(place: GossipPlace): void {
     const { config, table, logger } = this.options
     const address = formatHostPort(place.advertised)
     table.settle(address)
-    this.rivals.settle(address)
+    this.idConflicts.ownAddress = address
     const gossiper = this.createGossiper(address)
     const visits = this.createVisits(gossiper)
     const join = new ClusterJoin({
@@ -123,31 +125,28 @@ export class Membership implements GossipHost {
       contact: (addresses, nowMs) => gossiper.contact(addresses, nowMs),
       idTaken: () => {
         const holder = gossiper.idHolder
-        return holder === undefined ? undefined : this.rivals.taken(holder)
+        return holder === undefined ? undefined : this.idConflicts.describe(holder)
       },
       timers: SYSTEM_TIMERS,
       logger,
     })
     this.started = { gossiper, join }
-    // Before any endpoint: how requests for endpoints are relayed here depends on these.
+    // Publish these before any endpoint: other nodes need them to relay requests to this node.
     this.advertise(RELAY_VERSION_KEY, String(RELAY_VERSION))
     this.advertise(FEATURES_KEY, GOSSIPED_FEATURES)
     this.schedule()
   }
 
-  /**
-   * Resolves when this node may serve (Readiness); rejects with a JoinError when it has to meet
-   * another one and none answered within the time.
-   */
+  /** Resolves when this node may serve. Rejects with a JoinError (`ClusterJoin.wait`). */
   async join(): Promise<void> {
     const { join, gossiper } = this.running
     if (this.options.config.join.length === 0) return join.cancel()
     await join.wait()
-    // Nothing to do when another node was met.
+    // If no other node has answered, the node now claims its id without a confirmation.
     gossiper.beginAlone()
   }
 
-  /** Sets one of this node's keys, which the other nodes learn. */
+  /** Sets one of this node's keys, in its own routing table and in gossip. */
   advertise(key: string, value: string): void {
     this.options.table.upserted(this.options.nodeId, key, value, performance.now())
     this.running.gossiper.upsertLocal(key, value)
@@ -162,32 +161,22 @@ export class Membership implements GossipHost {
   /** Tells the other nodes how many upstreams an endpoint has here. */
   advertiseEndpoint(routeKey: RouteKey, upstreamCount: number): void {
     const { nodeId, table, logger } = this.options
-    const { gossiper } = this.running
     const key = endpointKey(routeKey)
-    const nowMs = performance.now()
-    if (upstreamCount === 0) {
-      table.deleted(nodeId, key, nowMs)
-      gossiper.deleteLocal(key)
-    } else {
-      table.upserted(nodeId, key, String(upstreamCount), nowMs)
-      const isAdvertised = gossiper.upsertLocal(key, String(upstreamCount))
-      if (isAdvertised) return
-      logger.error('too many endpoints to advertise', { 'endpoint-id': routeKey })
-    }
+    if (upstreamCount === 0) return this.withdraw(key)
+    table.upserted(nodeId, key, String(upstreamCount), performance.now())
+    const isAdvertised = this.running.gossiper.upsertLocal(key, String(upstreamCount))
+    if (!isAdvertised) logger.error('too many endpoints to advertise', { 'endpoint-id': routeKey })
   }
 
-  /** Tells the other nodes the endpoint of a host that listeners here claim, or that none does. */
+  /** Tells the other nodes which endpoint has claimed a host name here; undefined releases it. */
   advertiseHost(host: string, routeKey: RouteKey | undefined): void {
-    const { nodeId, table } = this.options
-    const key = hostKey(host)
-    if (routeKey !== undefined) return this.advertise(key, routeKey)
-    table.deleted(nodeId, key, performance.now())
-    this.running.gossiper.deleteLocal(key)
+    if (routeKey === undefined) this.withdraw(hostKey(host))
+    else this.advertise(hostKey(host), routeKey)
   }
 
-  /** Tells the other nodes that this node was told to stop: it takes no more upstreams. */
+  /** Tells the other nodes that this node is draining and accepts no more upstreams. */
   tellLeaving(): void {
-    // A node that failed to start has told nothing of itself.
+    // A node that failed to start has published nothing, so it has nothing to announce.
     if (this.started !== undefined) this.advertise(LEAVING_KEY, 'true')
   }
 
@@ -196,14 +185,14 @@ export class Membership implements GossipHost {
     this.advertise(LEAVING_KEY, 'false')
   }
 
-  /** Leaves the cluster, and resolves when enough others know that, or after a second. */
+  /** Leaves the cluster. Resolves when enough peers have confirmed that, or after a second. */
   async leave(): Promise<void> {
     const { join, gossiper } = this.running
     join.cancel()
     const peers = [...this.options.table.nodes()].filter(({ status }) => status === 'reachable')
     gossiper.leave(performance.now())
-    const enough = Math.min(FAREWELLS, peers.length - 1)
-    if (enough > 0) await this.untilKnownBy(enough)
+    const enough = Math.min(LEAVE_ACKS, peers.length - 1)
+    if (enough > 0) await this.awaitLeaveAcks(enough)
     clearTimeout(this.timer)
   }
 
@@ -212,17 +201,17 @@ export class Membership implements GossipHost {
     for (const { address } of this.core?.cluster.peers() ?? []) yield address
   }
 
-  /** A datagram came, from any sender. */
+  /** Handles a datagram from any sender. */
   packet(from: string, bytes: Uint8Array): void {
     this.core?.receivePacket(from, bytes, performance.now())
   }
 
-  /** Another node asked for a reconciliation. */
+  /** Answers a reconciliation that another node has opened. */
   syncAsked(socket: Socket): void {
     this.runSync(socket)
   }
 
-  // The host of the gossip core.
+  // The next four methods implement GossipHost.
 
   send(address: string, packet: Uint8Array): void {
     this.options.port.send(address, packet)
@@ -242,7 +231,7 @@ export class Membership implements GossipHost {
   event(event: MembershipEvent): void {
     switch (event.type) {
       case 'rival':
-        return this.rivals.note(event)
+        return this.idConflicts.report(event)
       case 'claimed':
         return
       case 'reborn':
@@ -278,7 +267,7 @@ export class Membership implements GossipHost {
           packetBytesMax: config.gossip.maxPacketSize,
           packetOverheadBytes: SEAL_BYTES,
         },
-        random: unpredictable,
+        random: secureRandom,
         host: this,
       },
       performance.now(),
@@ -300,7 +289,7 @@ export class Membership implements GossipHost {
     })
   }
 
-  /** Asks the node at an address over a stream who it is and what it holds. */
+  /** Asks the node at an address, over TCP, who it is and which nodes it knows. Never rejects. */
   private async survey(address: string): Promise<Survey | 'refused' | 'silent'> {
     return new Promise((resolve) => {
       const cancel = this.options.port.dial(address, StreamKind.sync, (outcome) => {
@@ -327,7 +316,7 @@ export class Membership implements GossipHost {
 
   private runSync(socket: Socket, first?: Uint8Array): void {
     runSync(socket, {
-      ...(first !== undefined && { first }),
+      first,
       bytesMax: DEFAULT_GOSSIP.syncBytesMax,
       tally: this.syncs,
       receive: (message) => this.running.gossiper.receiveSync(message, performance.now()),
@@ -341,36 +330,36 @@ export class Membership implements GossipHost {
 
   private tick(): void {
     this.running.gossiper.tick(performance.now())
-    this.checkHearing()
-    this.onFarewell?.()
+    this.checkIsolation()
+    this.checkLeaveAcks?.()
     this.schedule()
   }
 
-  private checkHearing(): void {
+  private checkIsolation(): void {
     const { gossiper } = this.running
-    if (gossiper.isHearing) return this.deafness.hears()
-    for (const address of this.deafness.due(() => gossiper.otherAddresses(), performance.now())) {
-      void this.seekEvidence(address)
+    if (gossiper.isHearing) return this.isolation.hears()
+    for (const address of this.isolation.due(() => gossiper.otherAddresses(), performance.now())) {
+      void this.probe(address)
     }
   }
 
-  private async seekEvidence(address: string): Promise<void> {
+  private async probe(address: string): Promise<void> {
     const { nodeId, logger } = this.options
     const survey = await this.survey(address)
     if (typeof survey === 'string' || survey.sender.id === nodeId) return
     if (this.running.gossiper.isHearing) return
-    const wasDeaf = this.isDeaf
-    this.deafness.answered(address, survey.sender, performance.now())
-    if (wasDeaf || !this.isDeaf) return
+    const wasIsolated = this.isIsolated
+    this.isolation.answered(address, survey.sender, performance.now())
+    if (wasIsolated || !this.isIsolated) return
     logger.warn('not ready: other nodes live, but no datagram reaches the gossip port', { address })
   }
 
-  private async untilKnownBy(enough: number): Promise<void> {
+  private async awaitLeaveAcks(enough: number): Promise<void> {
     await new Promise<void>((resolve) => {
-      const patience = setTimeout(resolve, FAREWELL_MS)
-      this.onFarewell = () => {
+      const timeout = setTimeout(resolve, LEAVE_MS)
+      this.checkLeaveAcks = () => {
         if (this.running.gossiper.farewellsHeard < enough) return
-        clearTimeout(patience)
+        clearTimeout(timeout)
         resolve()
       }
     })
@@ -379,7 +368,7 @@ export class Membership implements GossipHost {
 
 const RANDOM_RANGE = 2 ** 47
 
-/** Gossip proves addresses with it, so a stranger must not be able to predict it. */
-function unpredictable(): number {
+/** Gossip derives its address proofs from these numbers, so they must not be predictable. */
+function secureRandom(): number {
   return randomInt(RANDOM_RANGE) / RANDOM_RANGE
 }

@@ -52,22 +52,22 @@ class Scene {
   }
 }
 
-test('NodeVisits: a node serves when it has told its proxy address', async () => {
+test('NodeVisits: a node serves when it has published its proxy address', async () => {
   expect(await new Scene(SERVING).visit()).toBe('serving')
   expect(await new Scene({ [RECORDS_KEY]: 'digest 1' }).visit()).toBe('merged')
 })
 
-test('NodeVisits: records that a node gave before it served prove nothing', async () => {
+test('NodeVisits: a node that starts to serve during the pull counts as merged', async () => {
   const scene = new Scene({ [RECORDS_KEY]: 'digest 1' })
   scene.catchUp = async () => scene.table.upserted('n2', PROXY_ADDRESS_KEY, '10.0.0.2:8000', 0)
   expect(await scene.visit()).toBe('merged')
 })
 
-test('NodeVisits: a serving node that shares no records proves nothing', async () => {
+test('NodeVisits: a serving node that shares no records counts as merged', async () => {
   expect(await new Scene({ [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }).visit()).toBe('merged')
 })
 
-test('NodeVisits: a younger node proves nothing to one that serves uninformed', async () => {
+test('NodeVisits: for an unsynced node, a younger one counts as merged', async () => {
   const scene = new Scene(SERVING)
   scene.table.upserted('n1', PROXY_ADDRESS_KEY, '10.0.0.1:8000', 0)
   expect(await scene.visit()).toBe('merged')
@@ -86,7 +86,7 @@ test('NodeVisits: records that were not fetched are pending', async () => {
   expect(await scene.visit()).toBe('pending')
 })
 
-test('NodeVisits: the successor of a serving node does not speak for it', async () => {
+test('NodeVisits: a restart during the pull leaves the visit pending', async () => {
   const scene = new Scene(SERVING)
   scene.catchUp = async () => {
     scene.sender = { ...scene.sender, generation: 6 }

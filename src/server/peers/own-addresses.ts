@@ -16,8 +16,9 @@ export interface GossipPlace {
 }
 
 /**
- * The addresses that lead to the gossip port of this node. An address translated on the way back
- * is not among them: gossip finds out by itself (`reflected` in src/gossip/events.ts).
+ * Recognises the addresses that lead to this node's own gossip port, so that it does not try to
+ * join itself. It cannot recognise an address that a NAT or a load balancer maps back to this node.
+ * Gossip detects those (`reflected` in gossip/events.ts).
  */
 export class OwnAddresses {
   private readonly place: GossipPlace
@@ -29,7 +30,7 @@ export class OwnAddresses {
     this.hosts = new NetworkSet(isAnyAddress(host) ? [...LOOPBACK, ...hosts] : [host])
   }
 
-  /** Whether a datagram to this address reaches the gossip port of this very node. */
+  /** Whether a datagram to this address reaches this node's gossip port. */
   includes(address: string): boolean {
     const { bound, advertised } = this.place
     if (address === formatHostPort(advertised)) return true
@@ -38,8 +39,9 @@ export class OwnAddresses {
   }
 
   /**
-   * Those addresses of one join address that are worth contacting. A name with both families lists
-   * each node twice, and a firewall may drop the family that the nodes do not advertise.
+   * Selects which addresses of one join name to contact: those of the advertised IP family if there
+   * are any, or else all that the port can reach. A name with both families lists each node twice,
+   * and a firewall may drop the family that the nodes do not advertise.
    */
   usable(found: readonly HostPort[]): readonly HostPort[] {
     const { bound, advertised } = this.place

@@ -13,7 +13,12 @@ function failure(code: string): Error {
 
 /** The name `a` was resolved to `found` at 100 ms. */
 function readinessOf(found: FoundAddress[], config: Partial<ReadinessConfig> = {}): Readiness {
-  const usual = { join: ['a'], joinTimeoutMs: TIMEOUT_MS, abortIfJoinFails: true, hasRecords: true }
+  const usual = {
+    join: ['a'],
+    joinTimeoutMs: TIMEOUT_MS,
+    abortIfJoinFails: true,
+    needsRecords: true,
+  }
   const readiness = new Readiness({ ...usual, ...config }, 0)
   readiness.found('a', found, 100)
   return readiness
@@ -24,15 +29,15 @@ test('Readiness: the state of one serving node is enough', () => {
   readiness.met(OTHER.address)
   expect(readiness.decide(200)).toEqual(WAIT)
   readiness.visited(OTHER.address, 'serving')
-  expect(readiness.decide(200)).toEqual({ kind: 'informed' })
+  expect(readiness.decide(200)).toEqual({ kind: 'synced' })
 })
 
-test('Readiness: another starting node proves nothing while an address is silent', () => {
+test('Readiness: another starting node is not enough while an address is silent', () => {
   const readiness = readinessOf([OWN, OTHER, THIRD])
   readiness.visited(OTHER.address, 'merged')
-  expect(readiness.open).toEqual([THIRD.address])
+  expect(readiness.toVisit).toEqual([THIRD.address])
   expect(readiness.decide(TIMEOUT_MS - 1)).toEqual(WAIT)
-  expect(readiness.decide(TIMEOUT_MS)).toEqual({ kind: 'uninformed' })
+  expect(readiness.decide(TIMEOUT_MS)).toEqual({ kind: 'unsynced' })
 })
 
 test.each(['ENOTFOUND', 'ENODATA'])('Readiness: a cold start does not wait, with %s', (code) => {
@@ -44,24 +49,24 @@ test.each(['ENOTFOUND', 'ENODATA'])('Readiness: a cold start does not wait, with
   expect(readiness.decide(200)).toEqual({ kind: 'cold' })
 })
 
-test('Readiness: serving nodes may be behind a failing resolver', () => {
-  const [shared, unshared] = [true, false].map((hasRecords) => {
-    const readiness = readinessOf([OWN], { join: ['a', 'b'], hasRecords })
+test('Readiness: a failing resolver may hide serving nodes', () => {
+  const [shared, unshared] = [true, false].map((needsRecords) => {
+    const readiness = readinessOf([OWN], { join: ['a', 'b'], needsRecords })
     readiness.failed('b', failure('EAI_AGAIN'), 500)
     return readiness.decide(500)
   })
   expect([shared, unshared]).toEqual([WAIT, { kind: 'wait', untilMs: 1_500 }])
 })
 
-test('Readiness: a node that gossip tells of is visited, also where none was before', () => {
+test('Readiness: a node that gossip reports is visited, even at an address that refused', () => {
   const readiness = readinessOf([OWN, OTHER])
   readiness.visited(OTHER.address, 'refused')
   readiness.met(OTHER.address)
   readiness.met(THIRD.address)
-  expect(readiness.open).toEqual([OTHER.address, THIRD.address])
+  expect(readiness.toVisit).toEqual([OTHER.address, THIRD.address])
 })
 
-test('Readiness: a node that is not in its list has to meet another, unless it may not', () => {
+test('Readiness: with abortIfJoinFails, a node that is not in its list has to meet another', () => {
   const [must, may] = [true, false].map((abortIfJoinFails) => {
     const readiness = readinessOf([OTHER], { abortIfJoinFails, join: ['a', 'b'] })
     readiness.failed('b', failure('ENOTFOUND'), 100)
@@ -72,16 +77,16 @@ test('Readiness: a node that is not in its list has to meet another, unless it m
   expect(may).toEqual(['cold', 'cold'])
 })
 
-test('Readiness: without records silence is waited for a second, and endpoints longer', () => {
-  const readiness = readinessOf([OWN, OTHER], { hasRecords: false })
+test('Readiness: without records it waits 1 s for silent addresses, longer for endpoints', () => {
+  const readiness = readinessOf([OWN, OTHER], { needsRecords: false })
   expect(readiness.decide(1_099)).toEqual({ kind: 'wait', untilMs: 1_100 })
   expect(readiness.decide(1_100)).toEqual({ kind: 'unanswered' })
   readiness.met(OTHER.address)
   expect(readiness.decide(1_100)).toEqual(WAIT)
 })
 
-test('Readiness: without records a slow look-up is waited for, for a while', () => {
-  const readiness = readinessOf([OWN], { join: ['a', 'b'], hasRecords: false })
+test('Readiness: without records it waits a limited time for a slow look-up', () => {
+  const readiness = readinessOf([OWN], { join: ['a', 'b'], needsRecords: false })
   expect(readiness.decide(200)).toEqual({ kind: 'wait', untilMs: 6_000 })
 })
 

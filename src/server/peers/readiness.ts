@@ -1,24 +1,27 @@
 import { formatDuration } from '../../std/duration.ts'
 import { errorCode } from '../../std/errors.ts'
 
-/** How long silent addresses are waited for where no records can exist. */
+/** How long a node that needs no records waits for silent addresses, after the look-ups. */
 const ANSWER_MS = 1_000
-/** How long names may take to be looked up before that time begins. */
+/** How long such a node waits for the look-ups before that time begins anyway. */
 const LOOKUP_MS = 5_000
 
 /** The system's codes for a name that does not exist, or has no addresses. */
 const NOTHING_FOUND: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA'])
 
-/** What is at an address, in the words of the log, and whether another visit can add anything. */
+/**
+ * What a visit can find at an address. `text` is for the log. A finding is final if another visit
+ * could add nothing.
+ */
 const FINDINGS = {
   own: { text: 'this node', isFinal: true },
   refused: { text: 'connection refused', isFinal: true },
   silent: { text: 'no answer', isFinal: false },
-  /** A node is there, and this one does not have its records and endpoints yet. */
+  /** A node is there, but its records or endpoints have not arrived here yet. */
   pending: { text: 'its state has not arrived', isFinal: false },
-  /** This node has all that the other one held, which proves nothing: it was starting too. */
+  /** This node has copied a state that may be incomplete, such as that of a starting node. */
   merged: { text: 'merged', isFinal: true },
-  /** This node has all that the other one held while it served. */
+  /** This node has copied the state of a node that was serving. */
   serving: { text: 'serving', isFinal: true },
 } as const
 
@@ -40,24 +43,32 @@ export interface ReadinessConfig {
   readonly join: readonly string[]
   readonly joinTimeoutMs: number
   readonly abortIfJoinFails: boolean
-  /** Whether other nodes may have records that this one needs: no database has given them. */
-  readonly hasRecords: boolean
+  /** Whether the node must get its records from other nodes (`RecordStore.needsPeers`). */
+  readonly needsRecords: boolean
 }
 
 export type StartVerdict =
   | { readonly kind: 'wait'; readonly untilMs: number }
-  | { readonly kind: 'informed' | 'cold' | 'unanswered' | 'uninformed' | 'fail' }
+  | { readonly kind: 'synced' | 'cold' | 'unanswered' | 'unsynced' | 'fail' }
 
 /**
- * Decides when a starting node may serve. Facts and `nowMs` go in; it has no clock and no socket.
+ * Decides when a starting node may serve. It gets facts and `nowMs`, and has no clock or socket.
  *
- *     it has the state of a node that was serving             ──▶ informed
- *     no address can lead to a serving node, all are merged   ──▶ cold
- *     no records can exist, and the rest was silent for 1 s   ──▶ unanswered
- *     the time to join is over                                ──▶ uninformed
+ * A node that served too early would lack the cluster's endpoints and records, and could admit a
+ * revoked token. A node that always waited for a serving peer could never start a cluster. The
+ * verdicts, in the order in which they are checked:
  *
- * A list that has this node in it is the list of the whole cluster, which some node has to start.
- * With any other list and `abortIfJoinFails`, a node that meets no other one waits, and then fails.
+ *     synced       it has copied the state of a serving node
+ *     fail         it had to meet another node, and met none before the join timeout
+ *     cold         no address can hide a serving node: each is its own, refuses, or is merged
+ *     unsynced     the join timeout is over, and records or endpoints may still be missing
+ *     unanswered   it needs no records, and the remaining addresses were silent for 1 s
+ *
+ * Silence is never taken for an empty cluster if records are needed, because a partition looks the
+ * same. Even `synced` promises only what that one peer held.
+ *
+ * A node that finds itself in the join list may be the first of its cluster. One that does not is
+ * meant to join others, so with `abortIfJoinFails` it has to meet one.
  */
 export class Readiness {
   readonly deadlineMs: number
@@ -65,32 +76,33 @@ export class Readiness {
   private readonly startedMs: number
   private readonly lookUps: Map<string, LookUp>
   private readonly findings = new Map<string, Finding>()
-  /** The gossip addresses of the nodes that were met. They count like join addresses. */
+  /** The gossip addresses of the nodes that gossip has reported. They count like join addresses. */
   private readonly peers = new Set<string>()
+  /** When every join address had been looked up once, successfully or not. */
   private completeMs: number | undefined
 
   constructor(config: ReadinessConfig, nowMs: number) {
     this.config = config
     this.startedMs = nowMs
     this.deadlineMs = nowMs + config.joinTimeoutMs
-    this.lookUps = new Map(config.join.map((written) => [written, { kind: 'pending' }]))
+    this.lookUps = new Map(config.join.map((joinAddress) => [joinAddress, { kind: 'pending' }]))
   }
 
-  found(written: string, found: readonly FoundAddress[], nowMs: number): void {
-    this.lookUps.set(written, { kind: 'found', addresses: found.map(({ address }) => address) })
+  /** Notes the addresses that an entry of the join list resolved to. */
+  found(joinAddress: string, found: readonly FoundAddress[], nowMs: number): void {
+    this.lookUps.set(joinAddress, { kind: 'found', addresses: found.map(({ address }) => address) })
     for (const { address, isOwn } of found) if (isOwn) this.visited(address, 'own')
     this.noteComplete(nowMs)
   }
 
-  /** The name could not be looked up. What was found before stays: other nodes may be there. */
-  failed(written: string, error: Error, nowMs: number): void {
-    if (this.lookUps.get(written)?.kind !== 'found') {
-      this.lookUps.set(written, { kind: 'failed', code: errorCode(error), reason: error.message })
-    }
+  /** Notes a failed look-up. Addresses from an earlier one stay, since nodes may still be there. */
+  failed(joinAddress: string, error: Error, nowMs: number): void {
+    const failure = { kind: 'failed', code: errorCode(error), reason: error.message } as const
+    if (this.lookUps.get(joinAddress)?.kind !== 'found') this.lookUps.set(joinAddress, failure)
     this.noteComplete(nowMs)
   }
 
-  /** Gossip told of a process at this address: what was found there before is outdated. */
+  /** Notes that gossip reports a new process at this address, which therefore needs a new visit. */
   met(address: string): void {
     this.peers.add(address)
     this.visited(address, 'pending')
@@ -98,13 +110,14 @@ export class Readiness {
 
   visited(address: string, finding: Finding): void {
     const known = this.findingAt(address)
-    // An address that leads to several nodes, this one among them, stays its own.
+    // An address may lead to several nodes, as a Kubernetes Service does. Once it has led to this
+    // node, only a serving node behind it changes the finding.
     if (known === 'serving' || (known === 'own' && finding !== 'serving')) return
     this.findings.set(address, finding)
   }
 
-  /** The addresses to visit. */
-  get open(): string[] {
+  /** The addresses whose findings are not final. */
+  get toVisit(): string[] {
     return this.addresses().filter((address) => !FINDINGS[this.findingAt(address)].isFinal)
   }
 
@@ -119,28 +132,28 @@ export class Readiness {
   }
 
   decide(nowMs: number): StartVerdict {
-    const { abortIfJoinFails, hasRecords } = this.config
-    if ([...this.findings.values()].includes('serving')) return { kind: 'informed' }
+    const { abortIfJoinFails, needsRecords } = this.config
+    if ([...this.findings.values()].includes('serving')) return { kind: 'synced' }
     const findings = new Set(this.addresses().map((address) => this.findingAt(address)))
     const waiting = { kind: 'wait', untilMs: this.deadlineMs } as const
     const isOverdue = nowMs >= this.deadlineMs
     if (abortIfJoinFails && !this.hasMet && !findings.has('own')) {
       return isOverdue ? { kind: 'fail' } : waiting
     }
-    if (this.areNamesSettled && this.open.length === 0) return { kind: 'cold' }
-    if (hasRecords || findings.has('pending')) {
-      return isOverdue ? { kind: 'uninformed' } : waiting
+    if (this.areNamesResolved && this.toVisit.length === 0) return { kind: 'cold' }
+    if (needsRecords || findings.has('pending')) {
+      return isOverdue ? { kind: 'unsynced' } : waiting
     }
     const answeredMs = (this.completeMs ?? this.startedMs + LOOKUP_MS) + ANSWER_MS
     const untilMs = Math.min(answeredMs, this.deadlineMs)
     return nowMs >= untilMs ? { kind: 'unanswered' } : { kind: 'wait', untilMs }
   }
 
-  /** Each address with its outcome, as `10.0.0.1:8003 (no answer)`. */
+  /** Lists each address with its outcome for the log, as in `10.0.0.1:8003 (no answer)`. */
   tried(): string {
-    const names = [...this.lookUps].flatMap(([written, lookUp]) => {
+    const names = [...this.lookUps].flatMap(([joinAddress, lookUp]) => {
       if (lookUp.kind === 'found') return []
-      return `${written} (${lookUp.kind === 'failed' ? lookUp.reason : 'being looked up'})`
+      return `${joinAddress} (${lookUp.kind === 'failed' ? lookUp.reason : 'being looked up'})`
     })
     const shown = (address: string) => `${address} (${FINDINGS[this.findingAt(address)].text})`
     return [...this.addresses().map(shown), ...names].join(', ')
@@ -150,8 +163,8 @@ export class Readiness {
     return formatDuration(Math.round(nowMs - this.startedMs))
   }
 
-  /** Whether no name can hide further addresses. */
-  private get areNamesSettled(): boolean {
+  /** Whether every name has resolved or is known not to exist, so that none can hide a node. */
+  private get areNamesResolved(): boolean {
     return [...this.lookUps.values()].every(
       (lookUp) =>
         lookUp.kind === 'found' || (lookUp.kind === 'failed' && NOTHING_FOUND.has(lookUp.code)),

@@ -6,7 +6,7 @@ import { list, section, type ConfigOf } from '../../config/schema/section.ts'
 import { address, sharedSecret, text } from '../../config/schema/text-fields.ts'
 import { isIpAddress, parseHostPort } from '../../std/host-port.ts'
 
-/** The length of the keys: a secret that can be guessed opens the whole cluster. */
+/** As long as the keys that are derived from it. Whoever guesses the secret can act as a node. */
 const SECRET_BYTES_MIN = 32
 
 function secretMistake(value: SecretText): string | undefined {

@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net'
 
 const LENGTH_BYTES = 4
-/** The longest silence, and the longest reconciliation, however slowly it goes on. */
+/** A reconciliation is cut off after this much silence, or after this much time in all. */
 const IDLE_MS = 10_000
 const TOTAL_MS = 60_000
 
-/** Connections and bytes of reconciliations, for metrics: the numbers only grow. */
+/** Counts the connections and bytes of reconciliations, for the metrics. */
 export class SyncTally {
   connectionsIn = 0
   connectionsOut = 0
@@ -13,19 +13,20 @@ export class SyncTally {
   bytesOut = 0
 }
 
-export interface SyncStreamOptions {
-  /** The first message of this side; the side that was asked sends none. */
-  readonly first?: Uint8Array
-  /** Largest message taken from the peer. */
+interface SyncStreamOptions {
+  /** The opening message. Only the side that dialled has one. */
+  readonly first?: Uint8Array | undefined
+  /** The largest message that the peer may send. */
   readonly bytesMax: number
-  /** Takes a message, and gives the reply to it, if any. */
+  /** Handles a message, and returns the reply. Undefined ends the stream. */
   readonly receive: (message: Uint8Array) => Uint8Array | undefined
   readonly tally: SyncTally
 }
 
 /**
- * Runs a reconciliation over a stream between nodes: messages, each behind 4 bytes with its length,
- * in turns, until one side has no reply.
+ * Runs a reconciliation of gossip over a stream. The two nodes take turns to send one message, each
+ * prefixed with its length in 4 bytes, until one of them has no reply. A peer that breaks these
+ * rules or is too slow loses the connection.
  */
 export function runSync(socket: Socket, options: SyncStreamOptions): void {
   const { first, bytesMax, receive, tally } = options
@@ -45,9 +46,12 @@ export function runSync(socket: Socket, options: SyncStreamOptions): void {
   socket.once('close', () => clearTimeout(total))
   socket.setTimeout(IDLE_MS, () => socket.destroy())
   socket.on('end', () => socket.end())
-  const say = (message: Uint8Array): void => {
+  const send = (message: Uint8Array): void => {
+    const length = Buffer.alloc(LENGTH_BYTES)
+    length.writeUInt32BE(message.length)
     tally.bytesOut += LENGTH_BYTES + message.length
-    send(socket, message)
+    socket.write(length)
+    socket.write(message)
   }
   const takeLength = (): boolean => {
     const length = incoming.readUInt32BE(0)
@@ -60,7 +64,7 @@ export function runSync(socket: Socket, options: SyncStreamOptions): void {
     isLengthKnown = false
     expect(LENGTH_BYTES)
     if (reply === undefined) socket.end()
-    else say(reply)
+    else send(reply)
   }
   socket.on('data', (chunk: Buffer) => {
     tally.bytesIn += chunk.length
@@ -69,21 +73,14 @@ export function runSync(socket: Socket, options: SyncStreamOptions): void {
       if (takeLength()) rest = take(rest)
       else socket.destroy()
     }
-    // More than one message at a time breaks the protocol.
+    // The peer must wait for the reply before it sends another message.
     if (rest.length > 0) socket.destroy()
     else if (isLengthKnown && held === incoming.length) takeMessage()
   })
   if (first === undefined) tally.connectionsIn += 1
   else {
     tally.connectionsOut += 1
-    say(first)
+    send(first)
   }
   socket.resume()
-}
-
-function send(socket: Socket, message: Uint8Array): void {
-  const length = Buffer.alloc(LENGTH_BYTES)
-  length.writeUInt32BE(message.length)
-  socket.write(length)
-  socket.write(message)
 }

@@ -2,39 +2,53 @@ import { shaped } from '../../std/shape.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
 import type { SharedRecord } from './record.ts'
 
-/** A time in which no holder of a set ran, longer than deletions are kept. */
-export interface Absence {
+/** A period in which a set's node did not run, and which was longer than deletions are kept. */
+interface Absence {
   readonly fromMs: number
   readonly toMs: number
 }
 
 /**
- * How far back a set of records can be trusted. After an absence, a record from before it may have
- * been deleted, and the deletion forgotten everywhere. Only a witness can tell:
+ * Says how far back a set of records can be trusted.
  *
- *     this node    ────────┤ absence ├────    holds a record from before
- *     a witness    ─────────────x─────────    ran on: if it lacks the record, that was deleted
- *     a new node                        ──    lacks it, too, which proves nothing
+ * Nodes forget a deletion after 30 days. A node that was stopped for longer may therefore hold a
+ * record that was deleted meanwhile, with no deletion left anywhere to overrule it. That another
+ * node lacks the record proves nothing by itself, because that node may be new. It is proof only if
+ * that node is a *witness*: its set existed before the absence, and was in use during it.
  *
- * A node that takes the records of another one takes its history with them. Times are in
- * milliseconds since 1970.
+ *     this node    ────────┤ absence ├────    still holds the record
+ *     a witness    ─────────────x─────────    lacks it, because it saw the deletion at x
+ *     a new node                        ──    lacks it, because it never had it
+ *
+ * So a node that returns keeps serving its old records until it meets a witness, and then drops
+ * those that the witness lacks. A node that copies another node's records also inherits its
+ * history, so that old records do not become trusted by being copied. Times are in milliseconds
+ * since 1970.
  */
 export interface History {
-  /** Since when the set exists, on this node or on those that it came from. */
+  /** When the set was created, on this node or on the nodes that it was copied from. */
   readonly sinceMs: number
+  /** An absence that no witness has cleared up yet. */
   readonly absence?: Absence | undefined
 }
 
-/** Nodes that stopped within so long of each other stopped together. They note the time hourly. */
+/**
+ * Two nodes whose absences began within this time count as having stopped together. The start of an
+ * absence can be an hour off, because an idle node saves the time only once an hour.
+ */
 const TOGETHER_MS = 2 * 3_600_000
 
-/** The history of a set that was saved last at `savedAtMs`, and is read now. */
+/** Returns the history of a set that was last saved at `savedAtMs` and is loaded at `nowMs`. */
 export function resumed(history: History, savedAtMs: number, nowMs: number): History {
   if (nowMs - savedAtMs <= DELETIONS_KEPT_MS) return history
   return { sinceMs: history.sinceMs, absence: { fromMs: savedAtMs, toMs: nowMs } }
 }
 
-/** Whether the set with the history `witness` has seen deletions that the other one missed. */
+/**
+ * Whether the first set was in use during the absence of the second, and so saw deletions that the
+ * second one missed. A set with an absence of its own still counts if that absence had ended
+ * before, or began clearly later.
+ */
 export function isWitness(witness: History, { absence: missed }: History): boolean {
   if (missed === undefined || witness.sinceMs > missed.fromMs) return false
   const { absence: own } = witness
@@ -42,12 +56,15 @@ export function isWitness(witness: History, { absence: missed }: History): boole
   return own.fromMs > missed.fromMs + TOGETHER_MS && own.fromMs < missed.toMs
 }
 
-/** Whether a record was written before the absence of a set. */
+/** Whether a record was written before the set returned from its absence. */
 export function isFromBefore({ counter }: SharedRecord, { absence }: History): boolean {
   return absence !== undefined && counter < absence.toMs
 }
 
-/** The history of a set that has taken the records of another one. */
+/**
+ * Returns the history of a set after it has merged another one. An absence of either set remains,
+ * unless the other set is its witness.
+ */
 export function mergedHistory(own: History, other: History): History {
   const sinceMs = Math.min(own.sinceMs, other.sinceMs)
   if (isWitness(other, own)) return { sinceMs, absence: other.absence }
@@ -57,7 +74,7 @@ export function mergedHistory(own: History, other: History): History {
 const parseStart = shaped({ sinceMs: 'integer', absence: 'object?' })
 const parseAbsence = shaped({ fromMs: 'integer', toMs: 'integer' })
 
-/** A history of a file or another node; undefined if there is none, as with 0.2.0. */
+/** Parses a history from a file or another node. Undefined if there is none: 0.2.0 writes none. */
 export function parseHistory(value: unknown): History | undefined {
   const history = parseStart(value)
   return history && { sinceMs: history.sinceMs, absence: parseAbsence(history.absence) }

@@ -2,36 +2,44 @@ import { open, rm, stat } from 'node:fs/promises'
 import { constants } from 'node:fs'
 import { join } from 'node:path'
 import type { Logger } from '../../log/logger.ts'
-import { shaped } from '../../std/shape.ts'
+import { jsonOf, shaped } from '../../std/shape.ts'
 import { parseHistory } from './history.ts'
 import type { RecordStorage, SavedRecords } from './record-saver.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
-import { type RecordParser, type SharedRecord, jsonOf } from './record.ts'
+import type { RecordParser, SharedRecord } from './record.ts'
 import { StateFile, OWNER_ONLY, syncFolderOf } from './state-file.ts'
 
-/** A shorter log is never worth a new snapshot. */
+/** A log of up to this size is not compacted, however small the snapshot is. */
 const LOG_BYTES_MIN = 1024 * 1024
 
 const parseEntry = shaped({ atMs: 'integer', records: 'list' })
 
 /**
- * The records in `state_dir`. They are read whole or not at all: a node that began without one of
- * its records would admit a revoked token, and erase the record at its next write.
+ * Stores the records in two files of `state_dir`:
  *
- *     records.json   a snapshot, which 0.2.0 reads, too
- *     records.log    a line of JSON for each write since; gone after a clean stop
+ *     records.json   a snapshot of all records; 0.2.0 can read it too
+ *     records.log    one line of JSON for each write since then; a clean stop removes it
  *
- * Both are merged by version, so it does not matter which one is newer.
+ * Both methods that write resolve only after the data has been synced to the disk. A crash during
+ * `append` can leave a torn last line, which `read` drops: that write was never reported as saved.
+ * A crash during `replace` can leave the old log beside the new snapshot. That is harmless, because
+ * the records of both files are merged by version. After a full disk, the next `append` cuts off
+ * the partial line.
+ *
+ * Any other damage makes `read` reject. A node that started without one of its records might admit
+ * a revoked token, and its next snapshot would erase the record for good.
+ *
+ * Call `replace` before the first `append`, which would otherwise overwrite the existing log.
  */
 export class RecordFiles implements RecordStorage {
   readonly path: string
   private readonly snapshot: StateFile
   private readonly logPath: string
   private readonly logger: Logger
-  /** Bytes of the log that are whole lines. A write that failed may have left more. */
+  /** The length of the log's complete lines. After a failed write the file may be longer. */
   private logBytes = 0
   private snapshotBytes = 0
-  /** Someone else has removed lines of the log: only a snapshot brings them back. */
+  /** Whether another program has truncated or removed the log. Only a snapshot repairs that. */
   private isCut = false
 
   constructor(folder: string, logger: Logger) {
@@ -41,8 +49,11 @@ export class RecordFiles implements RecordStorage {
     this.logger = logger
   }
 
-  /** So a record is written twice on average, however many there are. */
-  get isLong(): boolean {
+  /**
+   * A snapshot is due when the log has outgrown the last one. This keeps the cost of snapshots in
+   * proportion to the bytes that were appended, however many records there are.
+   */
+  get needsSnapshot(): boolean {
     return this.isCut || this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
   }
 
@@ -53,7 +64,8 @@ export class RecordFiles implements RecordStorage {
     const loggedAtMs = logged.at(-1)?.atMs
     if (loggedAtMs === undefined) return saved
     if (saved !== undefined && saved.savedAtMs - loggedAtMs > DELETIONS_KEPT_MS) {
-      // 0.2.0 has run since, for so long that it may have forgotten deletions of these records.
+      // Only 0.2.0 writes a snapshot and leaves the log in place. It has run for so long that it
+      // may have forgotten deletions, and the log would bring those records back.
       this.logger.warn('log of records ignored: far older than the snapshot', {
         path: this.logPath,
       })
@@ -61,7 +73,7 @@ export class RecordFiles implements RecordStorage {
     }
     return {
       savedAtMs: Math.max(loggedAtMs, saved?.savedAtMs ?? 0),
-      // Without its snapshot, the log is only a part of the set: it can witness nothing.
+      // A log without its snapshot is only a part of the set, so it must not count as a witness.
       history: saved?.history ?? { sinceMs: loggedAtMs },
       records: [saved?.records ?? [], ...logged.map(({ records }) => records)].flat(),
     }
@@ -108,7 +120,6 @@ export class RecordFiles implements RecordStorage {
     return { savedAtMs, history: parseHistory(history) ?? { sinceMs: 0 }, records: parsed }
   }
 
-  /** A crash can tear the last line only, and that write was never acknowledged as saved. */
   private async readLog(parse: RecordParser): Promise<LogEntry[]> {
     const log = new StateFile(this.logPath)
     const lines = ((await log.readText()) ?? '').split('\n').filter((line) => line !== '')

@@ -2,11 +2,11 @@
 export interface RecordKind<Value extends object> {
   /** Identifies the kind in files and on the wire, in every release. */
   readonly name: string
-  /** Checks a value of a file or another node; undefined when it is malformed. */
+  /** Validates a value from another node or from storage; undefined if it is malformed. */
   readonly parse: (value: unknown) => Value | undefined
-  /** How many records of the kind a cluster may have. */
+  /** How many records of this kind may be in force. A write beyond that is refused. */
   readonly budget: number
-  /** Such records leave a node only for another node, or sealed for a backup. */
+  /** Whether values contain private keys. A backup exports such records only encrypted. */
   readonly hasPrivateKeys?: boolean
 }
 
@@ -14,7 +14,7 @@ export function defineRecordKind<Value extends object>(kind: RecordKind<Value>):
   return kind
 }
 
-/** A record that is in force. */
+/** A record that is in force: it is neither deleted nor expired. */
 export interface LiveRecord<Value> {
   readonly key: string
   readonly value: Value
@@ -22,7 +22,7 @@ export interface LiveRecord<Value> {
   readonly expiresAtMs?: number | undefined
 }
 
-/** What a conditional write puts in the place of a record; without a value, a deletion. */
+/** The new content of a record. Without a value, the record is deleted. */
 export interface Replacement<Value> {
   readonly value?: Value
   readonly expiresAtMs?: number | undefined
@@ -31,7 +31,10 @@ export interface Replacement<Value> {
 /** The part of a process that enforces a kind of record. */
 export interface RecordHandler {
   readonly kind: RecordKind<object>
-  /** A record was written on whichever node; undefined when it was deleted or has ended. */
+  /**
+   * Called when any node has changed a record. `record` is undefined if it was deleted or has
+   * expired.
+   */
   changed(key: string, record: LiveRecord<object> | undefined): void
 }
 

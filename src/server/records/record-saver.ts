@@ -1,30 +1,32 @@
 import type { Logger } from '../../log/logger.ts'
 import { describeError } from '../../std/errors.ts'
+import { CoalescedWrites } from '../../std/serial-queue.ts'
 import type { History } from './history.ts'
 import { type SharedRecord, type RecordParser, idOf } from './record.ts'
 
-/** All that a node holds. */
+/** Everything that a node saves about its records. */
 export interface SavedRecords {
-  /** When the node ran last, in milliseconds since 1970. */
+  /** The last time at which the node is known to have run, in milliseconds since 1970. */
   readonly savedAtMs: number
   readonly history: History
   readonly records: readonly SharedRecord[]
 }
 
-/** Where records outlive a stop of all nodes. Each call comes after the one before has ended. */
+/** Stores records so that they survive a stop of all nodes. Calls must not overlap. */
 export interface RecordStorage {
-  /** For the log. */
+  /** Names the storage in log messages. */
   readonly path: string
-  /** Whether so much was appended that `replace` pays. */
-  readonly isLong: boolean
-  /** Undefined when nothing was saved yet. Rejects when anything cannot be read. */
+  /** Whether the storage should be rewritten with `replace`, usually because its log is long. */
+  readonly needsSnapshot: boolean
+  /** Resolves with undefined if nothing was saved yet. Rejects if any part cannot be read. */
   read(parse: RecordParser): Promise<SavedRecords | undefined>
   /** Adds new versions, and notes that the node ran at `atMs`. */
   append(records: readonly SharedRecord[], atMs: number): Promise<void>
+  /** Replaces everything that was saved with a snapshot. */
   replace(content: SavedRecords): Promise<void>
 }
 
-export interface RecordSaverOptions {
+interface RecordSaverOptions {
   readonly storage: RecordStorage
   readonly content: () => SavedRecords
   readonly nowMs: () => number
@@ -32,25 +34,27 @@ export interface RecordSaverOptions {
 }
 
 const RETRY_MS = 2_000
-/** How often the storage notes that the node runs. */
+/** How often an idle node saves the time, so that a restart can tell how long it was stopped. */
 const ALIVE_MS = 3_600_000
 
 /**
- * Brings changes to the storage. Those that come during a write share the next one. What fails is
- * kept and tried again: a full or read-only disk never ends the node.
+ * Writes changed records to the storage, one write at a time. Changes that arrive during a write
+ * are batched into the next one.
+ *
+ * A full or read-only disk never stops the node. The saver logs the first failure, keeps the
+ * unsaved versions in memory, and retries every 2 s and with each new change. If the node crashes
+ * before a retry succeeds, those versions survive only on other nodes or in the database.
  */
 export class RecordSaver {
-  /** Writes that failed. */
   failureCount = 0
   private readonly options: RecordSaverOptions
+  private readonly writes = new CoalescedWrites<boolean>()
   /** The newest version of each record that the storage lacks. */
   private readonly unsaved = new Map<string, SharedRecord>()
-  private wantsReplace = false
-  private isShortening = false
+  private isSnapshotDue = false
+  private isCompacting = false
   private isFailing = false
   private triedMs: number
-  private writing: Promise<unknown> = Promise.resolve()
-  private next: Promise<boolean> | undefined
 
   constructor(options: RecordSaverOptions) {
     this.options = options
@@ -61,48 +65,45 @@ export class RecordSaver {
     return this.unsaved.size
   }
 
-  /** Resolves with whether these records, and all before them, are saved. Never rejects. */
+  /** Resolves with whether these records, and all earlier ones, are saved. Never rejects. */
   async save(records: readonly SharedRecord[]): Promise<boolean> {
     for (const record of records) this.unsaved.set(idOf(record), record)
-    this.next ??= this.writing.then(async () => {
-      this.next = undefined
-      return this.write()
-    })
-    this.writing = this.next
-    return this.next
+    return this.writes.run(async () => this.write())
   }
 
-  /** Saves everything anew: for changes that are no new versions. */
+  /** Writes a snapshot. A log cannot express that a record was dropped or the history changed. */
   async saveAll(): Promise<boolean> {
-    this.wantsReplace = true
+    this.isSnapshotDue = true
     return this.save([])
   }
 
+  /** Starts what is due: a retry, a compaction, or the hourly note that the node is running. */
   tick(): void {
     const { storage, nowMs } = this.options
     const waitedMs = Math.abs(nowMs() - this.triedMs)
     if (waitedMs < RETRY_MS && this.isFailing) return
-    if (storage.isLong) void this.shorten()
+    if (storage.needsSnapshot) void this.compact()
     else if (this.isFailing || waitedMs >= ALIVE_MS) void this.save([])
   }
 
-  private async shorten(): Promise<void> {
-    if (this.isShortening) return
-    this.isShortening = true
+  private async compact(): Promise<void> {
+    if (this.isCompacting) return
+    this.isCompacting = true
     await this.saveAll()
-    this.isShortening = false
+    this.isCompacting = false
   }
 
   private async write(): Promise<boolean> {
     const { storage, content, nowMs } = this.options
     const records = [...this.unsaved.values()]
-    const { wantsReplace } = this
-    this.wantsReplace = false
+    const { isSnapshotDue } = this
+    this.isSnapshotDue = false
     this.triedMs = nowMs()
-    // Appended in any case: a disk that has no room for a second copy may have some for this.
+    // Append even if a snapshot follows: a disk without room for a second copy of all records may
+    // still have room for these.
     const appendError = await failureOf(storage.append(records, nowMs()))
-    const replaceError = wantsReplace ? await failureOf(storage.replace(content())) : appendError
-    if (wantsReplace && replaceError !== undefined) this.wantsReplace = true
+    const replaceError = isSnapshotDue ? await failureOf(storage.replace(content())) : appendError
+    if (isSnapshotDue && replaceError !== undefined) this.isSnapshotDue = true
     this.report(replaceError)
     if (appendError !== undefined && replaceError !== undefined) return false
     for (const record of records) {

@@ -30,7 +30,7 @@ const records: fc.Arbitrary<SharedRecord> = fc.record({
   keptUntilMs: fc.constantFrom(undefined, NOW + 1),
 })
 
-test('RecordSet: any order of merges ends with equal sets', () => {
+test('RecordSet: sets converge whatever the order of the merges', () => {
   const shuffled = fc
     .array(records, { maxLength: 30 })
     .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length })))
@@ -88,7 +88,7 @@ test('RecordSet: digests are those that 0.2.0 computes', () => {
   expect(set.digest).toBe('3d67d24cc40a10fb')
 })
 
-test('RecordSet: a value of 64 KiB is taken, and one more byte is refused', () => {
+test('RecordSet: a value of 64 KiB is accepted, and one more byte is refused', () => {
   const set = new RecordSet()
   const length = RECORD_BYTES_MAX - '{"text":""}'.length
   put(set, 'a', { text: 'x'.repeat(length) })

@@ -1,3 +1,4 @@
+import { DAY_MS } from '../../std/duration.ts'
 import { CodedError } from '../../std/errors.ts'
 import {
   hashOf,
@@ -10,25 +11,24 @@ import {
   idOf,
 } from './record.ts'
 
-/** The longest value as JSON. */
+/** The largest value of a record, measured as JSON. */
 export const RECORD_BYTES_MAX = 65_536
-/** All records of one kind, deletions included. No kind takes room of another. */
+/** The size up to which a node writes records of one kind, deletions included. */
 export const KIND_BYTES_MAX = 96 * 1024 * 1024
-/** Parts of a cluster that were apart may each have filled a kind. */
+/** The size up to which it accepts them from others: two sides of a partition may each be full. */
 const MERGED_BYTES_MAX = 2 * KIND_BYTES_MAX
-/** Kinds that a set takes from others: later releases may add some, but not without end. */
+/** Bounds the kinds that a set accepts from other nodes, which may run a later release. */
 const KINDS_MAX = 64
-/** The memory of a record beside its text. */
+/** An estimate of the memory that a record needs in addition to its text. */
 const OVERHEAD_BYTES = 128
 
-const DAY_MS = 86_400_000
-/** A node that was away for longer may have missed deletions for good (history.ts). */
+/** How long a deletion is kept. A node that was stopped for longer may miss it (history.ts). */
 export const DELETIONS_KEPT_MS = 30 * DAY_MS
 
-/** For the known kinds; the kinds of later releases have as many behind them. */
-const KNOWN_BUCKETS = 64
-const BUCKETS = 2 * KNOWN_BUCKETS
-/** Far below the limit of a call. */
+/** The first kinds have this many buckets, and the later kinds have as many after them. */
+const GROUP_BUCKETS = 64
+const BUCKETS = 2 * GROUP_BUCKETS
+/** The size at which a page ends. It is far below the size limit of a call. */
 const PAGE_BYTES = 1024 * 1024
 
 export type RecordErrorCode =
@@ -39,7 +39,7 @@ export type RecordErrorCode =
   | 'not-saved'
   | 'not-confirmed'
 
-/** A write that is refused, or that no disk, database or coordinator has taken. */
+/** A write was refused, or no disk, database or coordinator has confirmed it. */
 export class RecordError extends CodedError<RecordErrorCode> {
   override readonly name = 'RecordError'
 }
@@ -49,102 +49,118 @@ interface Entry {
   readonly record: SharedRecord
   readonly byteLength: number
   readonly bucket: number
-  /** Its part of the digests. */
+  /** The hash of this version, which is part of its bucket's digest. */
   readonly hash: bigint
-  /** Whether it counts for the budget: it was in force at the last `expire`. */
+  /** Whether it counts against the budget. An expired record counts until the next `expire`. */
   isLive: boolean
 }
 
 /** The records of one kind, by key. */
-interface Shelf {
+interface KindIndex {
   readonly entries: Map<string, Entry>
   byteLength: number
   liveCount: number
 }
 
-/** A write of this node; without a value, a deletion. */
-export type NewRecord = Pick<SharedRecord, 'kind' | 'key' | 'nodeId' | 'value' | 'expiresAtMs'>
+/** A write of this node that has no version yet. Without a value, it is a deletion. */
+type NewRecord = Pick<SharedRecord, 'kind' | 'key' | 'nodeId' | 'value' | 'expiresAtMs'>
 
-/** Some of the records of another node, and where to go on. */
+/** A part of the records that one node pulls from another. */
 export interface RecordPage {
   readonly records: readonly SharedRecord[]
+  /** The bucket in which the next page begins; undefined on the last page. */
   readonly nextBucket?: number | undefined
-  /** Set when the page ends within that bucket: the id of its last record. */
+  /** The id of this page's last record, if the next page continues in the same bucket. */
   readonly after?: string | undefined
 }
 
 /**
- * A replicated set of records, without clocks or sockets: of two versions the newer one stays, so
- * that nodes hold the same records after they have merged each other's, in any order.
+ * The records of one node, as a last-writer-wins map. It does no I/O and has no clock. Of two
+ * versions of a record the newer one stays, and a deletion is a version too. So nodes that have
+ * merged each other's records hold the same ones, whatever the order of the merges.
  *
- *     known kinds ─▶ buckets 0 to 63, by hash of the key ─▶ a digest each ─▶ digest
- *     later kinds ─▶ buckets 64 to 127                   ─▶ a digest each ─▶ laterDigest
+ * Digests let two nodes find their differences cheaply. Each record belongs to a bucket, chosen by
+ * the hash of its id. Nodes compare the two overall digests first, and if those differ, they
+ * exchange only the buckets whose digests differ.
  *
- * Two nodes with the same digests hold the same. Else they exchange the buckets that differ.
+ *     first kinds ─▶ buckets 0 to 63   ─▶ one digest each ─▶ digest
+ *     later kinds ─▶ buckets 64 to 127 ─▶ one digest each ─▶ laterDigest
  */
 export class RecordSet {
-  private readonly shelves = new Map<string, Shelf>()
+  private readonly kinds = new Map<string, KindIndex>()
   private readonly buckets = Array.from({ length: BUCKETS }, () => new Set<Entry>())
-  /** Exclusive or of the hashes: their order does not matter, and adding one twice removes it. */
+  /** The XOR of each bucket's hashes. Order does not matter, and a second XOR removes a hash. */
   private readonly digests = new BigUint64Array(BUCKETS)
-  /** No record ends or is forgotten before then. */
+  /** No record expires or is forgotten before this time. */
   private nextEndMs = Number.POSITIVE_INFINITY
-  /** The highest counter that was ever seen in a record of a known kind. */
+  /** The highest counter that this set has ever held in a record of the first kinds. */
   highestCounter = 0
 
+  /** Returns a record if it is in force. */
   get(kind: string, key: string, nowMs: number): SharedRecord | undefined {
     const record = this.latest(kind, key)
     return record !== undefined && isInForce(record, nowMs) ? record : undefined
   }
 
-  /** The newest version, even if it is a deletion or has expired. */
+  /** Returns the newest version, even if it is a deletion or has expired. */
   latest(kind: string, key: string): SharedRecord | undefined {
-    return this.shelves.get(kind)?.entries.get(key)?.record
+    return this.entry(kind, key)?.record
   }
 
   /** The records of a kind that are in force. */
   *list(kind: string, nowMs: number): Generator<SharedRecord> {
-    for (const { record } of this.shelves.get(kind)?.entries.values() ?? []) {
+    for (const { record } of this.kinds.get(kind)?.entries.values() ?? []) {
       if (isInForce(record, nowMs)) yield record
     }
   }
 
-  /** All versions, deletions included: what is stored and exchanged. */
+  /** Yields the newest version of every record, including deletions and expired records. */
   *all(): Generator<SharedRecord> {
     for (const { record } of this.entries()) yield record
   }
 
-  /** How many records of a kind were in force at the last `expire`. */
+  /** How many records of a kind count against its budget. */
   liveCount(kind: string): number {
-    return this.shelves.get(kind)?.liveCount ?? 0
+    return this.kinds.get(kind)?.liveCount ?? 0
   }
 
-  /** Whether a record from elsewhere fits, when so many other kinds may come with it. */
+  /**
+   * Whether the set accepts one more record of this kind from another node or a backup.
+   * `otherKinds` reserves room for further kinds that arrive together with it.
+   */
   hasRoomFor(kind: string, otherKinds = 0): boolean {
-    const shelf = this.shelves.get(kind)
-    if (shelf !== undefined) return shelf.byteLength < MERGED_BYTES_MAX
-    return this.shelves.size + otherKinds < KINDS_MAX || FIRST_KINDS.includes(kind)
+    const index = this.kinds.get(kind)
+    if (index !== undefined) return index.byteLength < MERGED_BYTES_MAX
+    return this.kinds.size + otherKinds < KINDS_MAX || FIRST_KINDS.includes(kind)
   }
 
-  /** Makes the next version of a record, for `merge`. Throws a RecordError beyond a limit. */
+  /**
+   * Returns the next version of a record without storing it; `merge` does that. The version wins
+   * against the one in this set, even if this node's clock is slow. Throws a RecordError if the
+   * record exceeds a limit.
+   */
   draft(record: NewRecord, nowMs: number, budget = Number.POSITIVE_INFINITY): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
-    const previous = this.shelves.get(kind)?.entries.get(key)
-    // An older version that lives longer must not come back from a node that missed this one.
-    const outlivedMs =
+    const previous = this.entry(kind, key)
+    // The new version must be kept as long as the previous one would have been, or 30 days if that
+    // had no end. Otherwise a node that missed this write could bring the previous one back.
+    const previousKeptUntilMs =
       previous === undefined ? 0 : (previous.record.keptUntilMs ?? nowMs + DELETIONS_KEPT_MS)
     const endMs = value === undefined ? nowMs + DELETIONS_KEPT_MS : expiresAtMs
     const written = {
       ...record,
       value: value && (JSON.parse(JSON.stringify(value)) as RecordValue),
       counter: Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1),
-      keptUntilMs: endMs && Math.max(endMs, outlivedMs),
+      keptUntilMs: endMs && Math.max(endMs, previousKeptUntilMs),
     }
     this.checkLimits(written, previous, budget)
     return written
   }
 
-  /** Takes the records that are newer than those of this set, and returns them. */
+  /**
+   * Stores the versions that are newer than those in the set, and returns them. It ignores versions
+   * past their `keptUntilMs`, and with `isBounded` also new records that it has no room for.
+   */
   merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
     const taken: SharedRecord[] = []
     for (const record of records) {
@@ -159,8 +175,8 @@ export class RecordSet {
   }
 
   /**
-   * Returns the records that have ended since the last call, and drops those that keep nothing from
-   * returning any more. It costs nothing unless there are some.
+   * Marks the records that have expired, removes those past their `keptUntilMs`, and returns both.
+   * It scans the set only when something is due, so it is cheap to call often.
    */
   expire(nowMs: number): SharedRecord[] {
     const ended: SharedRecord[] = []
@@ -178,39 +194,39 @@ export class RecordSet {
     return ended
   }
 
-  /** Removes a record without a trace: another node can bring it back. */
+  /** Removes a record without leaving a deletion, so a later merge can bring it back. */
   drop({ kind, key }: SharedRecord): void {
-    const entry = this.shelves.get(kind)?.entries.get(key)
+    const entry = this.entry(kind, key)
     if (entry !== undefined) this.remove(entry)
   }
 
-  /** Equal on two nodes that hold the same records of known kinds. */
+  /** The digest of the first kinds. It is equal on nodes that hold the same versions of them. */
   get digest(): string {
-    return this.digestOfAll(0, KNOWN_BUCKETS)
+    return this.digestOfAll(0, GROUP_BUCKETS)
   }
 
-  /** The digest of the kinds of later releases; '' without such records. */
+  /** The digest of the later kinds; '' if the set has no such records. */
   get laterDigest(): string {
-    const hasLater = [...this.shelves.keys()].some((kind) => !FIRST_KINDS.includes(kind))
-    return hasLater ? this.digestOfAll(KNOWN_BUCKETS, BUCKETS) : ''
+    const hasLater = [...this.kinds.keys()].some((kind) => !FIRST_KINDS.includes(kind))
+    return hasLater ? this.digestOfAll(GROUP_BUCKETS, BUCKETS) : ''
   }
 
-  /** The digest of each bucket. */
   bucketDigests(): string[] {
     return Array.from(this.digests, digestText)
   }
 
   /**
-   * The records of the buckets whose digests differ from `theirs`; of all without any. The page
-   * begins behind the id `after` in the first bucket. Without `after` no bucket is divided, since
-   * nodes of 0.2.0 cannot go on within one.
+   * Returns a page of the records in the buckets whose digests differ from `theirs`. An empty
+   * `theirs` selects all buckets. The page begins in `firstBucket`, after the id `after`. If
+   * `after` is undefined, pages end only between buckets: the caller is then a node of 0.2.0, which
+   * cannot continue within one.
    */
   pageFor(theirs: readonly unknown[], firstBucket = 0, after?: string): RecordPage {
     const own = this.bucketDigests()
     const records: SharedRecord[] = []
     let byteLength = 0
     // A node of 0.2.0 has no buckets for later kinds.
-    const endBucket = theirs.length === KNOWN_BUCKETS ? KNOWN_BUCKETS : BUCKETS
+    const endBucket = theirs.length === GROUP_BUCKETS ? GROUP_BUCKETS : BUCKETS
     for (let bucket = Math.max(0, firstBucket); bucket < endBucket; bucket++) {
       if (own[bucket] === theirs[bucket]) continue
       if (byteLength >= PAGE_BYTES) return { records, nextBucket: bucket }
@@ -227,8 +243,12 @@ export class RecordSet {
     return { records }
   }
 
+  private entry(kind: string, key: string): Entry | undefined {
+    return this.kinds.get(kind)?.entries.get(key)
+  }
+
   private *entries(): Generator<Entry> {
-    for (const { entries } of this.shelves.values()) yield* entries.values()
+    for (const { entries } of this.kinds.values()) yield* entries.values()
   }
 
   private checkLimits(record: SharedRecord, previous: Entry | undefined, budget: number): void {
@@ -239,11 +259,11 @@ export class RecordSet {
       const text = `the ${kind} has ${valueBytes} bytes, ${RECORD_BYTES_MAX} are allowed`
       throw new RecordError('too-large', text)
     }
-    // Deletions always pass: they make room.
+    // A full kind never refuses a deletion, because deletions make room.
     if (value === undefined) return
     const grownBytes = byteLengthOf(recordText(record)) - (previous?.byteLength ?? 0)
     const isFull = previous?.isLive !== true && this.liveCount(kind) >= budget
-    const heldBytes = this.shelves.get(kind)?.byteLength ?? 0
+    const heldBytes = this.kinds.get(kind)?.byteLength ?? 0
     if (isFull || (grownBytes > 0 && heldBytes + grownBytes > KIND_BYTES_MAX)) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
@@ -251,29 +271,29 @@ export class RecordSet {
 
   private set(entry: Entry): void {
     const { kind, key, counter } = entry.record
-    const previous = this.shelves.get(kind)?.entries.get(key)
+    const previous = this.entry(kind, key)
     if (previous !== undefined) this.remove(previous)
-    const shelf = this.shelves.get(kind) ?? { entries: new Map(), byteLength: 0, liveCount: 0 }
-    this.shelves.set(kind, shelf)
-    shelf.entries.set(key, entry)
+    const index = this.kinds.get(kind) ?? { entries: new Map(), byteLength: 0, liveCount: 0 }
+    this.kinds.set(kind, index)
+    index.entries.set(key, entry)
     this.buckets[entry.bucket]?.add(entry)
-    this.count(shelf, entry, 1)
+    this.count(index, entry, 1)
     this.noteEnd(entry)
-    if (entry.bucket < KNOWN_BUCKETS) this.highestCounter = Math.max(this.highestCounter, counter)
+    if (entry.bucket < GROUP_BUCKETS) this.highestCounter = Math.max(this.highestCounter, counter)
   }
 
   private remove(entry: Entry): void {
     const { kind, key } = entry.record
-    const shelf = this.shelves.get(kind) as Shelf
-    shelf.entries.delete(key)
-    if (shelf.entries.size === 0) this.shelves.delete(kind)
+    const index = this.kinds.get(kind) as KindIndex
+    index.entries.delete(key)
+    if (index.entries.size === 0) this.kinds.delete(kind)
     this.buckets[entry.bucket]?.delete(entry)
-    this.count(shelf, entry, -1)
+    this.count(index, entry, -1)
   }
 
-  private count(shelf: Shelf, { byteLength, isLive, bucket, hash }: Entry, sign: 1 | -1): void {
-    shelf.byteLength += sign * byteLength
-    if (isLive) shelf.liveCount += sign
+  private count(index: KindIndex, { byteLength, isLive, bucket, hash }: Entry, sign: 1 | -1): void {
+    index.byteLength += sign * byteLength
+    if (isLive) index.liveCount += sign
     this.digests[bucket] = (this.digests[bucket] as bigint) ^ hash
   }
 
@@ -298,12 +318,12 @@ function digestText(digest: bigint): string {
 function entryOf(record: SharedRecord, nowMs: number): Entry {
   const id = idOf(record)
   const text = recordText(record)
-  const firstBucket = FIRST_KINDS.includes(record.kind) ? 0 : KNOWN_BUCKETS
+  const firstBucket = FIRST_KINDS.includes(record.kind) ? 0 : GROUP_BUCKETS
   return {
     id,
     record,
     byteLength: byteLengthOf(text),
-    bucket: firstBucket + (hashOf(id).readUInt8() % KNOWN_BUCKETS),
+    bucket: firstBucket + (hashOf(id).readUInt8() % GROUP_BUCKETS),
     hash: hashOf(text).readBigUInt64BE(),
     isLive: isInForce(record, nowMs),
   }

@@ -10,11 +10,14 @@ import { type History, isFromBefore, isWitness, mergedHistory, parseHistory } fr
 import { type RecordPage, type RecordSet, EMPTY_DIGEST, DELETIONS_KEPT_MS } from './record-set.ts'
 import { type RecordParser, type SharedRecord, idOf, isNewerThan, FIRST_KINDS } from './record.ts'
 
-/** A node whose records differ for so many ticks, but are not newer, is asked as well. */
-const PATIENCE = 8
-/** For many records at once: a node that takes 1,000 tenants reads the settings of each. */
+/**
+ * After this many ticks with a different digest, a node is pulled from even if its highest counter
+ * is not ahead. It may hold older writes from a partition, or records of the later kinds.
+ */
+const DIFFERING_TICKS = 8
+/** The timeout of calls with many records: a node that receives 1,000 tenants parses each one. */
 const BATCH_TIMEOUT_MS = 10_000
-/** How long a node of 0.2.0 is given to fetch records, when no other node has taken them. */
+/** How long to wait for a node of 0.2.0 to pull records that no other node has received. */
 const FETCH_WAIT_MS = 3_000
 const FETCH_CHECK_MS = 50
 
@@ -25,10 +28,11 @@ interface PullRequest {
 }
 
 interface PulledPage extends RecordPage {
-  /** Missing in 0.2.0, which only says whether it has an absence. */
+  /** Nodes of 0.2.0 send no history, only `isStale`. */
   readonly history?: History
+  /** Whether the history has an absence. */
   readonly isStale: boolean
-  /** Whether the node has what it needs to serve. Missing in 0.2.0. */
+  /** Whether the node has finished `RecordStore.settle`. Nodes of 0.2.0 do not send it. */
   readonly isInformed?: boolean
 }
 
@@ -51,7 +55,7 @@ const PUSH = defineCall<
   merge: 'primary',
 })
 
-/** A node that stops asks another one to pull from it now. */
+/** Asks a node to pull from the caller now, because the caller is about to stop. */
 const HAND_OVER = defineCall<null, void>({
   name: 'records.hand-over',
   parse: noBody,
@@ -59,57 +63,71 @@ const HAND_OVER = defineCall<null, void>({
   merge: 'primary',
 })
 
-/** The other nodes, and the ways to them. */
+/** What sharing needs to see and reach the other nodes. */
 export interface SharingOptions {
   readonly nodeId: string
   readonly calls: Caller
   readonly nodes: () => Iterable<ClusterNode>
-  /** Gossips a digest. */
+  /** Publishes a digest under a gossip key. */
   readonly advertise: (key: string, digest: string) => void
   readonly timers: Pick<Timers, 'dateMs' | 'wait'>
   readonly logger: Logger
 }
 
-/** The records of this node. */
+/** This node's records, as the RecordStore offers them to sharing and to the backend. */
 export interface SharingHost {
   readonly set: RecordSet
   readonly parse: RecordParser
   history(): History
+  /** Whether this release knows the kind, so that its records have an effect here. */
   enforces(kind: string): boolean
-  isInformed(): boolean
-  /** Merges records at once. Resolves with whether they are on the disk; never rejects. */
-  take(records: readonly SharedRecord[], isBounded?: boolean): Promise<boolean>
-  /** Drops records whose deletions this node has missed, and goes on with another history. */
+  /** Whether the node has finished `RecordStore.settle`. */
+  isSettled(): boolean
+  /**
+   * Puts newer versions into force before it returns, and resolves with whether they are on the
+   * disk. `isBounded` is that of `RecordSet.merge`. Never rejects.
+   */
+  merge(records: readonly SharedRecord[], isBounded?: boolean): Promise<boolean>
+  /** Replaces the history, and drops the records whose deletions this node has missed. */
   revise(history: History, dropped: readonly SharedRecord[]): void
 }
 
-/** Where a written record has arrived. */
-export interface Spread {
+/** How far a pushed write has come. */
+interface PushResult {
   /** Whether another node has it on its disk. */
   readonly isSaved: boolean
   readonly missing: readonly MissingNode[]
 }
 
 /**
- * Keeps the records of all nodes equal. A write goes to every node in reach at once. For the nodes
- * that miss it, gossip carries a digest, and a node whose digest differs is asked for the rest.
+ * Replicates records between the nodes. A write is pushed to every reachable node at once. Pushes
+ * are not retried. Instead each node gossips a digest of its records, and pulls from the nodes
+ * whose digests differ (anti-entropy):
  *
  *     write ── records.push ──▶ other nodes
  *     digest ──── gossip ─────▶ other nodes ── records.pull ──▶ this node
+ *
+ * So a node that was down or cut off catches up within seconds of reaching any node that has the
+ * write. Until then it serves with the records that it has. If both sides of a partition changed a
+ * record, the newer version wins and the other is lost. A write is also lost if every node that
+ * holds it crashes before it has reached a disk or the database.
+ *
+ * Nodes of 0.2.0 accept no pushes, and pull only the first kinds. The code calls them *legacy*
+ * nodes.
  */
 export class RecordSharing {
   readonly handlers = [
     handler(PULL, ({ buckets, firstBucket, after }) => {
       const history = this.host.history()
       const page = this.host.set.pageFor(buckets, firstBucket, after)
-      const isInformed = this.host.isInformed()
+      const isInformed = this.host.isSettled()
       return { ...page, history, isStale: history.absence !== undefined, isInformed }
     }),
     handler(PUSH, async ({ records: sent }) => {
       const { host } = this
       const records = sent.flatMap((record) => host.parse(record) ?? [])
       if (records.length < sent.length) throw new Error('the record is malformed')
-      const isSaved = await host.take(records)
+      const isSaved = await host.merge(records)
       const isLacking = (record: SharedRecord) =>
         isNewerThan(record, host.set.latest(record.kind, record.key))
       if (records.some(isLacking)) throw new Error('the node has not taken it')
@@ -119,8 +137,9 @@ export class RecordSharing {
   ]
   private readonly options: SharingOptions
   private readonly host: SharingHost
+  /** The nodes that `tick` is pulling from right now. */
   private readonly pulls = new Set<string>()
-  /** For how many ticks a node has differed. */
+  /** For how many ticks in a row each node's digest has differed from this node's. */
   private differing = new Map<string, number>()
   private readonly advertised = new Map([[LATER_RECORDS_KEY, '']])
 
@@ -129,14 +148,15 @@ export class RecordSharing {
     this.host = host
   }
 
-  /** The other nodes that are in reach. */
+  /** The other nodes that are reachable. */
   peers(): ClusterNode[] {
     return this.others().filter(({ status }) => status === 'reachable')
   }
 
+  /** Gossips the digests that have changed. The key `records` also carries the highest counter. */
   advertise(): void {
     const { digest, laterDigest, highestCounter } = this.host.set
-    // The later kinds first, so that a node which has heard the digest has heard both.
+    // The later kinds go first, so that a node which has received the second key has both.
     const keys = { [LATER_RECORDS_KEY]: laterDigest, [RECORDS_KEY]: `${digest} ${highestCounter}` }
     for (const [key, value] of Object.entries(keys)) {
       if (this.advertised.get(key) !== value) this.options.advertise(key, value)
@@ -144,7 +164,7 @@ export class RecordSharing {
     }
   }
 
-  /** Asks the nodes whose records are newer, and those that have differed for a while. */
+  /** Pulls from the nodes that have newer records, or whose digests have differed for a while. */
   tick(): void {
     const before = this.differing
     this.differing = new Map()
@@ -152,18 +172,21 @@ export class RecordSharing {
       const count = (before.get(id) ?? 0) + 1
       this.differing.set(id, count)
       const isNewer = Number(records.split(' ')[1]) > this.host.set.highestCounter
-      if ((isNewer || count % PATIENCE === 0) && !this.pulls.has(id)) void this.tryPull(id)
+      if ((isNewer || count % DIFFERING_TICKS === 0) && !this.pulls.has(id)) void this.tryPull(id)
     }
   }
 
   /**
-   * Merges all that another node holds now. Resolves with whether that is enough to serve; rejects
-   * like a call.
+   * Merges all records that another node holds now, and resolves with whether that node has
+   * settled. If one of the two is a witness of the other's absence (history.ts), records from
+   * before the absence survive only if the witness has them. Rejects if a call fails, or if this
+   * node's history changes during the pull; nothing is merged then.
    */
   async pull(nodeId: string): Promise<boolean> {
     const { host } = this
     let theirs = await this.fetch(nodeId, host.set.bucketDigests())
-    // Only the whole set of a witness shows which records it lacks.
+    // To see which records a witness lacks, this node needs its whole set, not only the
+    // differences.
     const isWhole = isWitness(theirs.history, host.history())
     if (isWhole) theirs = await this.fetch(nodeId, [])
     const own = host.history()
@@ -179,23 +202,23 @@ export class RecordSharing {
       )
     }
     host.revise(mergedHistory(own, history), dropped)
-    await host.take(records)
+    await host.merge(records)
     return theirs.isInformed
   }
 
-  /** Gives records to all other nodes. Never rejects. */
-  async push(records: readonly SharedRecord[]): Promise<Spread> {
+  /** Sends records to every reachable node, and reports which nodes lack them. Never rejects. */
+  async push(records: readonly SharedRecord[]): Promise<PushResult> {
     if (records.length === 0) return { isSaved: false, missing: [] }
     const timeoutMs = records.length > 1 ? BATCH_TIMEOUT_MS : undefined
-    const takers = this.takers()
+    const targets = this.pushTargets()
     const missing: MissingNode[] = []
     let isSaved = false
-    let isHeld = false
+    let isReceived = false
     await Promise.all(
-      takers.map(async ({ id }) => {
+      targets.map(async (id) => {
         try {
           const taken = await this.options.calls.call(id, PUSH, { records }, timeoutMs)
-          isHeld = true
+          isReceived = true
           isSaved ||= taken.isSaved
           if (!taken.isEnforced) missing.push({ id, error: CANNOT_ENFORCE })
         } catch (error) {
@@ -204,19 +227,21 @@ export class RecordSharing {
       }),
     )
     const isFirstKind = records.every(({ kind }) => FIRST_KINDS.includes(kind))
-    if (!isHeld && isFirstKind) await this.untilFetched()
-    for (const node of this.others().filter((other) => takers.every(({ id }) => id !== other.id))) {
+    if (!isReceived && isFirstKind) await this.untilFetched()
+    for (const node of this.others().filter(({ id }) => !targets.includes(id))) {
       const error = this.whyMissing(node, isFirstKind)
       if (error !== undefined) missing.push({ id: node.id, error })
     }
     return { isSaved, missing: missing.sort((a, b) => (a.id < b.id ? -1 : 1)) }
   }
 
-  /** Before this node stops: resolves when another one has its records, or none takes them. */
+  /**
+   * Asks the other nodes to pull from this one before it stops, so that writes which only this node
+   * holds are not lost. It is a best effort: it also resolves if no node answers in time.
+   */
   async handOver(): Promise<void> {
     if (this.host.set.digest === EMPTY_DIGEST && this.host.set.laterDigest === '') return
-    const ids = this.takers().map(({ id }) => id)
-    const { results } = await gather(this.options.calls, ids, HAND_OVER, null)
+    const { results } = await gather(this.options.calls, this.pushTargets(), HAND_OVER, null)
     if (results.length === 0) await this.untilFetched()
   }
 
@@ -226,34 +251,38 @@ export class RecordSharing {
     return [...nodes()].filter(({ id, status }) => id !== nodeId && status !== 'left')
   }
 
-  private takers(): ClusterNode[] {
-    return this.peers().filter(({ features }) => features.has('takes-records'))
+  /** The ids of the reachable nodes that accept pushes. */
+  private pushTargets(): string[] {
+    return this.peers().flatMap(({ id, features }) => (features.has('takes-records') ? id : []))
   }
 
-  /** Why a node that was not given a record lacks it; undefined when it has fetched it. */
+  /** Returns why a node that got no push lacks the write; undefined if it has pulled it. */
   private whyMissing(node: ClusterNode, isFirstKind: boolean): string | undefined {
     if (node.status !== 'reachable') return `node ${node.id} is not in reach`
-    if (!isFirstKind && isOlder(node)) return CANNOT_ENFORCE
+    if (!isFirstKind && isLegacy(node)) return CANNOT_ENFORCE
     return isFirstKind && this.hasSameDigest(node) ? undefined : 'it has not fetched the change yet'
   }
 
-  /** Nodes of 0.2.0 cannot be given records: waits until one of them has fetched what is here. */
+  /** Waits until one legacy node has pulled this node's records, for at most FETCH_WAIT_MS. */
   private async untilFetched(): Promise<void> {
     for (let waitedMs = 0; waitedMs < FETCH_WAIT_MS; waitedMs += FETCH_CHECK_MS) {
-      const older = this.peers().filter(isOlder)
-      if (older.length === 0 || older.some((node) => this.hasSameDigest(node))) return
+      const legacy = this.peers().filter(isLegacy)
+      if (legacy.length === 0 || legacy.some((node) => this.hasSameDigest(node))) return
       await this.options.timers.wait(FETCH_CHECK_MS)
     }
   }
 
-  /** The counter behind the digest does not count: it stays when its record is forgotten. */
+  /**
+   * Ignores the counter after the digest. Nodes with equal records can have different counters,
+   * because the counter stays when its record is forgotten.
+   */
   private hasSameDigest({ records }: ClusterNode): boolean {
     return records.startsWith(`${this.host.set.digest} `)
   }
 
   /**
-   * Whether the node may have records that this one lacks. A node without later kinds has none to
-   * give, and a node of 0.2.0 never has any.
+   * Whether the node may have records that this one lacks. A node that gossips an empty digest for
+   * the later kinds has none of them, so there is nothing to pull even if this node has some.
    */
   private differsFrom(node: ClusterNode): boolean {
     if (node.records === '') return false
@@ -273,7 +302,7 @@ export class RecordSharing {
     }
   }
 
-  /** The records of the buckets that differ from `buckets`. Malformed ones are dropped. */
+  /** Fetches the records of the buckets that differ from `buckets`, and skips malformed ones. */
   private async fetch(nodeId: string, buckets: readonly string[]): Promise<Fetched> {
     const pages = await readPages(this.options.calls, nodeId, PULL, {
       first: { buckets, firstBucket: 0, after: '' },
@@ -284,14 +313,18 @@ export class RecordSharing {
     const records = pages.flatMap((page) =>
       page.records.flatMap((sent) => this.host.parse(sent) ?? []),
     )
-    // The first page: a node that met its witness meanwhile has sent records that it has dropped.
-    const { history: told, isStale, isInformed = false } = pages[0] as PulledPage
-    const history = parseHistory(told) ?? this.olderHistory(nodeId, isStale)
+    // Use the history of the first page. If the node meets a witness between two pages, its new
+    // history would vouch for records of earlier pages that it has dropped since.
+    const { history: sentHistory, isStale, isInformed = false } = pages[0] as PulledPage
+    const history = parseHistory(sentHistory) ?? this.legacyHistory(nodeId, isStale)
     return { records, history, isInformed }
   }
 
-  /** A node of 0.2.0 is taken to be as old as the cluster, if it has any record. */
-  private olderHistory(nodeId: string, isStale: boolean): History {
+  /**
+   * Guesses the history of a legacy node. With any record it counts as being as old as the cluster,
+   * and without one as new.
+   */
+  private legacyHistory(nodeId: string, isStale: boolean): History {
     const nowMs = this.options.timers.dateMs()
     if (isStale) return { sinceMs: 0, absence: { fromMs: nowMs - DELETIONS_KEPT_MS, toMs: nowMs } }
     const { records = '' } = this.peers().find(({ id }) => id === nodeId) ?? {}
@@ -301,8 +334,8 @@ export class RecordSharing {
 
 const CANNOT_ENFORCE = 'it runs an older release, which cannot enforce this'
 
-/** Whether a node shares records as 0.2.0 does. Of a node that has just joined nothing is known. */
-function isOlder({ features, records }: ClusterNode): boolean {
+/** Whether a node shares records as 0.2.0 does. False until its digest has arrived. */
+function isLegacy({ features, records }: ClusterNode): boolean {
   return records !== '' && !features.has('takes-records')
 }
 

@@ -22,7 +22,7 @@ async function temporaryFolder(): Promise<string> {
   return folder
 }
 
-test('RecordStore: all nodes in reach have a write when it resolves, and so its end', async () => {
+test('RecordStore: all reachable nodes have a write or a deletion when it resolves', async () => {
   const cluster = new FakeCluster()
   const changes: string[] = []
   const [a, b] = [await cluster.start('a'), await cluster.start('b')]
@@ -70,7 +70,7 @@ test('RecordStore: a node that stops hands over what the others have missed', as
   expect(keysOf(b, BLOCK)).toEqual(['shop'])
 })
 
-test('RecordStore: writes of two parts of a cluster end equal on both', async () => {
+test('RecordStore: both sides of a partition converge when it heals', async () => {
   const cluster = new FakeCluster()
   const [a, b] = [await cluster.start('a'), await cluster.start('b')]
   cluster.cut('b')
@@ -85,7 +85,7 @@ test('RecordStore: writes of two parts of a cluster end equal on both', async ()
   expect(a.get(BLOCK, 'shop')).toEqual(b.get(BLOCK, 'shop'))
 })
 
-test('RecordStore: without a cluster secret a node that has others writes nothing', async () => {
+test('RecordStore: without a cluster secret, a node with peers refuses writes', async () => {
   const cluster = new FakeCluster()
   const alone = await cluster.start('a', { isShared: false, joins: false })
   await alone.put(BLOCK, 'shop', {})
@@ -95,7 +95,7 @@ test('RecordStore: without a cluster secret a node that has others writes nothin
   await expect(joining.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')
 })
 
-test('RecordStore: an expired record makes room, and its end is told', async () => {
+test('RecordStore: an expired record makes room, and its handler is notified', async () => {
   const changes: string[] = []
   const few = { ...BLOCK, budget: 1 }
   const alone = await new FakeCluster().start('a', { changes })
@@ -106,7 +106,7 @@ test('RecordStore: an expired record makes room, and its end is told', async () 
   expect(changes).toEqual(['block old true', 'block old false', 'block shop true'])
 })
 
-test('RecordStore: nobody asks a node that has nothing to give', async () => {
+test('RecordStore: no node pulls from one that has nothing new', async () => {
   const cluster = new FakeCluster()
   const a = await cluster.start('a', { isOlder: true })
   a.receive([LATER])
@@ -148,7 +148,7 @@ test('RecordStore: a long log becomes a snapshot', async () => {
   expect(await readFile(join(folder, 'records.json'), 'utf8')).toContain('"i":19')
 })
 
-test('RecordStore: a log that is removed under a node is made good by a snapshot', async () => {
+test('RecordStore: a snapshot repairs a log that another program has removed', async () => {
   const folder = await temporaryFolder()
   const a = await new FakeCluster().start('a', { folder })
   await a.put(TENANT, 'acme', {})
@@ -159,7 +159,7 @@ test('RecordStore: a log that is removed under a node is made good by a snapshot
   expect(keysOf(await new FakeCluster().start('a', { folder }))).toEqual(['acme', 'globex'])
 })
 
-test('RecordStore: a snapshot that fails leaves nothing that takes room of the log', async () => {
+test('RecordStore: a failed snapshot leaves no file that takes up disk space', async () => {
   const folder = await temporaryFolder()
   const a = await new FakeCluster().start('a', { folder })
   await a.put(TENANT, 'acme', {})
@@ -185,7 +185,7 @@ test('RecordStore: a write that no disk takes is an error, and is saved later', 
   expect(keysOf(await new FakeCluster().start('a', { folder }), BLOCK)).toEqual(['shop'])
 })
 
-test('RecordStore: the disk of another node keeps a write that the own one refuses', async () => {
+test('RecordStore: a write that fails on this disk succeeds if another node saves it', async () => {
   const cluster = new FakeCluster()
   const folder = await temporaryFolder()
   const a = await cluster.start('a', { folder })
@@ -330,7 +330,7 @@ test.each([
   for (const node of [a, b, worker]) expect(keysOf(node)).toEqual(['acme', 'since'])
 })
 
-test('RecordStore: a new node does not carry what was deleted to those that know', async () => {
+test('RecordStore: a new node does not carry deleted records back to a witness', async () => {
   const cluster = new FakeCluster()
   const a = await cluster.start('a', { folder: await folderOf(0) })
   await cluster.start('b', { folder: await folderOf(LONG_MS, 'gone') })

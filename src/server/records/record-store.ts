@@ -1,16 +1,18 @@
 import { assert } from '../../std/assert.ts'
+import { DAY_MS } from '../../std/duration.ts'
+import { shaped } from '../../std/shape.ts'
 import type { CallHandler } from '../calls/call.ts'
 import type { Database } from '../database/database.ts'
-import { DatabaseKeeper } from './database-keeper.ts'
-import { EmbeddedKeeper } from './embedded-keeper.ts'
+import { DatabaseBackend } from './database-backend.ts'
+import { EmbeddedBackend } from './embedded-backend.ts'
 import { type History, resumed } from './history.ts'
-import { LEASE, leaseFor } from './lease.ts'
-import type { Kept, RecordKeeper, Written } from './record-keeper.ts'
+import type { WrittenRecords, RecordBackend, Written } from './record-backend.ts'
 import {
   type LiveRecord,
   type RecordHandler,
   type RecordKind,
   type Replacement,
+  defineRecordKind,
   recordHandler,
 } from './record-kind.ts'
 import { type RecordStorage, RecordSaver } from './record-saver.ts'
@@ -20,46 +22,58 @@ import { RecordTable } from './record-table.ts'
 import { type SharedRecord, type RecordValue, type RecordParser, parseRecord } from './record.ts'
 import { type RestorePlan, planRestore } from './restore-plan.ts'
 
-/** How often digests are compared, ended records dropped, and failed saves looked at. */
+/** How often the store expires records, compares digests, and checks for saves that are due. */
 const TICK_MS = 250
 
-/** How long a worker holds the deletion that stands for a dropped record. */
+/** How long workers keep the deletion that tells them of a dropped record. */
 const DROP_KEPT_MS = 60_000
 
 const UNSHARED = 'nodes share this only if all of them have the same cluster.secret'
 
+/** Who holds a lease, and until when by the backend's clock. */
+const LEASE = defineRecordKind<{ readonly holder: string; readonly untilMs: number }>({
+  name: 'lease',
+  parse: shaped({ holder: 'text', untilMs: 'integer' }),
+  budget: 100_000,
+})
+
 export interface RecordStoreOptions extends SharingOptions {
-  /** Whether the nodes have a `cluster.secret`; without it they share nothing. */
+  /** Whether this node has a `cluster.secret`. Without one it shares no records. */
   readonly isShared: boolean
-  /** Whether the node is to join others. */
+  /** Whether this node is configured to join other nodes. */
   readonly joins: boolean
   readonly storage: RecordStorage | undefined
-  /** With it, the database keeps the records, and `storage` is only a copy. */
+  /** If set, the database is the backend, and `storage` holds only a copy. */
   readonly database?: Database | undefined
-  /** The node that decides conditional writes where there is no database. */
+  /** Returns the node that decides conditional writes if there is no database. */
   readonly coordinator: () => string
 }
 
 /**
- * The records that all nodes hold, and any node may write. Reads come from memory.
+ * The records that all nodes hold and any node may write. Reads come from memory and never wait, so
+ * they can be stale on a node that has missed a write. RecordBackend says what a write promises,
+ * and RecordSharing how nodes catch up.
  *
- *     put ──▶ RecordKeeper ──▶ RecordSet ─┬─▶ the handler of the kind, and the workers
+ *     put ──▶ RecordBackend ─▶ RecordSet ─┬─▶ the handlers of the kind, and the workers
  *                  ▲               ▲      ├─▶ RecordSaver ──▶ storage
  *       database ◀─┘               └──────┴─ RecordSharing ◀─▶ other nodes
+ *
+ * The primary process registers the kinds, and then calls `load`, `start`, `settle` and at last
+ * `close`. A worker process has a copy, which the primary feeds through `follow` and `receive`.
  */
 export class RecordStore {
   private readonly options: RecordStoreOptions
   private readonly set = new RecordSet()
   private readonly sharing: RecordSharing
-  private readonly keeper: RecordKeeper
-  private readonly database: DatabaseKeeper | undefined
+  private readonly backend: RecordBackend
+  private readonly database: DatabaseBackend | undefined
   private readonly kinds = new Map<string, RecordHandler>()
   private readonly followers: ((records: readonly SharedRecord[]) => void)[] = []
-  /** Set by `load`: a storage that could not be read is never written. */
+  /** Set only after `load` has read the storage, so that a damaged file is never overwritten. */
   private saver: RecordSaver | undefined
   private history: History
   private state: 'new' | 'running' | 'closed' = 'new'
-  private isInformed = false
+  private isSettled = false
 
   constructor(options: RecordStoreOptions) {
     this.options = options
@@ -69,27 +83,27 @@ export class RecordStore {
       parse: this.parse,
       history: () => this.history,
       enforces: (kind) => this.kinds.has(kind),
-      isInformed: () => this.isInformed,
-      take: async (records, isBounded) =>
-        this.changed(this.set.merge(records, this.nowMs, isBounded)),
+      isSettled: () => this.isSettled,
+      merge: async (records, isBounded) =>
+        this.publish(this.set.merge(records, this.nowMs, isBounded)),
       revise: (history, dropped) => this.revise(history, dropped),
     }
     this.sharing = new RecordSharing(options, host)
     const parts = { ...options, host, sharing: this.sharing }
     const table = options.database && new RecordTable(options.database)
-    this.database = table && new DatabaseKeeper({ ...parts, table })
+    this.database = table && new DatabaseBackend({ ...parts, table })
     const hasDisk = options.storage !== undefined
-    this.keeper =
-      this.database ?? new EmbeddedKeeper({ ...parts, hasDisk, nowMs: () => this.nowMs })
+    this.backend =
+      this.database ?? new EmbeddedBackend({ ...parts, hasDisk, nowMs: () => this.nowMs })
     this.handle(recordHandler(LEASE, () => {}))
   }
 
-  /** Respond to the other nodes. */
+  /** The calls that the store answers for other nodes. */
   get handlers(): readonly CallHandler[] {
-    return [...this.sharing.handlers, ...this.keeper.handlers]
+    return [...this.sharing.handlers, ...this.backend.handlers]
   }
 
-  /** Whether a starting node depends on the other nodes for its records. */
+  /** Whether a starting node must get its records from peers, because no database has them. */
   get needsPeers(): boolean {
     return this.options.isShared && this.database?.isFilled !== true
   }
@@ -116,7 +130,7 @@ export class RecordStore {
     return [...this.set.list(kind.name, this.nowMs)] as LiveRecord<Value>[]
   }
 
-  /** All versions, deletions included. */
+  /** Returns the newest version of every record, including deletions and expired records. */
   all(): readonly SharedRecord[] {
     return [...this.set.all()]
   }
@@ -130,15 +144,17 @@ export class RecordStore {
     this.followers.push(follower)
   }
 
-  /** Takes what the primary process of this node has, which alone shares with other nodes. */
+  /** In a worker: merges versions from the primary process, which alone talks to other nodes. */
   receive(records: readonly SharedRecord[]): void {
-    this.tell(this.set.expire(this.nowMs))
-    this.tell(this.set.merge(records, this.nowMs, false))
+    this.notify(this.set.expire(this.nowMs))
+    this.notify(this.set.merge(records, this.nowMs, false))
   }
 
   /**
-   * Resolves when the record is kept, and on the nodes in reach. Rejects with a RecordError beyond
-   * a limit, in a cluster without a secret, and when no disk or database takes it.
+   * Writes a record. Resolves when the backend has stored it and the reachable nodes have answered.
+   * Rejects with a RecordError if the record exceeds a limit, if the cluster has no secret, or if
+   * no disk or database confirms the write. In the last case it may still take effect
+   * (RecordBackend).
    */
   async put<Value extends object>(
     kind: RecordKind<Value>,
@@ -149,13 +165,16 @@ export class RecordStore {
     return this.putAll(kind, [[key, { value, expiresAtMs }]])
   }
 
-  /** Writes or deletes several records of a kind in one step. Resolves and rejects like `put`. */
+  /**
+   * Writes or deletes several records of a kind in one batch. Resolves and rejects like `put`. Each
+   * record is checked against the limits as they were before the batch, so a batch can exceed them.
+   */
   async putAll<Value extends object>(
     kind: RecordKind<Value>,
     changes: readonly (readonly [key: string, Replacement<Value>])[],
   ): Promise<Written> {
     this.checkSharing()
-    const { records: _, ...written } = await this.keeper.write(() =>
+    const { records: _, ...written } = await this.backend.write(() =>
       changes.map(([key, change]) => this.draft(kind, key, change)),
     )
     return written
@@ -166,9 +185,12 @@ export class RecordStore {
   }
 
   /**
-   * Writes what `replace` makes of the newest value, unless another write comes between. `replace`
-   * gets the time of the keeper, and returns undefined to leave the record. Resolves with undefined
-   * when nothing was written; rejects like `put`. `put` and `delete` do not heed the comparison.
+   * Reads the backend's value of a record, and writes what `replace` makes of it, unless the record
+   * changes in between. `replace` also gets the backend's time, and returns undefined to leave the
+   * record as it is. Resolves with undefined if nothing was written; it does not retry after a
+   * conflict. Rejects like `put`.
+   *
+   * `put` and `delete` do not compare, so they can overwrite a conditional write at any time.
    */
   async compareAndSet<Value extends object>(
     kind: RecordKind<Value>,
@@ -176,33 +198,47 @@ export class RecordStore {
     replace: (value: Value | undefined, nowMs: number) => Replacement<Value> | undefined,
   ): Promise<Written | undefined> {
     this.checkSharing()
-    const nowMs = await this.keeper.refresh({ kind: kind.name, key })
+    const nowMs = await this.backend.refresh({ kind: kind.name, key })
     const seen = this.set.latest(kind.name, key)
     const change = replace(this.set.get(kind.name, key, nowMs)?.value as Value | undefined, nowMs)
-    return change && this.keeper.swap(this.draft(kind, key, change), seen)
+    return change && this.backend.swap(this.draft(kind, key, change), seen)
   }
 
   /**
-   * Takes or renews a lease, and resolves with whether `holder` has it: for `durationMs` from the
-   * moment of this call, also if it crashes. A duration of 0 gives it back. Rejects like `put`.
+   * Acquires or renews a lease, and resolves with whether `holder` now has it. Rejects like `put`.
+   *
+   * The holder may rely on the lease for `durationMs`, counted from the start of this call. Nothing
+   * tells it when that time is over, so it must renew the lease or stop in time. If it crashes,
+   * others have to wait for the rest of the duration. A duration of 0 releases the lease.
+   *
+   * With a database, a lease has one holder at a time, unless a failover loses its commit. Without
+   * one, each side of a partition can grant it, so the guarded work must tolerate running twice.
    */
   async lease(name: string, holder: string, durationMs: number): Promise<boolean> {
-    return (await this.compareAndSet(LEASE, name, leaseFor(holder, durationMs))) !== undefined
+    const written = await this.compareAndSet(LEASE, name, (held, nowMs) => {
+      if (held !== undefined && held.holder !== holder && held.untilMs > nowMs) return undefined
+      const untilMs = nowMs + Math.ceil(durationMs)
+      // Each node expires records by its own clock. The extra day keeps a node whose clock is fast
+      // from ending the lease early.
+      return { value: { holder, untilMs }, expiresAtMs: untilMs + DAY_MS }
+    })
+    return written !== undefined
   }
 
-  /** Takes records of a backup (restore-plan.ts). Resolves and rejects like `put`. */
+  /** Writes the records of a backup (restore-plan.ts). Resolves and rejects like `put`. */
   async restore(
     backup: readonly SharedRecord[],
     overwrites: boolean,
-  ): Promise<Kept & Pick<RestorePlan, 'skipped'>> {
+  ): Promise<WrittenRecords & Pick<RestorePlan, 'skipped'>> {
     this.checkSharing()
     const { set, options, kinds } = this
     const budgetOf = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
-    // A second plan would count what the first one has written as unchanged.
+    // Report the skips of the first plan. If the backend drafts again, the next plan counts the
+    // records that are already written as unchanged.
     let first: RestorePlan | undefined
-    const kept = await this.keeper.write(() => {
+    const kept = await this.backend.write(() => {
       const target = { set, nodeId: options.nodeId, nowMs: this.nowMs, budgetOf }
-      this.tell(set.expire(target.nowMs))
+      this.notify(set.expire(target.nowMs))
       const plan = planRestore(backup, overwrites, target)
       first ??= plan
       return plan.records
@@ -210,40 +246,44 @@ export class RecordStore {
     return { ...kept, skipped: (first as RestorePlan).skipped }
   }
 
-  /** Rejects when the storage cannot be used; a database that is away is tried again. */
+  /**
+   * Reads the storage and the database. Rejects if the storage cannot be read or written. A
+   * database that is down is not an error: it is retried in the background.
+   */
   async load(): Promise<void> {
     await this.loadStorage()
     await this.database?.start()
   }
 
-  /** Begins to share, once this node gossips. */
+  /** Begins to share records. Call it after gossip has started. */
   start(): void {
     this.state = 'running'
     this.advertise()
     void this.run()
   }
 
-  /** Resolves when this node has all records that the other one holds now. Rejects like a call. */
+  /** Merges all records that another node holds now. Rejects if that node does not deliver them. */
   async catchUp(nodeId: string): Promise<void> {
     await this.sharing.pull(nodeId)
   }
 
   /**
-   * The node has joined the cluster. With a database, resolves when the node has the records of
-   * that, or of a node that serves, however long it takes.
+   * Ends the start; call it after the node has joined the cluster. If the node has a database but
+   * could not read it yet, this waits without a time limit until the records arrive, either from
+   * the database or from a serving node.
    */
   async settle(): Promise<void> {
     const { options } = this
     for (let tries = 0; this.database?.hasRead === false && this.state === 'running'; tries++) {
-      if (await this.pullFromInformed()) break
+      if (await this.pullFromSettled()) break
       if (tries === 0) options.logger.warn('waiting for the database, or for a node that serves')
       await options.timers.wait(TICK_MS)
     }
-    this.isInformed = true
-    await this.database?.beginAdding()
+    this.isSettled = true
+    await this.database?.beginUploading()
   }
 
-  /** Hands the records to another node, and leaves a snapshot. */
+  /** Offers the records to the other nodes and the database one last time, and saves a snapshot. */
   async close(): Promise<void> {
     if (this.isSharing) await this.sharing.handOver()
     this.state = 'closed'
@@ -251,7 +291,7 @@ export class RecordStore {
     await this.saver?.saveAll()
   }
 
-  /** For the metrics: the use of each budget, and the health of the storage. */
+  /** Returns the use of each budget and the health of the storage, for the metrics. */
   readings(): RecordReadings {
     const kinds = Array.from(this.kinds.values(), ({ kind: { name, budget } }) => {
       return { kind: name, budget, count: this.set.liveCount(name) }
@@ -272,25 +312,25 @@ export class RecordStore {
     return this.options.isShared && this.state === 'running'
   }
 
-  /** Checks a record from outside, and its value if its kind is known. */
+  /** Validates a record from outside this process, and also its value if the kind is known. */
   readonly parse: RecordParser = (parsed) => {
     const record = parseRecord(parsed)
     const kind = record?.value && this.kinds.get(record.kind)?.kind
     return kind === undefined || kind.parse(record?.value) !== undefined ? record : undefined
   }
 
-  /** Reads the storage, and writes it, so that a full or read-only disk shows at the start. */
+  /** Reads the storage and rewrites it, so that a full or read-only disk fails the start. */
   private async loadStorage(): Promise<void> {
     const { storage, logger } = this.options
     if (storage === undefined) return
     const saved = await storage.read(this.parse)
     const { records = [] } = saved ?? {}
     if (saved !== undefined) this.history = resumed(saved.history, saved.savedAtMs, this.nowMs)
-    // Without a bound: what does not fit would be erased. A deletion that is forgotten by now
-    // still has to remove the version before it, so the merge is that of a time before all.
+    // Merge without a size bound, because the next snapshot would erase what did not fit. Merge as
+    // of time 0, so that a deletion past its `keptUntilMs` still removes the version before it.
     this.set.merge(records, 0, false)
     this.set.expire(this.nowMs)
-    this.tell(this.all())
+    this.notify(this.all())
     const unknown = new Set(records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)))
     if (unknown.size > 0) {
       const about = { path: storage.path, kinds: [...unknown].join(', ') }
@@ -305,14 +345,15 @@ export class RecordStore {
     for (;;) {
       await this.options.timers.wait(TICK_MS)
       if (this.state !== 'running') return
-      this.tell(this.set.expire(this.nowMs))
+      this.notify(this.set.expire(this.nowMs))
       this.saver?.tick()
       this.advertise()
       if (this.isSharing) this.sharing.tick()
     }
   }
 
-  private async pullFromInformed(): Promise<boolean> {
+  /** Pulls from serving nodes until one of them has settled. Resolves with whether one had. */
+  private async pullFromSettled(): Promise<boolean> {
     const { sharing } = this
     for (const { id, proxyAddress } of this.isSharing ? sharing.peers() : []) {
       if (proxyAddress !== '' && (await sharing.pull(id).catch(() => false))) return true
@@ -326,12 +367,12 @@ export class RecordStore {
     { value, expiresAtMs }: Replacement<object>,
   ): SharedRecord {
     const { set, nowMs, options } = this
-    if (set.liveCount(kind) >= budget) this.tell(set.expire(nowMs))
+    if (set.liveCount(kind) >= budget) this.notify(set.expire(nowMs))
     const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
     return set.draft(record, nowMs, budget)
   }
 
-  /** Throws where a write would stay on this node of a cluster. */
+  /** Refuses a write in a cluster without a secret, where it would never reach the other nodes. */
   private checkSharing(): void {
     const { isShared, joins } = this.options
     if (!isShared && (joins || this.sharing.peers().length > 0)) {
@@ -339,12 +380,15 @@ export class RecordStore {
     }
   }
 
-  /** Resolves with whether the records, and all before them, are on the disk. */
-  private async changed(records: readonly SharedRecord[]): Promise<boolean> {
+  /**
+   * Passes newly merged versions on to gossip, handlers, the database, workers and the disk.
+   * Resolves with whether they, and all earlier ones, are on the disk.
+   */
+  private async publish(records: readonly SharedRecord[]): Promise<boolean> {
     const { saver } = this
     if (records.length > 0) {
       this.advertise()
-      this.tell(records)
+      this.notify(records)
       this.database?.changed(records)
       for (const follower of this.followers) follower(records)
     } else if (saver?.unsavedCount === 0) return true
@@ -355,7 +399,9 @@ export class RecordStore {
     if (dropped.length === 0 && JSON.stringify(history) === JSON.stringify(this.history)) return
     this.history = history
     for (const record of dropped) this.set.drop(record)
-    this.tell(dropped)
+    this.notify(dropped)
+    // Workers can only merge versions, so each dropped record reaches them as a short-lived
+    // deletion.
     const keptUntilMs = this.nowMs + DROP_KEPT_MS
     const deletions = dropped.map(({ kind, key, counter, nodeId }) => {
       return { kind, key, counter: counter + 1, nodeId, keptUntilMs }
@@ -364,7 +410,7 @@ export class RecordStore {
     void this.saver?.saveAll()
   }
 
-  private tell(records: readonly SharedRecord[]): void {
+  private notify(records: readonly SharedRecord[]): void {
     for (const { kind, key } of records) {
       const known = this.kinds.get(kind)
       known?.changed(key, this.get(known.kind, key))
@@ -376,7 +422,7 @@ export class RecordStore {
   }
 }
 
-export interface RecordReadings {
+interface RecordReadings {
   readonly kinds: readonly {
     readonly kind: string
     readonly count: number

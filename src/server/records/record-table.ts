@@ -1,25 +1,30 @@
+import { jsonOf } from '../../std/shape.ts'
 import type { Database } from '../database/database.ts'
-import { type RecordParser, type SharedRecord, hashOf, jsonOf } from './record.ts'
+import { type RecordParser, type SharedRecord, hashOf } from './record.ts'
 
-/** The rows of one query. */
+/** The most rows that a node reads with one statement, or uploads with one. */
 export const ROWS_MAX = 500
 
 /** How far a node has read the table. */
 export interface Cursor {
-  /** Changes when revisions may have gone back: at a restart, a failover and a restore. */
+  /**
+   * Identifies the run of the server, and the table. It changes after a restart, a failover or a
+   * restore, when commits may have been lost and their revisions may be used again.
+   */
   readonly lineage: string
+  /** The highest revision that the node has read. */
   readonly revision: number
-  /** The start of the table's history (history.ts); infinite until a node has filled it. */
+  /** The start of the table's history (history.ts); infinite until a node has filled the table. */
   readonly sinceMs: number
 }
 
 export const NO_CURSOR: Cursor = { lineage: '', revision: 0, sinceMs: Number.POSITIVE_INFINITY }
 
-export interface Changes {
+interface Changes {
   readonly records: readonly SharedRecord[]
   readonly cursor: Cursor
-  /** The old cursor was void: the new one is at the beginning, and nothing was read. */
-  readonly isAnew: boolean
+  /** Whether the old cursor was invalid. Then nothing was read, and the new one is at the start. */
+  readonly isReset: boolean
   /** The time of the database, in milliseconds since 1970. */
   readonly nowMs: number
 }
@@ -27,6 +32,7 @@ export interface Changes {
 const LINEAGE = `extract(epoch FROM pg_postmaster_start_time()) || ' ' || head.tableoid`
 const NOW_MS = '(extract(epoch FROM now()) * 1000)::bigint'
 
+/** Reads the rows after revision $1. The join yields one row even if nothing has changed. */
 const CHANGES = `
   SELECT ${LINEAGE} AS lineage, head.revision AS head, since_ms, ${NOW_MS} AS now_ms,
          changed.revision, changed.record
@@ -35,7 +41,11 @@ const CHANGES = `
   ) changed ON true
   ORDER BY changed.revision`
 
-/** Writers wait for each other at the row of `piko_head`, so revisions are committed in order. */
+/**
+ * Writes the rows that have not changed after the cursor ($1 and $2), and none if the cursor is
+ * invalid. Each writer locks the one row of `piko_head` to get its revisions, so revisions are
+ * committed in ascending order, and a reader's cursor never skips one.
+ */
 const PUT = `
   WITH moved AS (
     UPDATE piko_head head SET revision = revision + cardinality($3::bytea[])
@@ -52,7 +62,7 @@ const PUT = `
     WHERE held.revision <= $2
   RETURNING encode(id, 'hex') AS id`
 
-/** `pg` returns each bigint as text. */
+/** A row of CHANGES. `pg` returns each bigint as text. */
 interface ChangedRow {
   readonly lineage: string
   readonly head: string
@@ -63,8 +73,11 @@ interface ChangedRow {
 }
 
 /**
- * The records in PostgreSQL, a row for each. Every change gives its row the next revision. Each
- * method is one statement, so a node that freezes holds no lock, and any pooler will do.
+ * The table of records in PostgreSQL, with one row for each record. Every change gives its row a
+ * new, higher revision, so a node finds all changes by asking for the revisions after its cursor.
+ *
+ * Each method is a single statement. So a node that freezes holds no lock, a crash leaves nothing
+ * half written, and a pooler in transaction mode works.
  */
 export class RecordTable {
   private readonly database: Database
@@ -77,7 +90,10 @@ export class RecordTable {
     return this.database.place
   }
 
-  /** The next changes behind a cursor. Rejects when a row is damaged: it may be a revocation. */
+  /**
+   * Reads the next changes after a cursor. Rejects if a row is damaged, rather than skip what may
+   * be a revocation.
+   */
   async changes(after: Cursor, parse: RecordParser): Promise<Changes> {
     const rows = await this.database.query<ChangedRow>(CHANGES, [after.revision, ROWS_MAX])
     const last = rows.at(-1)
@@ -86,7 +102,7 @@ export class RecordTable {
     const nowMs = Number(last.now_ms)
     const sinceMs = Number(last.since_ms ?? Number.POSITIVE_INFINITY)
     if (lineage !== after.lineage || Number(last.head) < after.revision) {
-      return { records: [], cursor: { lineage, revision: 0, sinceMs }, isAnew: true, nowMs }
+      return { records: [], cursor: { lineage, revision: 0, sinceMs }, isReset: true, nowMs }
     }
     const records = rows.flatMap(({ record, revision }) => {
       const parsed = record === null ? [] : parse(jsonOf(record))
@@ -94,13 +110,14 @@ export class RecordTable {
       throw new Error(`the row of piko_records with revision ${revision} is damaged; delete it`)
     })
     const revision = Number(last.revision ?? after.revision)
-    return { records, cursor: { lineage, revision, sinceMs }, isAnew: false, nowMs }
+    return { records, cursor: { lineage, revision, sinceMs }, isReset: false, nowMs }
   }
 
-  /** Writes those records whose rows have not changed behind the cursor, and returns them. */
+  /** Writes the records whose rows have not changed after the cursor, and returns those records. */
   async put(records: readonly SharedRecord[], at: Cursor): Promise<readonly SharedRecord[]> {
     if (records.length === 0) return []
-    // A hash, since a key may be too long for an index, and may contain what `text` cannot.
+    // The id is a hash, because a key may be too long for an index, or contain a NUL, which `text`
+    // cannot store.
     const ids = records.map(({ kind, key }) => hashOf(JSON.stringify([kind, key])))
     const rows = await this.database.query<{ readonly id: string }>(PUT, [
       at.lineage,
@@ -114,7 +131,7 @@ export class RecordTable {
     return records.filter((_, index) => taken.has((ids[index] as Buffer).toString('hex')))
   }
 
-  /** Notes that the table has all records of a node whose history goes back so far. */
+  /** Notes that the table has all records of a node whose history begins at `sinceMs`. */
   async filledSince(sinceMs: number, at: Cursor): Promise<void> {
     await this.database.query(
       `UPDATE piko_head head SET since_ms = least(since_ms, $2) WHERE ${LINEAGE} = $1`,
@@ -122,7 +139,7 @@ export class RecordTable {
     )
   }
 
-  /** Removes the rows that keep no older version from returning any more. */
+  /** Deletes the rows that are past their `keptUntilMs`. */
   async purge(): Promise<void> {
     await this.database.query(`DELETE FROM piko_records WHERE kept_until_ms < ${NOW_MS}`)
   }

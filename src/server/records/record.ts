@@ -2,8 +2,9 @@ import { createHash } from 'node:crypto'
 import { shaped } from '../../std/shape.ts'
 
 /**
- * The kinds of 0.2.0. The digest under the gossip key `records` covers these and no others: nodes
- * of that release drop any other kind, and would never agree with a digest that includes it.
+ * The kinds that 0.2.0 knows. All other kinds are called *later kinds*. The digest under the gossip
+ * key `records` covers only the first kinds: a node of 0.2.0 drops any other kind, so it would
+ * never reach a digest that includes one.
  */
 export const FIRST_KINDS: readonly string[] = ['tenant', 'block', 'revocation', 'share', 'capture']
 
@@ -11,20 +12,24 @@ export type RecordValue = Readonly<Record<string, unknown>>
 
 /** One version of a record, as nodes exchange and store it. */
 export interface SharedRecord {
-  /** The name of a RecordKind. A kind that only later releases know is kept and passed on. */
+  /** The name of a RecordKind. A node stores and passes on kinds that it does not know. */
   readonly kind: string
   readonly key: string
   /**
-   * The version is the counter, then the node that wrote it. A counter is the time of the write in
-   * milliseconds since 1970, or one more than the highest that its node knew.
+   * Versions are ordered by `counter`, and then by the `nodeId` of the writer. The counter is the
+   * time of the write in milliseconds since 1970, raised if necessary so that it exceeds the
+   * version that it replaces (`RecordSet.draft`).
    */
   readonly counter: number
   readonly nodeId: string
-  /** Undefined: the record was deleted. */
+  /** Undefined if this version is a deletion (a tombstone). */
   readonly value?: RecordValue | undefined
-  /** From then on the record has no effect. */
+  /** When the record stops having an effect. Undefined means never. */
   readonly expiresAtMs?: number | undefined
-  /** Until then it keeps older versions from returning. Undefined: for ever. */
+  /**
+   * When nodes forget this version. Undefined means never. Until then even a deleted or expired
+   * record is kept, so that it wins against an older version that another node still has.
+   */
   readonly keptUntilMs?: number | undefined
 }
 
@@ -33,29 +38,29 @@ const KIND = /^[!-~]{1,64}$/
 
 export type RecordId = Pick<SharedRecord, 'kind' | 'key'>
 
-/** Equal for all versions of a record. */
+/** Returns a map key that all versions of a record have in common. */
 export function idOf({ kind, key }: RecordId): string {
   return `${kind}\n${key}`
 }
 
-/** Undefined for a record that is malformed. */
+/** Validates a record from another node, a file or the database; undefined if it is malformed. */
 export type RecordParser = (parsed: unknown) => SharedRecord | undefined
 
-/** The text of a record: equal for equal records, on every node. */
+/** Returns the text that digests and sizes are computed from. Every node gets the same text. */
 export function recordText(record: SharedRecord): string {
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
   const fields = [kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs]
   return JSON.stringify(fields.map((field) => field ?? null))
 }
 
-/** Whether `one` replaces `other`. Of two records that differ, exactly one replaces the other. */
+/** Whether version `one` wins against `other`. Of two different versions, exactly one wins. */
 export function replaces(one: SharedRecord, other: SharedRecord): boolean {
   if (one.counter !== other.counter) return one.counter > other.counter
   if (one.nodeId !== other.nodeId) return one.nodeId > other.nodeId
   return recordText(one) > recordText(other)
 }
 
-/** `replaces` for versions that may be missing. */
+/** Works like `replaces`, but a missing version counts as older than any other. */
 export function isNewerThan(
   one: SharedRecord | undefined,
   other: SharedRecord | undefined,
@@ -73,12 +78,12 @@ const parseShape = shaped({
   keptUntilMs: 'integer?',
 })
 
-/** A record of another node or a file; undefined if malformed. */
+/** Validates the fields that records of all kinds have; undefined if they are malformed. */
 export function parseRecord(parsed: unknown): SharedRecord | undefined {
   const record = parseShape(parsed)
   if (record === undefined) return undefined
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
-  // A deletion always has an end. Without one, the record has lost its value.
+  // A deletion always has `keptUntilMs`, so a record with neither that nor a value is damaged.
   if (!KIND.test(kind) || !isRecordKey(key) || (value ?? keptUntilMs) === undefined)
     return undefined
   return { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs }
@@ -90,13 +95,4 @@ export function isRecordKey(key: unknown): key is string {
 
 export function hashOf(text: string): Buffer {
   return createHash('sha256').update(text).digest()
-}
-
-/** Undefined for text that is not JSON. The parser's error would quote it, and it may hold keys. */
-export function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }

@@ -1,16 +1,19 @@
 import { RecordError, type RecordSet } from './record-set.ts'
 import { type SharedRecord, idOf, isNewerThan } from './record.ts'
 
-/** Why a record of a backup is left out: its time is over, or what this node has is as new. */
-export type Skip = 'expired' | 'unchanged' | 'changed' | 'deleted'
+/**
+ * Why a record of a backup is skipped: it has expired, the node has the same content, or it was
+ * changed or deleted after the backup.
+ */
+type Skip = 'expired' | 'unchanged' | 'changed' | 'deleted'
 
 export interface RestorePlan {
-  /** The versions to write, one of each record. */
+  /** The versions to write, at most one for each record. */
   readonly records: readonly SharedRecord[]
   readonly skipped: Readonly<Record<Skip, number>>
 }
 
-export interface RestoreTarget {
+interface RestoreTarget {
   readonly set: RecordSet
   readonly nodeId: string
   readonly nowMs: number
@@ -18,9 +21,10 @@ export interface RestoreTarget {
 }
 
 /**
- * What to take of the records of a backup. They keep their versions, so that later changes and
- * deletions stay, also those on nodes out of reach. `overwrites` writes new versions over those
- * that the node has. Throws a RecordError when they do not fit.
+ * Decides which records of a backup to write, and changes nothing itself. The records keep their
+ * old versions, so any later change or deletion still wins, even one on a node that is unreachable
+ * now. With `overwrites`, a record that this node knows to be changed or deleted since gets a new
+ * version, and so wins. Throws a RecordError if the records do not fit.
  */
 export function planRestore(
   backup: readonly SharedRecord[],

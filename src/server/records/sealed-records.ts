@@ -3,12 +3,15 @@ import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto'
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
 
-/** A key for one export, in hexadecimal. */
+/** Returns a random key for one export, in hexadecimal. */
 export function newSealKey(): string {
   return randomBytes(32).toString('hex')
 }
 
-/** Records with private keys, as they leave a node: base64 of nonce, AES-256-GCM and tag. */
+/**
+ * Encrypts records that contain private keys, for an export through the admin API. The result is
+ * the base64 of the nonce, the AES-256-GCM ciphertext and the tag.
+ */
 export function sealRecords(records: readonly object[], key: string): string {
   const nonce = randomBytes(NONCE_BYTES)
   const cipher = createCipheriv('aes-256-gcm', Buffer.from(key, 'hex'), nonce)
@@ -16,7 +19,7 @@ export function sealRecords(records: readonly object[], key: string): string {
   return Buffer.concat(parts).toString('base64')
 }
 
-/** Throws unless `sealed` was made with this key. */
+/** Decrypts the result of `sealRecords`. Throws if the key is wrong or the text was altered. */
 export function openRecords(sealed: string, key: string): object[] {
   const bytes = Buffer.from(sealed, 'base64')
   const nonce = bytes.subarray(0, NONCE_BYTES)

@@ -1,40 +1,51 @@
 import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { CodedError, errorCode } from '../../std/errors.ts'
+import { CoalescedWrites } from '../../std/serial-queue.ts'
+import { jsonOf } from '../../std/shape.ts'
 
-/** It may hold keys of tenants. */
+/** The modes of files and folders in `state_dir`, which may hold the keys of tenants. */
 export const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
 
 /**
- * The format of the files that this build writes, and the newest that it reads. A file without a
- * number has format 1. The number grows only when an older release would misread a file; a new kind
- * of record does not need it.
+ * The format that this build writes, and the newest that it reads. A file without a number has
+ * format 1. Raise it only if an older release would misread a file; a new kind of record is no
+ * reason.
  */
-export const STATE_FORMAT = 1
+const STATE_FORMAT = 1
 
-/** A state file that cannot be used: an operator has to decide. */
+/** A state file cannot be used, and an operator has to decide what to do with it. */
 export class StateFileError extends CodedError<'unreadable' | 'damaged' | 'newer-format'> {
   override readonly name = 'StateFileError'
 }
 
 /**
- * A file of JSON in `state_dir` that is always whole: each version is written beside it, reaches
- * the disk, and then takes its name. Writes that come during a write become one.
+ * A JSON file in `state_dir` that is replaced atomically. The new content is written to a temporary
+ * file, synced to the disk, and renamed. So after a crash or on a full disk, the file has either
+ * its old content or its new content, never a mix. Writes that arrive during a write are batched
+ * into the next one.
+ *
+ * Nothing locks the file: only one StateFile of one process may write it.
  */
 export class StateFile {
   private readonly path: string
-  private writing: Promise<void> | undefined
-  private next: Promise<void> | undefined
+  private readonly writes = new CoalescedWrites()
 
   constructor(path: string) {
     this.path = path
   }
 
-  /** The content without its format number; undefined without a file. Throws a StateFileError. */
+  /**
+   * Resolves with the content without its format number, or with undefined if there is no file.
+   * Rejects with a StateFileError.
+   */
   async read(): Promise<Readonly<Record<string, unknown>> | undefined> {
     const text = await this.readText()
     if (text === undefined) return undefined
-    const { format = 1, ...content } = this.parse(text)
+    const parsed = jsonOf(text)
+    if (parsed === undefined) throw this.damaged('it is not JSON')
+    if (typeof parsed !== 'object' || parsed === null) throw this.damaged('it is not an object')
+    const { format = 1, ...content } = parsed as Record<string, unknown>
     if (typeof format !== 'number' || !Number.isSafeInteger(format) || format < 1) {
       throw this.damaged('its format is not a number from 1')
     }
@@ -46,7 +57,7 @@ export class StateFile {
     )
   }
 
-  /** The error for content that makes no sense. `error` must not quote it: it may hold keys. */
+  /** Returns the error for invalid content. `error` must not quote it, as it may hold keys. */
   damaged(error: string): StateFileError {
     return new StateFileError(
       'damaged',
@@ -55,20 +66,20 @@ export class StateFile {
     )
   }
 
-  /** Resolves when what `content` returns now, or later, is on the disk. */
+  /**
+   * Resolves when the content is on the disk. Calls that are batched share the `content` of the
+   * first one, so it must return the state as it is when the write begins.
+   */
   async write(content: () => object): Promise<void> {
-    if (this.next !== undefined) return this.next
-    const write = async (): Promise<void> => {
-      await this.writing?.catch(() => {})
-      this.next = undefined
-      this.writing = this.replace(JSON.stringify({ ...content(), format: STATE_FORMAT }))
-      await this.writing
-    }
-    this.next = write()
-    return this.next
+    return this.writes.run(async () =>
+      this.replace(JSON.stringify({ ...content(), format: STATE_FORMAT })),
+    )
   }
 
-  /** The text as it is; undefined without a file. Throws a StateFileError. */
+  /**
+   * Creates the folder if it is missing, and resolves with the file's text, or with undefined if
+   * there is no file. Rejects with a StateFileError.
+   */
   async readText(): Promise<string | undefined> {
     const folder = dirname(this.path)
     await mkdir(folder, { recursive: true, mode: OWNER_ONLY.folder }).catch((cause: unknown) => {
@@ -84,45 +95,32 @@ export class StateFile {
     }
   }
 
-  private parse(text: string): Record<string, unknown> {
-    let parsed: unknown
-    try {
-      parsed = JSON.parse(text)
-    } catch {
-      // Without the cause: the parser's message quotes the text.
-      throw this.damaged('it is not JSON')
-    }
-    if (typeof parsed !== 'object' || parsed === null) throw this.damaged('it is not an object')
-    return parsed as Record<string, unknown>
-  }
-
   private async replace(text: string): Promise<void> {
-    const beside = `${this.path}.new`
+    const temporary = `${this.path}.new`
     try {
-      const file = await open(beside, 'w', OWNER_ONLY.file)
+      const file = await open(temporary, 'w', OWNER_ONLY.file)
       try {
         await file.writeFile(text)
       } finally {
-        await synced(file)
+        await syncAndClose(file)
       }
-      await rename(beside, this.path)
+      await rename(temporary, this.path)
     } catch (error) {
-      // On a full disk, half a file would take the last room.
-      await rm(beside, { force: true }).catch(() => {})
+      // On a full disk, the partial file would use up the last free space.
+      await rm(temporary, { force: true }).catch(() => {})
       throw error
     }
     await syncFolderOf(this.path)
   }
 }
 
-/** Brings the name of a new file to the disk. */
+/** Syncs the folder of a file, so that the file's name survives a power loss. */
 export async function syncFolderOf(path: string): Promise<void> {
-  // Windows opens no folders, and keeps a new name without this.
-  if (process.platform !== 'win32') await synced(await open(dirname(path)))
+  // Windows cannot open a folder, and does not need this step.
+  if (process.platform !== 'win32') await syncAndClose(await open(dirname(path)))
 }
 
-/** Closes a file or folder once it is on the disk. */
-async function synced(file: FileHandle): Promise<void> {
+async function syncAndClose(file: FileHandle): Promise<void> {
   try {
     await file.sync()
   } finally {

@@ -31,11 +31,11 @@ export class SimDisk {
   /** The storage of one process. `pause` takes a moment, and never ends once the process has. */
   storage(pause: () => Promise<void>): RecordStorage {
     const write = async (apply: () => void) => this.write(pause, apply)
-    const isLong = () => this.log.length > 8
+    const needsSnapshot = () => this.log.length > 8
     return {
       path: 'disk',
-      get isLong() {
-        return isLong()
+      get needsSnapshot() {
+        return needsSnapshot()
       },
       read: async () => this.snapshot && { ...this.snapshot, records: this.records },
       append: async (records) => write(() => this.log.push(...records)),

@@ -12,8 +12,7 @@ import { EventLog } from '../../../../src/server/features/event-feed/event-log.t
 import { EventSharing } from '../../../../src/server/features/event-feed/event-sharing.ts'
 import { webhookKey } from '../../../../src/server/features/webhooks/webhook.ts'
 import { Webhooks } from '../../../../src/server/features/webhooks/webhooks.ts'
-import { ClusterJoin } from '../../../../src/server/peers/cluster-join.ts'
-import { JoinError } from '../../../../src/server/peers/join-wait.ts'
+import { ClusterJoin, JoinError } from '../../../../src/server/peers/cluster-join.ts'
 import { NodeVisits } from '../../../../src/server/peers/node-visits.ts'
 import { defineRecordKind, recordHandler } from '../../../../src/server/records/record-kind.ts'
 import { RecordStore } from '../../../../src/server/records/record-store.ts'
@@ -136,7 +135,7 @@ export class SimNode {
   }
 
   get isUninformed(): boolean {
-    return this.started?.join.isUninformed === true
+    return this.started?.join.isUnsynced === true
   }
 
   /** `join` has the addresses of all machines. A node whose disk is full ends. */

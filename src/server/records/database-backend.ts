@@ -1,22 +1,28 @@
 import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
+import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { isFromBefore, isWitness, mergedHistory } from './history.ts'
-import { type Kept, type RecordKeeper, type Written, writtenOf } from './record-keeper.ts'
+import {
+  type WrittenRecords,
+  type RecordBackend,
+  type Written,
+  writtenOf,
+} from './record-backend.ts'
 import { RecordError } from './record-set.ts'
 import type { RecordSharing, SharingHost } from './record-sharing.ts'
 import { type Cursor, type RecordTable, NO_CURSOR, ROWS_MAX } from './record-table.ts'
 import { type RecordId, type SharedRecord, idOf, isNewerThan } from './record.ts'
 
-/** How often the node asks for changes, and how often while the database is away. */
-const FOLLOW_MS = 250
+/** The pause between two rounds while the database is up, and while it is down. */
+const POLL_MS = 250
 const RETRY_MS = 1_000
-/** How often rows whose time is over are removed. */
+/** How often the node deletes rows that are past their `keptUntilMs`. */
 const PURGE_MS = 3_600_000
-/** A write is drafted again each time that another node has changed the same record. */
+/** How often a write is tried while other nodes keep changing the same records. */
 const DRAFTS_MAX = 20
 
-export interface DatabaseKeeperOptions {
+interface DatabaseBackendOptions {
   readonly table: RecordTable
   readonly host: SharingHost
   readonly sharing: Pick<RecordSharing, 'push'>
@@ -25,51 +31,70 @@ export interface DatabaseKeeperOptions {
 }
 
 /**
- * PostgreSQL keeps the records, and the node follows it. A write is in force once it is committed.
+ * The backend of a cluster with `state_url`: PostgreSQL stores the records, and each node keeps a
+ * copy in memory. A write takes effect only after the database has committed it.
  *
- *     write ─▶ follow ─▶ draft ─▶ table ─▶ memory, and the nodes in reach
- *     every 250 ms: follow ─▶ add what the table lacks
+ *     a write:   read changes ─▶ draft ─▶ put into the table ─▶ memory ─▶ push to the other nodes
+ *     a round:   read changes ─▶ upload the versions that the table lacks        (every 250 ms)
  *
- * The table lacks records at the first start, while nodes without a database take writes, and
- * after a failover that lost commits. The nodes add them: a revocation never lapses by itself.
+ * The table accepts a version only if its row has not changed since the node last read it, so
+ * conditional writes are exact, even if the nodes cannot reach each other. A write of several
+ * records is not atomic: the rows without a conflict are committed, and the write is drafted again.
+ *
+ * While the database is down, the node keeps serving from memory, and writes reject with
+ * `not-confirmed`. A write whose response was lost may have been committed; then it takes effect in
+ * a later round.
+ *
+ * The table can lack versions that the nodes hold: at the first start, while some nodes still run
+ * without the database, and after a failover or restore that lost commits. The nodes upload those
+ * versions, so a loss in the database does not undo a revocation while a node still holds it.
  */
-export class DatabaseKeeper implements RecordKeeper {
+export class DatabaseBackend implements RecordBackend {
   readonly handlers = []
   /** Whether the node has read the whole table once. */
   hasRead = false
-  /** Whether some node has added all that it held: the table stands for the cluster. */
+  /** Whether some node has uploaded all its records, so that the table is complete. */
   isFilled = false
-  /** Whether the last round went through. */
+  /** Whether the last round succeeded. */
   isUp = false
-  private readonly options: DatabaseKeeperOptions
+  private readonly options: DatabaseBackendOptions
   private cursor: Cursor = NO_CURSOR
-  /** Records that the table was not seen to have in the version of this node, by id. */
+  /**
+   * The records whose current version this node has not yet seen in the table, by id. `hasRow` is
+   * set if the table was seen to have an older version.
+   */
   private readonly unconfirmed = new Map<string, RecordId & { readonly hasRow?: boolean }>()
-  private state: 'following' | 'adding' | 'closed' = 'following'
-  private work: Promise<unknown> = Promise.resolve()
-  /** Set from a failed step until the next round, so that writes do not wait in line to fail. */
+  private state: 'reading' | 'uploading' | 'closed' = 'reading'
+  private readonly steps = new SerialQueue()
+  /**
+   * The error of a failed step, until a round succeeds. Meanwhile writes reject at once, rather
+   * than queue up for a timeout each.
+   */
   private failure: Error | undefined
   private loggedReason: string | undefined
   private purgedMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: DatabaseKeeperOptions) {
+  constructor(options: DatabaseBackendOptions) {
     this.options = options
   }
 
-  /** The node has new versions, from wherever. */
+  /** Notes that the node has new versions of these records, from any source. */
   changed(records: readonly RecordId[]): void {
     for (const record of records) this.unconfirmed.set(idOf(record), record)
   }
 
-  /** Reads the table if it can, and goes on following it. Never rejects. */
+  /** Tries once to read the table, and then polls it in the background. Never rejects. */
   async start(): Promise<void> {
     await this.round()
     void this.run()
   }
 
-  /** The node has compared its records with those of the cluster. Never rejects. */
-  async beginAdding(): Promise<void> {
-    if (this.state === 'following') this.state = 'adding'
+  /**
+   * Lets the node upload what the table lacks. Call it only after the node has compared its records
+   * with the cluster's, or it might upload records that were deleted long ago. Never rejects.
+   */
+  async beginUploading(): Promise<void> {
+    if (this.state === 'reading') this.state = 'uploading'
     if (this.isUp) await this.round()
   }
 
@@ -78,14 +103,14 @@ export class DatabaseKeeper implements RecordKeeper {
     this.state = 'closed'
   }
 
-  async write(draft: () => readonly SharedRecord[]): Promise<Kept> {
+  async write(draft: () => readonly SharedRecord[]): Promise<WrittenRecords> {
     const records = await this.request(async () => {
       const written: SharedRecord[] = []
       for (let drafts = 0; drafts < DRAFTS_MAX; drafts++) {
-        await this.follow()
+        await this.readChanges()
         const drafted = draft()
         const taken = await this.options.table.put(drafted, this.cursor)
-        void this.options.host.take(taken, false)
+        void this.options.host.merge(taken, false)
         written.push(...taken)
         if (taken.length === drafted.length) return written
       }
@@ -96,30 +121,31 @@ export class DatabaseKeeper implements RecordKeeper {
   }
 
   async refresh(): Promise<number> {
-    return this.request(async () => this.follow())
+    return this.request(async () => this.readChanges())
   }
 
   async swap(record: SharedRecord, seen: SharedRecord | undefined): Promise<Written | undefined> {
     const { set } = this.options.host
-    const { records, missing_nodes: missing = [] } = await this.write(() =>
+    const { records, ...written } = await this.write(() =>
       isNewerThan(set.latest(record.kind, record.key), seen) ? [] : [record],
     )
-    return records.length === 0 ? undefined : writtenOf(true, missing)
+    return records.length === 0 ? undefined : written
   }
 
   private async run(): Promise<void> {
     for (;;) {
-      await this.options.timers.wait(this.isUp ? FOLLOW_MS : RETRY_MS)
+      await this.options.timers.wait(this.isUp ? POLL_MS : RETRY_MS)
       if (this.state === 'closed') return
       await this.round()
     }
   }
 
+  /** Brings the node and the table up to date with each other. Failures are logged, not thrown. */
   private async round(): Promise<void> {
     const { logger, table } = this.options
     try {
-      // In steps, so that writes get their turn during a long import.
-      while (await this.step(async () => this.followAndAdd()));
+      // Each batch is a step of its own, so that writes can run during a long upload.
+      while (await this.step(async () => this.readAndUpload()));
       this.failure = undefined
       if (!this.isUp) logger.info('database in use', { database: table.place })
       this.isUp = true
@@ -134,11 +160,11 @@ export class DatabaseKeeper implements RecordKeeper {
     }
   }
 
-  /** Resolves with whether there may be more to add. */
-  private async followAndAdd(): Promise<boolean> {
+  /** Reads the changes and uploads one batch. Resolves with whether there may be more to upload. */
+  private async readAndUpload(): Promise<boolean> {
     const { table, host, timers } = this.options
-    await this.follow()
-    if (this.state !== 'adding') return false
+    await this.readChanges()
+    if (this.state !== 'uploading') return false
     const lacking: SharedRecord[] = []
     for (const [id, { kind, key }] of this.unconfirmed) {
       const record = host.set.latest(kind, key)
@@ -155,33 +181,37 @@ export class DatabaseKeeper implements RecordKeeper {
     return false
   }
 
-  /** Takes all changes of the table. Resolves with the time of the database. */
-  private async follow(): Promise<number> {
+  /** Merges all rows that changed after the cursor. Resolves with the time of the database. */
+  private async readChanges(): Promise<number> {
     const { table, host } = this.options
     for (;;) {
-      const { records, cursor, isAnew, nowMs } = await table.changes(this.cursor, host.parse)
-      if (isAnew) this.changed([...host.set.all()])
-      void host.take(records, false)
+      const { records, cursor, isReset, nowMs } = await table.changes(this.cursor, host.parse)
+      // The table may have lost commits, so every record has to be confirmed again.
+      if (isReset) this.changed([...host.set.all()])
+      void host.merge(records, false)
       for (const record of records) {
         const { kind, key } = record
         if (!isNewerThan(host.set.latest(kind, key), record)) this.unconfirmed.delete(idOf(record))
         else this.unconfirmed.set(idOf(record), { kind, key, hasRow: true })
       }
       this.cursor = cursor
-      if (isAnew || records.length === ROWS_MAX) continue
+      if (isReset || records.length === ROWS_MAX) continue
       this.hasRead = true
       this.isFilled = Number.isFinite(cursor.sinceMs)
-      if (this.isFilled) this.takeHistory()
+      if (this.isFilled) this.applyHistory()
       return nowMs
     }
   }
 
-  /** The table witnesses the deletions that a `state_dir` has missed in a long absence. */
-  private takeHistory(): void {
+  /**
+   * Drops the records whose deletions this node missed during a long absence (history.ts). If the
+   * table is a witness of that time, a record from before it that has no row was deleted.
+   */
+  private applyHistory(): void {
     const { host } = this.options
     const [own, theirs] = [host.history(), { sinceMs: this.cursor.sinceMs }]
-    const doubted = isWitness(theirs, own) ? [...this.unconfirmed.values()] : []
-    const dropped = doubted
+    const candidates = isWitness(theirs, own) ? [...this.unconfirmed.values()] : []
+    const dropped = candidates
       .flatMap(({ kind, key, hasRow }) =>
         hasRow === true ? [] : (host.set.latest(kind, key) ?? []),
       )
@@ -189,7 +219,7 @@ export class DatabaseKeeper implements RecordKeeper {
     host.revise(mergedHistory(own, theirs), dropped)
   }
 
-  /** A step for a caller, who gets a RecordError. */
+  /** Runs a step for a caller of the backend. Any failure becomes a RecordError. */
   private async request<Result>(run: () => Promise<Result>): Promise<Result> {
     try {
       if (this.failure !== undefined) throw this.failure
@@ -204,12 +234,16 @@ export class DatabaseKeeper implements RecordKeeper {
     }
   }
 
-  /** One step at a time: a write relies on the cursor that it was drafted at. */
+  /**
+   * Runs steps one at a time. The cursor must not move between the draft of a write and its `put`,
+   * or the write could overwrite a change that its draft did not see.
+   */
   private async step<Result>(run: () => Promise<Result>): Promise<Result> {
-    const result = this.work.then(run)
-    this.work = result.catch((error: unknown) => {
-      if (!(error instanceof RecordError)) this.failure = toError(error)
-    })
-    return result
+    return this.steps.run(async () =>
+      run().catch((error: unknown) => {
+        if (!(error instanceof RecordError)) this.failure = toError(error)
+        throw error
+      }),
+    )
   }
 }

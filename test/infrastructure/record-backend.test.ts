@@ -18,7 +18,7 @@ import { BLOCK, FakeCluster, LONG_MS, TENANT, keysOf } from '../support/record-c
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { stateFolder } from '../support/state-folder.ts'
 
-/** What every keeper of records promises, and what PostgreSQL adds. */
+/** What every backend of records promises, and what PostgreSQL adds. */
 
 const COUNTER = defineRecordKind({ name: 'counter', parse: shaped({ n: 'integer' }), budget: 3 })
 const kinds = [TENANT, BLOCK, COUNTER]

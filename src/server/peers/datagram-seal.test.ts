@@ -1,8 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { KeyRing } from './key-ring.ts'
-import { DatagramSeal } from './datagram-seal.ts'
-import { ReplayWindow } from './replay-window.ts'
+import { DatagramSeal, ReplayWindow } from './datagram-seal.ts'
 
 const WINDOW = 1_024
 
@@ -10,15 +9,15 @@ test('ReplayWindow: each datagram is fresh once, in any order, unless it is very
   const steps = fc.array(fc.tuple(fc.nat(3), fc.nat(4_000)), { maxLength: 200 })
   fc.assert(
     fc.property(steps, (drawn) => {
-      const guard = new ReplayWindow()
+      const window = new ReplayWindow()
       const taken = new Set<number>()
       let highest = -1
       for (const [kind, number] of drawn) {
         const counter = kind === 0 ? number : Math.max(0, highest + (number % 40) - 20)
         const isFresh = !taken.has(counter) && counter > highest - WINDOW
-        expect(guard.isFresh('a', counter)).toBe(isFresh)
+        expect(window.isFresh(counter)).toBe(isFresh)
         if (!isFresh) continue
-        guard.take('a', counter)
+        window.accept(counter)
         taken.add(counter)
         highest = Math.max(highest, counter)
       }
@@ -27,28 +26,30 @@ test('ReplayWindow: each datagram is fresh once, in any order, unless it is very
 })
 
 test('ReplayWindow: a jump as long as the window forgets everything before it', () => {
-  const guard = new ReplayWindow()
-  guard.take('a', 0)
-  guard.take('a', WINDOW)
-  expect(guard.isFresh('a', 0)).toBe(false)
-  expect(guard.isFresh('a', 1)).toBe(true)
-  guard.take('a', 1_000 * WINDOW)
-  expect(guard.isFresh('a', 1_000 * WINDOW - 1)).toBe(true)
-  expect(guard.isFresh('a', WINDOW)).toBe(false)
+  const window = new ReplayWindow()
+  window.accept(0)
+  window.accept(WINDOW)
+  expect(window.isFresh(0)).toBe(false)
+  expect(window.isFresh(1)).toBe(true)
+  window.accept(1_000 * WINDOW)
+  expect(window.isFresh(1_000 * WINDOW - 1)).toBe(true)
+  expect(window.isFresh(WINDOW)).toBe(false)
 })
 
-test('ReplayWindow: senders are told apart; the quietest of too many is forgotten', () => {
-  const guard = new ReplayWindow()
-  guard.take('quiet', 1)
-  guard.take('loud', 1)
-  expect(guard.isFresh('other', 1)).toBe(true)
-  for (let i = 0; i < 4_095; i++) {
-    guard.take(`sender ${i}`, 1)
-    guard.take('loud', 2 + i)
+test('DatagramSeal: of too many senders, the one that was silent the longest is forgotten', () => {
+  const keys = new KeyRing(['s3cret'])
+  const [reader, loud] = [new DatagramSeal(keys), new DatagramSeal(keys)]
+  const packet = Buffer.from('news')
+  const fromNewSender = () => new DatagramSeal(keys).seal(packet)
+  const [fromLoud, fromQuiet] = [loud.seal(packet), fromNewSender()]
+  for (const sealed of [fromLoud, fromQuiet, loud.seal(packet)]) {
+    expect(reader.open(sealed)).toEqual(packet)
   }
-  expect(guard.senderCount).toBe(4_096)
-  expect(guard.isFresh('quiet', 1)).toBe(true)
-  expect(guard.isFresh('loud', 1)).toBe(false)
+  for (let senders = 2; senders < 4_096; senders++) reader.open(fromNewSender())
+  expect(reader.open(fromQuiet)).toBeUndefined()
+  reader.open(fromNewSender())
+  expect(reader.open(fromLoud)).toBeUndefined()
+  expect(reader.open(fromQuiet)).toEqual(packet)
 })
 
 test('DatagramSeal: a sealed packet is opened once by each node, its sender included', () => {
@@ -68,7 +69,7 @@ test('DatagramSeal: a sealed packet is opened once by each node, its sender incl
   expect([first.replays, second.replays, sender.replays]).toEqual([1, 0, 1])
 })
 
-test('DatagramSeal: a forged datagram does not take the place of the true one', () => {
+test('DatagramSeal: a forged datagram does not block the real one', () => {
   const keys = new KeyRing(['s3cret'])
   const sender = new DatagramSeal(keys)
   const reader = new DatagramSeal(keys)

@@ -1,7 +1,12 @@
 import { describeError } from '../../std/errors.ts'
 import { shaped } from '../../std/shape.ts'
 import { type Call, type Caller, defineCall, handler } from '../calls/call.ts'
-import { type Kept, type RecordKeeper, type Written, writtenOf } from './record-keeper.ts'
+import {
+  type WrittenRecords,
+  type RecordBackend,
+  type Written,
+  writtenOf,
+} from './record-backend.ts'
 import { RecordError } from './record-set.ts'
 import type { RecordSharing, SharingHost } from './record-sharing.ts'
 import { type RecordId, type SharedRecord, isNewerThan } from './record.ts'
@@ -9,10 +14,10 @@ import { type RecordId, type SharedRecord, isNewerThan } from './record.ts'
 const NOT_SAVED =
   'the change is in force, but no disk has taken it: see the log of the node, which keeps trying'
 
-/** The coordinator waits for its disk and for the other nodes. */
+/** Longer than for other calls, because the coordinator waits for its disk and the other nodes. */
 const SWAP_TIMEOUT_MS = 10_000
 
-/** Asks the coordinator for its version of a record, and its time. */
+/** Asks the coordinator for its version of a record and its current time. */
 const READ = defineCall<RecordId, { readonly record?: unknown; readonly nowMs: number }>({
   name: 'records.read',
   parse: shaped({ kind: 'text', key: 'text' }),
@@ -20,7 +25,7 @@ const READ = defineCall<RecordId, { readonly record?: unknown; readonly nowMs: n
   merge: 'primary',
 })
 
-/** Asks the coordinator to write a record, unless it has a newer one than the caller has seen. */
+/** Asks the coordinator to write a record. It returns null if its version is newer than `seen`. */
 const SWAP = defineCall<
   { readonly record: object; readonly seen?: object | undefined },
   Written | null
@@ -31,23 +36,31 @@ const SWAP = defineCall<
   merge: 'primary',
 })
 
-export interface EmbeddedKeeperOptions {
+interface EmbeddedBackendOptions {
   readonly nodeId: string
   readonly calls: Caller
-  /** The id of the node that decides conditional writes. */
+  /** Returns the id of the node that decides conditional writes, which may be this node. */
   readonly coordinator: () => string
   readonly hasDisk: boolean
   readonly nowMs: () => number
-  readonly host: Pick<SharingHost, 'set' | 'parse' | 'take'>
+  readonly host: Pick<SharingHost, 'set' | 'parse' | 'merge'>
   readonly sharing: Pick<RecordSharing, 'push'>
 }
 
 /**
- * The nodes keep the records themselves. A write is in force at once, and goes to the disk and to
- * the other nodes side by side. One coordinating node decides conditional writes, so each side of
- * a partition decides for itself.
+ * The backend of a cluster without a database: the nodes store the records themselves.
+ *
+ * A write takes effect in memory at once, and then goes to the disk and to the other nodes in
+ * parallel. It needs no quorum and is never rolled back. If this node has a `state_dir` but no disk
+ * of any node accepts the write, it rejects with `not-saved` and stays in force while the node
+ * retries. Without any `state_dir`, a record lasts as long as some node that holds it is running.
+ *
+ * Conditional writes go through one node, the coordinator, which compares and writes in one step.
+ * They exclude each other only while all nodes agree on the coordinator and it has the newest
+ * version. In a partition each side has its own coordinator, so both sides can grant the same
+ * lease. When the partition heals, the newer version wins.
  */
-export class EmbeddedKeeper implements RecordKeeper {
+export class EmbeddedBackend implements RecordBackend {
   readonly handlers = [
     handler(READ, ({ kind, key }) => {
       const { host, nowMs } = this.options
@@ -58,23 +71,23 @@ export class EmbeddedKeeper implements RecordKeeper {
       const record = host.parse(sent.record)
       if (record === undefined) throw new Error('the record is malformed')
       if (coordinator() !== nodeId) throw new Error('another node coordinates')
-      // No wait between this comparison and the write.
+      // Do not await between this comparison and the write: another swap could slip in.
       if (isNewerThan(host.set.latest(record.kind, record.key), host.parse(sent.seen))) return null
-      const { durable, missing_nodes: missing = [] } = await this.write(() => [record])
-      return writtenOf(durable, missing)
+      const { records: _, ...written } = await this.write(() => [record])
+      return written
     }),
   ]
-  private readonly options: EmbeddedKeeperOptions
+  private readonly options: EmbeddedBackendOptions
 
-  constructor(options: EmbeddedKeeperOptions) {
+  constructor(options: EmbeddedBackendOptions) {
     this.options = options
   }
 
-  async write(draft: () => readonly SharedRecord[]): Promise<Kept> {
+  async write(draft: () => readonly SharedRecord[]): Promise<WrittenRecords> {
     const { host, sharing, hasDisk } = this.options
     const records = draft()
     const [durable, { isSaved, missing }] = await Promise.all([
-      host.take(records, false),
+      host.merge(records, false),
       sharing.push(records),
     ])
     if (hasDisk && !durable && !isSaved) throw new RecordError('not-saved', NOT_SAVED)
@@ -85,14 +98,14 @@ export class EmbeddedKeeper implements RecordKeeper {
     const { host } = this.options
     const { record: sent, nowMs } = await this.ask(READ, { kind, key })
     const record = host.parse(sent)
-    if (record !== undefined) void host.take([record])
+    if (record !== undefined) void host.merge([record])
     return nowMs
   }
 
   async swap(record: SharedRecord, seen: SharedRecord | undefined): Promise<Written | undefined> {
     const written = await this.ask(SWAP, { record, seen }, SWAP_TIMEOUT_MS)
     if (written === null) return undefined
-    const durable = await this.options.host.take([record], false)
+    const durable = await this.options.host.merge([record], false)
     const missing = (written.missing_nodes ?? []).filter(({ id }) => id !== this.options.nodeId)
     return writtenOf(durable, missing)
   }

@@ -1,0 +1,54 @@
+import type { MembershipEvent } from '../../gossip/events.ts'
+import type { Logger } from '../../log/logger.ts'
+import { RepeatFilter } from '../../std/repeat-filter.ts'
+
+type RivalEvent = Extract<MembershipEvent, { readonly type: 'rival' }>
+
+/** The same outcome for the same address is logged at most this often. */
+const LOG_INTERVAL_MS = 60_000
+const CONFLICTS_MAX = 64
+
+/** The level and the message of the log line, by what this node does about the conflict. */
+const LOG_LINES = {
+  waits: ['error', 'node id is taken: waiting until the node that has it is gone'],
+  keeps: ['warn', 'another node uses the id of this node, which keeps it'],
+  yields: ['error', 'node id belongs to an older node: leaving'],
+} as const satisfies Record<RivalEvent['outcome'], readonly ['error' | 'warn', string]>
+
+/** Logs that another process uses this node's id, and signals when this node has to give way. */
+export class IdConflicts {
+  /** Resolves when this node has left the cluster because an older node has its id. */
+  readonly displaced: Promise<Error>
+  /** This node's gossip address, for the messages; set when gossip starts. */
+  ownAddress = ''
+  private readonly nodeId: string
+  private readonly logger: Logger
+  private readonly repeats = new RepeatFilter(LOG_INTERVAL_MS, CONFLICTS_MAX)
+  private displace = (_error: Error): void => {}
+
+  constructor(nodeId: string, logger: Logger) {
+    this.nodeId = nodeId
+    this.logger = logger
+    this.displaced = new Promise((resolve) => {
+      this.displace = resolve
+    })
+  }
+
+  report({ address, outcome }: RivalEvent): void {
+    if (this.repeats.isNew(`${outcome} ${address}`, performance.now())) {
+      const [level, message] = LOG_LINES[outcome]
+      const { nodeId, ownAddress } = this
+      this.logger[level](message, { 'node-id': nodeId, address: ownAddress, other: address })
+    }
+    if (outcome === 'yields') this.displace(new Error(this.describe(address)))
+  }
+
+  /** Returns the error message of a conflict. `holder` is the other's address, '' if unknown. */
+  describe(holder: string): string {
+    const other = holder === '' ? 'another node' : `the node at ${holder}`
+    return (
+      `cluster: node id "${this.nodeId}" of this node at ${this.ownAddress} belongs to ` +
+      `${other}; give each node an id of its own (cluster.node_id, cluster.node_id_prefix)`
+    )
+  }
+}
