@@ -8,7 +8,7 @@ export interface Fault {
   readonly replace: string
   /** The effect of the fault in production. */
   readonly why: string
-  /** Test files (workspace.ts names their projects); one of their tests has to fail. */
+  /** The cheapest test files that catch it. They have to run the source in their own process. */
   readonly tests: readonly string[]
 }
 

@@ -2,7 +2,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync } from 'node:fs'
 import { realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import { plant, type Fault } from './fault.ts'
 
 export type Verdict =
@@ -22,21 +22,25 @@ interface TestReport {
   }[]
 }
 
-/** The vitest projects with tests of faults. */
-const PROJECTS = ['unit', 'sim', 'system', 'stress', 'infrastructure'].flatMap((name) => [
-  '--project',
-  name,
-])
+const VITEST = join('node_modules', 'vitest', 'vitest.mjs')
+
+/** Asks vitest for the project of each test file. */
+export function readProjects(): ReadonlyMap<string, string> {
+  const listing = [VITEST, 'list', '--filesOnly', '--json']
+  const json = execFileSync(process.execPath, listing, { encoding: 'utf8' })
+  const files = JSON.parse(json) as { file: string; projectName: string }[]
+  return new Map(files.map(({ file, projectName }) => [relative('.', file), projectName]))
+}
 
 /** A copy of the working tree in a temporary folder, so that faults never change the original. */
 export class Workspace {
   private readonly root = realpathSync(mkdtempSync(join(tmpdir(), 'piko-mutants-')))
-  private readonly timeoutMs: number
+  private readonly projects: ReadonlyMap<string, string>
   /** Ends the current test run and its workers. */
   private kill = (): void => {}
 
-  constructor(timeoutMs: number) {
-    this.timeoutMs = timeoutMs
+  constructor(projects: ReadonlyMap<string, string>) {
+    this.projects = projects
     const listing = ['ls-files', '--cached', '--others', '--exclude-standard']
     for (const path of execFileSync('git', listing, { encoding: 'utf8' }).split('\n')) {
       if (path === '' || !existsSync(path)) continue
@@ -50,28 +54,38 @@ export class Workspace {
   }
 
   /** Runs the tests of the fault while it is planted. */
-  async judge(fault: Fault): Promise<Verdict> {
+  async judge(fault: Fault, timeoutMs: number): Promise<Verdict> {
     const path = join(this.root, fault.file)
     const source = readFileSync(path, 'utf8')
     writeFileSync(path, plant(source, fault))
     try {
-      return await this.run(fault.tests)
+      return await this.run(fault.tests, timeoutMs)
     } finally {
       writeFileSync(path, source)
     }
   }
 
   /** Runs tests without a fault. */
-  async run(tests: readonly string[]): Promise<Verdict> {
+  async run(tests: readonly string[], timeoutMs: number): Promise<Verdict> {
+    const stray = tests.find((path) => !this.projects.has(path))
+    if (stray !== undefined) return { kind: 'broken', reason: `no vitest project has ${stray}` }
+    const projects = new Set(tests.map((path) => `--project=${this.projects.get(path)}`))
     const reportPath = join(this.root, 'mutants-report.json')
     rmSync(reportPath, { force: true })
-    const output = await this.vitest([
+    const args = [
       ...tests,
+      ...projects,
+      // The key of a cached module includes its source, so no run gets the fault of another.
+      '--experimental.fsModuleCache',
+      `--experimental.fsModuleCachePath=${join(this.root, 'mutants-cache')}`,
+      // The results of tests would be saved in node_modules, which belongs to the original.
+      '--no-cache',
       '--bail=1',
       '--reporter=json',
       `--outputFile=${reportPath}`,
-    ])
-    if (output === undefined) return { kind: 'broken', reason: `ran over ${this.timeoutMs} ms` }
+    ]
+    const output = await this.vitest(args, timeoutMs)
+    if (output === undefined) return { kind: 'broken', reason: `ran over ${timeoutMs} ms` }
     if (!existsSync(reportPath)) return { kind: 'broken', reason: output }
     return verdictOf(JSON.parse(readFileSync(reportPath, 'utf8')) as TestReport, this.root)
   }
@@ -83,9 +97,8 @@ export class Workspace {
   }
 
   /** The output of vitest; undefined after a timeout, when it was killed with its workers. */
-  private async vitest(args: readonly string[]): Promise<string | undefined> {
-    const program = join('node_modules', 'vitest', 'vitest.mjs')
-    const child = spawn(process.execPath, [program, 'run', ...PROJECTS, ...args], {
+  private async vitest(args: readonly string[], timeoutMs: number): Promise<string | undefined> {
+    const child = spawn(process.execPath, [VITEST, 'run', ...args], {
       cwd: this.root,
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -94,7 +107,7 @@ export class Workspace {
       const isOver = child.exitCode !== null || child.signalCode !== null
       if (!isOver && child.pid !== undefined) process.kill(-child.pid, 'SIGKILL')
     }
-    AbortSignal.timeout(this.timeoutMs).addEventListener('abort', this.kill)
+    AbortSignal.timeout(timeoutMs).addEventListener('abort', this.kill)
     let output = ''
     const collect = (chunk: Buffer): void => {
       output = (output + chunk.toString()).slice(-2_000)
