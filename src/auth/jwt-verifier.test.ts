@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { makeSigningKey, signToken } from '../../test/support/token-keys.ts'
 import { RecordingLogger } from '../log/recording-logger.ts'
+import { readGrant } from './grant.ts'
 import { JwtVerifier, type JwtVerifierOptions } from './jwt-verifier.ts'
 import type { KeySource, LookOutcome } from './key-source.ts'
 import { StaticKeys } from './static-keys.ts'
@@ -53,6 +54,12 @@ test('a cached token expires at its time', async () => {
   expect(await outcome(token)).toBe('in')
   clock.nowMs += 1
   expect(await outcome(token)).toBe('expired-token')
+})
+
+test('a token of another issuer needs `exp`', async () => {
+  const { outcome } = start({ readGrant })
+  expect(await outcome(await signToken(signer, { exp: NOW_S + 60 }))).toBe('in')
+  expect(await outcome(await signToken(signer, { exp: undefined }))).toBe('invalid-token')
 })
 
 test('a token is refused before `nbf` and accepted from then on', async () => {

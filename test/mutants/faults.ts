@@ -1,12 +1,18 @@
 import type { Fault } from './fault.ts'
+import { ACCESS_FAULTS } from './access-faults.ts'
+import { ACME_FAULTS } from './acme-faults.ts'
+import { ENROLLMENT_FAULTS } from './enrollment-faults.ts'
 import { EVENT_FAULTS } from './event-faults.ts'
 import { FEATURE_FAULTS } from './feature-faults.ts'
 import { GOSSIP_FAULTS } from './gossip-faults.ts'
+import { HTTP2_FAULTS } from './http2-faults.ts'
+import { LOGIN_FAULTS } from './login-faults.ts'
 import { NEIGHBOUR_FAULTS } from './neighbour-faults.ts'
 import { PROTOCOL_FAULTS } from './protocol-faults.ts'
 import { READINESS_FAULTS } from './readiness-faults.ts'
 import { RECORD_FAULTS } from './record-faults.ts'
 import { ROUTING_FAULTS } from './routing-faults.ts'
+import { TOKEN_FAULTS } from './token-faults.ts'
 
 /** All faults of `npm run mutants`. Each was planted, and a test of its `tests` failed. */
 export const FAULTS: readonly Fault[] = [
@@ -18,4 +24,10 @@ export const FAULTS: readonly Fault[] = [
   ...EVENT_FAULTS,
   ...PROTOCOL_FAULTS,
   ...NEIGHBOUR_FAULTS,
+  ...TOKEN_FAULTS,
+  ...ACCESS_FAULTS,
+  ...LOGIN_FAULTS,
+  ...ACME_FAULTS,
+  ...ENROLLMENT_FAULTS,
+  ...HTTP2_FAULTS,
 ]

@@ -113,6 +113,17 @@ test('login: a hand-off serves only the browser that began, and a code only once
   expect((await visitor.ask(callback)).text).toContain('invalid_grant')
 })
 
+test('login: the code of another attempt is refused, also where PKCE lets it pass', async () => {
+  const { scene, visitor: thief } = await start()
+  const stolen = new URL((await new Visitor(scene).ask(scene.url('wiki'))).next)
+  const own = new URL((await thief.ask(scene.url('wiki'))).next).searchParams
+  // Only the nonce stays the victim's, as at a provider that ignores PKCE.
+  for (const name of ['state', 'code_challenge']) stolen.searchParams.set(name, own.get(name))
+  const { status, next } = await thief.ask(await scene.provider.logIn(stolen, 'alice'))
+  expect(scene.provider.asked).toContain('/token')
+  expect([status, next]).toEqual([503, ''])
+})
+
 test.skipIf(WORKERS > 1)('login: hand-offs, attempts and sessions end in time', async () => {
   const { scene, visitor } = await start({ login: { idle_timeout: '1h', lifetime: '2h' } })
   const wiki = scene.url('wiki', '/?Cache-Control=public,max-age=60')

@@ -1,0 +1,47 @@
+import { expect, test } from 'vitest'
+import { RevokedTokens } from '../../../auth/revoked-tokens.ts'
+import { requestError } from '../../../net/http/local-reply.ts'
+import { RuleCheck } from './rule-check.ts'
+
+/** The status for a request whose password is that of `caller`; 200 if the rule admits it. */
+async function statusOf({ rule = {}, request = {}, caller, revoked = new RevokedTokens() }) {
+  const basic = {
+    identify: () => caller && { caller },
+    challenge: () => requestError(401, 'password required'),
+  }
+  const checked = await new RuleCheck({ methods: new Map([['basic', basic]]), revoked }).run({
+    rule: { allow: ['basic'], claims: [], networks: [], ...rule },
+    asked: { request: { method: 'GET', body: 'none', fields: [], ...request }, tenantId: '' },
+  })
+  return checked.reply?.status ?? 200
+}
+
+test.each([
+  [{ groups: ['dev'], team: 'red' }, 200],
+  [{ groups: ['dev'], team: 'blue' }, 403],
+  [{ groups: ['dev'] }, 403],
+  [{ groups: ['sales'], team: 'red' }, 403],
+])('RuleCheck: a caller needs one value of each claim, so %j gets %i', async (claims, status) => {
+  const rule = { claims: ['groups: ops', 'groups: dev', 'team: red'] }
+  expect(await statusOf({ rule, caller: { subject: 'ann', claims } })).toBe(status)
+})
+
+test('RuleCheck: a caller who was revoked is asked for credentials again', async () => {
+  const revoked = new RevokedTokens()
+  revoked.set('sub:ann', { issuedUntilMs: 1, expiresAtMs: Infinity })
+  expect(await statusOf({ revoked, caller: { subject: 'ann' } })).toBe(401)
+  expect(await statusOf({ revoked, caller: { subject: 'bob' } })).toBe(200)
+})
+
+test.each([
+  ['none', [], 200],
+  ['length', ['Content-Length', '0'], 200],
+  ['length', ['Content-Length', '1'], 401],
+  ['chunked', [], 401],
+  ['none', ['Upgrade', 'websocket'], 401],
+  ['none', ['X-HTTP-Method-Override', 'DELETE'], 401],
+])('RuleCheck: a preflight with the body %s and %j gets %i', async (body, more, status) => {
+  const fields = ['Origin', 'https://a.test', 'Access-Control-Request-Method', 'PUT', ...more]
+  const request = { method: 'OPTIONS', body, fields }
+  expect(await statusOf({ rule: { preflight: true }, request })).toBe(status)
+})
