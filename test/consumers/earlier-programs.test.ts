@@ -4,11 +4,13 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import ts from 'typescript'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
 import { RunningProgram } from '../support/running-program.ts'
 import { startNode } from '../support/sdk.ts'
+import { stateFolder } from '../support/state-folder.ts'
 
 /** Programs that were written for earlier releases, compiled and run with the built package. */
-const RELEASES = ['0.1.0', '0.2.0']
+const RELEASES = ['0.1.0', '0.2.0', '0.3.0']
 const DECLARATIONS = ['index.d.ts', 'index.d.cts', 'admin.d.ts', 'admin.d.cts']
 
 /** The programs import the sources, so that editors need no build. Here they get the package. */
@@ -47,10 +49,14 @@ test.each(RELEASES)('a program for %s compiles and runs', async (release) => {
   expect(ts.formatDiagnostics(errors, ts.createCompilerHost({}))).toBe('')
   compiler.emit(source)
   const { node, url, dialUrl } = await startNode()
+  const fleet = await startEnrollingNode()
   const { ended } = new RunningProgram([programOf(release).replace(/ts$/, 'js')], {
     PIKO_URL: url,
     PROXY_URL: dialUrl,
     ADMIN_URL: `http://127.0.0.1:${node.addresses.admin.port}`,
+    FLEET_URL: fleet.url,
+    JOIN_KEY: await makeJoinKey(fleet),
+    STATE_DIR: stateFolder(),
   })
   expect(await ended).toMatchObject({ code: 0, stderr: '' })
 })

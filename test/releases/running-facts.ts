@@ -44,6 +44,9 @@ const ADMIN_COMMANDS = [
   'status proxy endpoints --verbose',
   'status endpoints',
   'status tunnels',
+  'status agents',
+  'status certificates',
+  'admin join-key list',
   'status captures',
   'status capture web',
   'admin stop-capture web',
@@ -54,6 +57,10 @@ const ADMIN_COMMANDS = [
   'admin revoke --sub device --expires-at 2999-01-01T00:00:00Z',
   'status revocations',
   'admin unrevoke sub:device',
+  'admin set-rule www --endpoint www --allow public',
+  'status access',
+  'access explain / --endpoint www',
+  'admin delete-rule www',
   'server doctor',
   'admin rebalance n1',
   'admin undrain n1',
@@ -62,7 +69,8 @@ const ADMIN_COMMANDS = [
 
 /**
  * What a build shows when it runs: a node and an agent carry a request, and then every page and
- * command is asked. The facts are routes, shapes of JSON, metrics, settings and exit codes.
+ * command is asked. The facts are routes, shapes of JSON, metrics, kinds of records, settings
+ * and exit codes.
  */
 export async function runningFacts(build: Build): Promise<string[]> {
   const service = createServer((_request, response) => response.end('hello'))
@@ -227,5 +235,8 @@ function* metricFacts(scrape: string, prefix: string): Generator<string> {
   }
   for (const [, name, labels = ''] of scrape.matchAll(/^(piko_\w+)\{(.*)\}/gm)) {
     for (const [, label] of labels.matchAll(/(\w+)="/g)) yield `${prefix} ${name}{${label}}`
+  }
+  for (const [, kind] of scrape.matchAll(/^piko_records\{.*\bkind="(.*?)"/gm)) {
+    yield `record kind ${kind}`
   }
 }
