@@ -2,12 +2,13 @@ import { spawnSync } from 'node:child_process'
 import { ROOT } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
 
-/** The releases from which the tests upgrade a cluster: the last two that are recorded. */
-export const PREVIOUS_RELEASES = releases().slice(-2)
+/** The releases from which the tests upgrade a cluster: the latest, or all on request. */
+export const PREVIOUS_RELEASES =
+  process.env['PIKO_ALL_RELEASES'] === '1' ? releases() : releases().slice(-1)
 
-/** The reason why one of them cannot be built; undefined when all can. */
+/** The reason why a release cannot be built; undefined when all can. */
 export function whyNoPreviousRelease(): string | undefined {
-  for (const { commit } of PREVIOUS_RELEASES) {
+  for (const { commit } of releases()) {
     const { status, error } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], {
       cwd: ROOT,
       stdio: 'ignore',
