@@ -1,23 +1,32 @@
-import { createSecretKey } from 'node:crypto'
+import { createSecretKey, X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
 import { cpSync, mkdtempSync, readFileSync, writeFileSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { connect } from 'node:tls'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { run } from '../../src/cli/run.ts'
+import { webhookKey } from '../../src/server/features/webhooks/webhook.ts'
+import { openRecords } from '../../src/server/records/sealed-records.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
+import { releases } from '../releases/releases.ts'
+import { expectRecords, expectUsage, MADE_UP, StoredState } from '../releases/stored-state.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { startMember } from '../support/cluster.ts'
+import { send } from '../support/http-client.ts'
+import { HttpService } from '../support/http-service.ts'
 import { knock } from '../support/knock.ts'
-import { startServer } from '../support/piko.ts'
+import { startAgent, startServer } from '../support/piko.ts'
 import { makeSigningKey, signToken, type SigningKey } from '../support/token-keys.ts'
+import { TestReceiver } from '../support/webhook-receiver.ts'
 
-/** Nodes that start on the `state_dir` of another release. */
+/** Nodes and agents that start on what another release has stored. */
 
 const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
-const ACME_SECRET = 'a-key-of-the-tenant-acme-for-tests-only-01'
 const acme: SigningKey = {
   algorithm: 'HS256',
-  verifier: ACME_SECRET,
-  privateKey: createSecretKey(ACME_SECRET, 'utf8'),
+  verifier: MADE_UP.tenantKey,
+  privateKey: createSecretKey(MADE_UP.tenantKey, 'utf8'),
 }
 
 interface Saved {
@@ -95,4 +104,97 @@ test('a record of a later release reaches the file of a node that joins', async 
   const node = await startMember('n2', [SECRET, `--state-dir=${second}`, joining])
   await node.stop()
   expect([savedIn(first).records, savedIn(second).records]).toEqual([records, records])
+})
+
+test('each kind of record that a release has is stored in test/state-formats', () => {
+  const stored = StoredState.all().flatMap(({ recordsInForce }) => recordsInForce)
+  const kinds = releases().flatMap(({ facts }) =>
+    facts.flatMap((fact) => /^record kind (.*)$/.exec(fact)?.[1] ?? []),
+  )
+  expect(new Set(stored.map(({ kind }) => kind))).toEqual(new Set(kinds))
+})
+
+describe.each(StoredState.all())('what $version has stored', (stored) => {
+  const { expected } = stored
+  const UPSTREAM_KEY = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
+
+  test('the directory of a node opens whole, and stays whole', async () => {
+    stored.setClock()
+    const folder = stored.copyOf('node')
+    const node = await startServer([`--state-dir=${folder}`])
+    await expectRecords(node, expected)
+    await expectUsage(node, expected)
+    await node.stop()
+    expect(new Set(savedIn(folder).records)).toEqual(new Set(expected.records))
+  })
+
+  test('a node sends the events that waited, and knows which endpoints were online', async () => {
+    stored.setClock()
+    const folder = stored.copyOf('node')
+    const receiver = await TestReceiver.start()
+    // Events wait under a hash of the URL, and this receiver has another port.
+    const keyOf = (url: string) => webhookKey({ url, events: [], tenants: [] })
+    const saved = stored.read('node/webhooks.json')
+    const [before, now] = [expected.webhookUrl, `http://127.0.0.1:${receiver.port}/piko`].map(keyOf)
+    writeFileSync(join(folder, 'webhooks.json'), saved.replace(before, now))
+    await startServer([`--state-dir=${folder}`, '--events.settle=0'], receiver.yaml([]))
+    for (const { id, type, subject, data, timeMs } of JSON.parse(saved).waiting[before]) {
+      const event = { type, subject, data, timestamp: new Date(timeMs).toISOString() }
+      expect(await receiver.event((one) => one.id === id)).toMatchObject(event)
+    }
+    for (const { name } of JSON.parse(stored.read('node/online-endpoints.json')).online) {
+      await receiver.event(({ type, subject }) => type === 'endpoint.offline' && subject === name)
+    }
+  })
+
+  test('a node serves the certificate, while its authority is down', async () => {
+    stored.setClock()
+    // It speaks no TLS, so each order fails.
+    const authority = await HttpService.start(() => {})
+    onTestFinished(async () => authority.close())
+    const servername = 'pump-1.piko.test'
+    const { addresses } = await startServer([
+      `--state-dir=${stored.copyOf('node')}`,
+      `--acme.directory=https://127.0.0.1:${authority.port}/dir`,
+      `--proxy.public-url=https://${servername}`,
+      '--proxy.tls.acme=true',
+    ])
+    const socket = connect({ ...addresses.proxy, servername, rejectUnauthorized: false })
+    onTestFinished(() => void socket.destroy())
+    await once(socket, 'secureConnect')
+    const { value } = expected.records.find(({ kind }) => kind === 'acme-certificate')
+    expect(socket.getPeerCertificate().raw).toEqual(new X509Certificate(value.chain).raw)
+  })
+
+  // With the real clock: an enrolled agent may return after any absence.
+  test('an agent connects with its directory, and without a join key', async () => {
+    const node = await startServer([`--state-dir=${stored.copyOf('node')}`, UPSTREAM_KEY])
+    const service = await HttpService.start((_, response) => response.end('hello'))
+    onTestFinished(async () => service.close())
+    const flags = [`--state-dir=${stored.copyOf('agent')}`, '--connect.name=pump-1']
+    await startAgent(node.addresses.upstream, service, { endpointId: 'pump-1', flags })
+    await node.log.logged('upstream connected')
+    const { body } = await send(node.addresses.proxy, { headers: { 'x-piko-endpoint': 'pump-1' } })
+    expect(String(body)).toBe('hello')
+  })
+
+  test('the backup imports whole', async () => {
+    stored.setClock()
+    const node = await startServer()
+    const url = `--server.url=http://${formatHostPort(node.addresses.admin)}`
+    const env = { PIKO_BACKUP_PASSPHRASE: MADE_UP.passphrase }
+    const context = { env, print: () => {}, warn: () => {} }
+    expect(await run(['admin', 'import', stored.path('piko.backup'), url], context)).toBe(0)
+    await expectRecords(node, { ...expected, records: stored.recordsInForce })
+  })
+
+  test('the export of the API imports whole, with its sealed records', async () => {
+    stored.setClock()
+    const node = await startServer()
+    const { records, sealed } = JSON.parse(stored.read('export.json'))
+    const body = { records: [...records, ...openRecords(sealed, MADE_UP.sealKey)] }
+    const result = await new ApiClient(node).get('importRecords', { body })
+    expect(result).toMatchObject({ restored: body.records.length, unknown_kinds: [] })
+    await expectRecords(node, { ...expected, records: stored.recordsInForce })
+  })
 })

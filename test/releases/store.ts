@@ -1,0 +1,208 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { startPostgres } from '../support/database-server.ts'
+import { eventually } from '../support/eventually.ts'
+import { send } from '../support/http-client.ts'
+import { HttpService } from '../support/http-service.ts'
+import { Pebble } from '../support/pebble.ts'
+import { RunningProgram } from '../support/running-program.ts'
+import { MADE_UP, storedBy, StoredState, type Expected } from './stored-state.ts'
+
+// Lets a release write its folder of test/state-formats. The README there has the command.
+const program = process.env['PIKO_PROGRAM'] ?? ''
+assert(program !== '', 'PIKO_PROGRAM must name the built program of a release')
+
+/** The certificate must not end: workers of tests have the real clock. */
+const CERTIFICATE_SECONDS = 100 * 365 * 86_400
+const LISTS = [
+  'tenants',
+  'tokens/revocations',
+  'blocks',
+  'captures',
+  'shares',
+  'services',
+  'access/rules',
+  'join-keys',
+  'agents',
+]
+
+const scratch = mkdtempSync(join(tmpdir(), 'piko-store-'))
+const version = /\d+\.\d+\.\d+/.exec(piko('--version'))?.[0] ?? ''
+const folder = storedBy(version)
+const stateDir = join(folder, 'node')
+
+let pebble: Pebble
+let service: HttpService
+let webhookUrl: string
+
+test('the release stores its state', async () => {
+  // It fails when the folder exists: what a release has stored is never replaced.
+  mkdirSync(folder)
+  pebble = await Pebble.start({ lifetimeSeconds: CERTIFICATE_SECONDS, badNoncePercent: 0 })
+  service = await HttpService.start((_, response) => response.end('hello'))
+  const receiver = await HttpService.start((_, response) => response.writeHead(503).end())
+  onTestFinished(async () => void (await Promise.all([service.close(), receiver.close()])))
+  webhookUrl = `http://127.0.0.1:${receiver.port}/piko`
+  await writeLog(await writeSnapshot())
+  await writeOtherForms((await startPostgres()).url)
+  expect(new StoredState(version).expected.usage).toMatchObject([{ requests: 3 }])
+})
+
+type Node = Awaited<ReturnType<typeof startNode>>
+
+/** The first run ends cleanly, so its records are in the snapshot. Resolves with a join key. */
+async function writeSnapshot(): Promise<string> {
+  const node = await startNode(...orderingFlags())
+  await writeSettings(node)
+  const terms = { names: 'pump-*', uses: 10, labels: { site: 'north' }, approve: true }
+  const { key } = await node.api('POST', 'join-keys', terms)
+  await node.api('POST', 'join-keys', { names: 'till-1', listen: ['{name}-*'], tenant: 'acme' })
+  for (const name of ['pump-2', 'pump-3', 'pump-4', 'pump-5']) {
+    await (await enroll(node, name, key)).stop('SIGKILL')
+  }
+  await node.api('POST', 'agents/pump-3/remove')
+  await node.api('POST', 'agents/pump-4/remove')
+  await node.api('DELETE', 'agents/pump-4')
+  const agent = await enroll(node, 'pump-1', key, join(folder, 'agent'))
+  await node.api('POST', 'agents/pump-1/approve')
+  await eventually(async () => {
+    assert.equal((await node.api('GET', 'certificates')).certificates[0].state, 'valid')
+  })
+  const tls = { servername: 'pump-1.piko.test', ca: pebble.rootPem }
+  const request = { tls, headers: { host: tls.servername, 'x-piko-endpoint': 'pump-1' } }
+  for (let count = 0; count < 3; count++)
+    assert.equal((await send(node.proxy, request)).status, 200)
+  await node.child.stop('SIGTERM')
+  await agent.stop('SIGTERM')
+  return key
+}
+
+/** The records that operators write. */
+async function writeSettings({ api }: Node): Promise<void> {
+  const auth = { hmac_secret_key: MADE_UP.tenantKey }
+  const limits = {
+    endpoints: 3,
+    connections: 5,
+    requests_in_flight: 7,
+    bytes_per_second: 1_000_000,
+  }
+  await api('POST', 'tenants', { id: 'acme', auth, domains: ['acme.example.com'], limits })
+  await api('POST', 'tenants', { id: 'gone', auth: { hmac_secret_key: `${MADE_UP.tenantKey}2` } })
+  await api('DELETE', 'tenants/gone')
+  await api('POST', 'tokens/revoke', { jti: 'stolen' })
+  await api('POST', 'tokens/revoke', { jti: 'found', expires_at: '2200-01-01T00:00:00Z' })
+  await api('POST', 'endpoints/shop/block', { reason: 'abuse' })
+  await api('POST', 'endpoints/blog/block', { for: '1h' })
+  await api('POST', 'endpoints/wiki/capture', { for: '5m' })
+  await api('PUT', `listeners/${'a'.repeat(32)}/share`, { weight: 7, priority: 1 })
+  await api('POST', 'services', { id: 'db', via: 'site', target: 'db.test:5432', protocol: 'tcp' })
+  const rule = { endpoint: 'www', path: '/docs', networks: ['192.0.2.0/24'], rate: '10/s' }
+  await api('PUT', 'access/rules/docs', { ...rule, allow: ['public'] })
+}
+
+/** The second run is killed during an order, so it leaves a log, a challenge and a held lease. */
+async function writeLog(joinKey: string): Promise<void> {
+  const node = await startNode(...orderingFlags())
+  await node.api('POST', 'tokens/revoke', { sub: 'lost-device', tenant: 'acme' })
+  await node.api('DELETE', 'tokens/revocations/jti:found')
+  await node.api('POST', 'agents/pump-2/approve')
+  const challenged = new Promise<void>((resolve) => {
+    pebble.intercept = async ({ resource }, pass) =>
+      resource === 'chalZ' ? new Promise(() => resolve()) : pass()
+  })
+  const agent = await enroll(node, 'pump-2', joinKey)
+  await eventually(() => {
+    for (const file of ['online-endpoints.json', 'webhooks.json']) {
+      assert.match(readFileSync(join(stateDir, file), 'utf8'), /pump-2/)
+    }
+  })
+  await challenged
+  await node.child.stop('SIGKILL')
+  await agent.stop('SIGKILL')
+}
+
+/** The third run reads a copy of the directory, fills the database, and tells what it holds. */
+async function writeOtherForms(databaseUrl: string): Promise<void> {
+  const copy = join(scratch, 'copy')
+  cpSync(stateDir, copy, { recursive: true })
+  const flags = [`--state-dir=${copy}`, `--state-url=${databaseUrl}`]
+  const { api, admin, child } = await startNode(...flags, '--proxy.bind-addr=127.0.0.1:0')
+  const responses: Record<string, object> = {}
+  for (const path of LISTS) responses[path] = await api('GET', path)
+  const { endpoints: usage } = await api('GET', 'usage')
+  save('export.json', await api('POST', 'records/export', { seal_key: MADE_UP.sealKey }))
+  piko('admin', 'export', join(folder, 'piko.backup'), `--server.url=${admin}`)
+  await child.stop('SIGTERM')
+  const dump = ['--inserts', '--no-owner', '--no-privileges', `--file=${folder}/postgresql.sql`]
+  execFileSync('pg_dump', [...dump, databaseUrl])
+  const { savedAtMs, records } = JSON.parse(readFileSync(join(copy, 'records.json'), 'utf8'))
+  save('expected.json', { savedAtMs, webhookUrl, records, responses, usage } satisfies Expected)
+}
+
+function orderingFlags(): string[] {
+  const config = join(scratch, 'piko.yaml')
+  const webhook = { url: webhookUrl, secret: `whsec_${'A'.repeat(32)}` }
+  writeFileSync(config, JSON.stringify({ webhooks: [webhook] }))
+  return [
+    `--config.path=${config}`,
+    `--state-dir=${stateDir}`,
+    `--acme.directory=${pebble.directory}`,
+    `--acme.root-cas=${pebble.directoryCa}`,
+    `--proxy.bind-addr=127.0.0.1:${pebble.tlsPort}`,
+    '--proxy.public-url=https://*.piko.test',
+    '--proxy.tls.acme',
+  ]
+}
+
+async function startNode(...flags: string[]) {
+  const child = start(
+    'server',
+    '--cluster.node-id=n1',
+    '--shutdown.delay=0',
+    `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`,
+    ...['upstream', 'admin', 'cluster.gossip'].map((port) => `--${port}.bind-addr=127.0.0.1:0`),
+    ...flags,
+  )
+  const started = JSON.parse((await child.line(/"msg":"node started"/)).input)
+  const [admin, upstream] = ['admin', 'upstream'].map(
+    (port) => `http://127.0.0.1:${started[`${port}-port`]}`,
+  )
+  async function api(method: string, path: string, body = method === 'GET' ? undefined : {}) {
+    const json = { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+    const response = await fetch(`${admin}/api/v1/${path}`, { method, ...json })
+    const text = await response.text()
+    assert(response.ok, `${method} ${path}: ${text}`)
+    return JSON.parse(text)
+  }
+  return { child, admin, upstream, api, proxy: { host: '127.0.0.1', port: started['proxy-port'] } }
+}
+
+/** Starts an agent, and resolves when the node has its record. */
+async function enroll(node: Node, name: string, joinKey: string, keyFolder = join(scratch, name)) {
+  const agent = start(
+    ...`agent http ${name} 127.0.0.1:${service.port} --connect.tunnels=1`.split(' '),
+    `--connect.url=${node.upstream}`,
+    `--connect.name=${name}`,
+    `--connect.join-key=${joinKey}`,
+    `--state-dir=${keyFolder}`,
+  )
+  await eventually(async () => node.api('GET', `agents/${name}`))
+  return agent
+}
+
+function start(...args: string[]): RunningProgram {
+  return new RunningProgram([program, ...args])
+}
+
+function piko(...args: string[]): string {
+  const env = { PIKO_BACKUP_PASSPHRASE: MADE_UP.passphrase }
+  return execFileSync(process.execPath, [program, ...args], { env, encoding: 'utf8' })
+}
+
+function save(name: string, content: object): void {
+  writeFileSync(join(folder, name), `${JSON.stringify(content, null, 2)}\n`)
+}
