@@ -2,9 +2,9 @@ import type { Environment } from '../config/read/expand-env.ts'
 import { formatDiagnostic } from '../config/diagnostics/format-diagnostics.ts'
 import type { ConfigSource } from '../config/reload/config-reload.ts'
 import { configFlags, loadArguments, loadCommand } from '../config/read/load-config.ts'
-import { section } from '../config/schema/section.ts'
+import { leavesOf, section } from '../config/schema/section.ts'
 import type { ConfigOf, Section } from '../config/schema/section.ts'
-import { maskedCommandLine } from './process-title.ts'
+import { MASK, maskUrls } from '../std/mask-url.ts'
 import { checkArguments } from './usage.ts'
 
 /** The parts of the process that a command may use. */
@@ -62,7 +62,7 @@ interface CommandOptions<Root extends Section, Own extends Section> extends Omit
   readonly run: (invocation: Invocation<Root, Own>) => Promise<number>
 }
 
-const NO_FLAGS = section({})
+export const NO_FLAGS = section({})
 
 /** The input of a command without a configuration. */
 interface PlainInvocation<Own extends Section> {
@@ -129,4 +129,32 @@ interface GivenLine {
 function hideSecrets(words: readonly string[], { argv, sections, context }: GivenLine): void {
   const title = maskedCommandLine(words, argv, sections)
   if (title !== undefined) context.rename?.(title)
+}
+
+/**
+ * The command line with masked secrets (the values of secret flags, and secret parts of URLs),
+ * because every user of the host can read it. Undefined when it contains no secret.
+ */
+export function maskedCommandLine(
+  words: readonly string[],
+  argv: readonly string[],
+  sections: readonly Section[],
+): string | undefined {
+  const secrets = new Set(
+    sections.flatMap((section) =>
+      [...leavesOf(section)].flatMap(({ flag, setting }) => {
+        const field = setting.node === 'list' ? setting.of : setting
+        return flag !== undefined && field.node === 'field' && field.secret === true
+          ? [`--${flag}`]
+          : []
+      }),
+    ),
+  )
+  const masked = argv.map((argument, index) => {
+    const [name = ''] = argument.split('=', 1)
+    if (argument.includes('=') && secrets.has(name)) return `${name}=${MASK}`
+    return secrets.has(argv[index - 1] ?? '') ? MASK : maskUrls(argument)
+  })
+  if (masked.every((argument, index) => argument === argv[index])) return undefined
+  return ['piko', ...words, ...masked].join(' ')
 }

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { allCommands, commandsFor } from './commands.ts'
-import { findCommand } from './find-command.ts'
-import { spellingsOf } from './spelling.ts'
+import { findCommand, spellingsOf } from './find-command.ts'
 
 test('commandsFor: a line finds among its commands what it finds among all', async () => {
   const all = await allCommands()

@@ -1,5 +1,5 @@
 import type { Command } from './command.ts'
-import { beginsWith } from './spelling.ts'
+import { beginsWith } from './find-command.ts'
 
 /** A file of commands, after the words with which its commands and their aliases begin. */
 type CommandFile = readonly [

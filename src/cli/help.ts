@@ -1,7 +1,7 @@
 import { basicFlagHelp, flagHelp } from '../config/describe/flag-help.ts'
 import { COLUMNS, wrapped } from '../config/describe/wrap.ts'
 import type { Command } from './command.ts'
-import { beginsWith, isSame, spellingsOf } from './spelling.ts'
+import { beginsWith, isSame, spellingsOf } from './find-command.ts'
 import { usageOf } from './usage.ts'
 
 const INTRODUCTION =

@@ -2,13 +2,10 @@ import { formatDiagnostics } from '../config/diagnostics/format-diagnostics.ts'
 import { nearest } from '../config/diagnostics/nearest.ts'
 import { ConfigError } from '../config/diagnostics/diagnostic.ts'
 import { describeError } from '../std/errors.ts'
-import { coloredHelp, coloredProblems } from './colors.ts'
 import type { Command, CommandContext } from './command.ts'
 import { allCommands, commandsFor } from './commands.ts'
 import { ExitCode, exitCodeOf } from './exit-code.ts'
-import { findCommand } from './find-command.ts'
-import { commandHelp, fullHelp, overview } from './help.ts'
-import { spellingsOf } from './spelling.ts'
+import { findCommand, spellingsOf } from './find-command.ts'
 import { UsageError } from './usage.ts'
 import { COLUMNS } from '../config/describe/wrap.ts'
 import { escapeControls } from '../std/terminal-text.ts'
@@ -29,6 +26,7 @@ async function dispatch(given: readonly string[], context: CommandContext): Prom
   const argv = withoutShorthand(given)
   const words = leadingWords(argv)
   let called = findCommand(await commandsFor(words), words)
+  // Only all commands together tell a group such as `piko` from a mistake.
   if (called.kind === 'unknown') called = findCommand(await allCommands(), words)
   if (called.kind === 'unknown') throw unknownCommand(await allCommands(), words, called.known)
   const { command, wordCount } = called
@@ -36,10 +34,10 @@ async function dispatch(given: readonly string[], context: CommandContext): Prom
   const isCall = called.kind === 'command' || (rest.length > 0 && !asksForHelp(rest))
   const wantsAll = rest.includes('--help-all')
   if (command === undefined || !(isCall || wantsAll)) return explainGroup(argv, words, context)
-  if (wantsAll) context.print(helpText(fullHelp(command, columnsOf(context)), context))
-  else if (asksForHelp(rest))
-    context.print(helpText(commandHelp(command, columnsOf(context)), context))
-  else return command.execute(rest, escaping(context))
+  if (!asksForHelp(rest)) return command.execute(rest, escaping(context))
+  const { commandHelp, fullHelp } = await import('./help.ts')
+  const help = wantsAll ? fullHelp : commandHelp
+  context.print(helpText(help(command, columnsOf(context)), context))
   return ExitCode.ok
 }
 
@@ -73,6 +71,7 @@ async function explainGroup(
   context: CommandContext,
 ): Promise<number> {
   if (argv.length > words.length && !asksForHelp(argv)) throw flagWithoutCommand(argv, words)
+  const { overview } = await import('./help.ts')
   context.print(helpText(overview(await allCommands(), words, columnsOf(context)), context))
   return ExitCode.ok
 }
@@ -118,4 +117,43 @@ function unknownCommand(
   const group = ['piko', ...words.slice(0, known), '--help'].join(' ')
   const hint = suggestion === undefined ? `see ${group}` : `did you mean "piko ${suggestion}"?`
   return new UsageError(`unknown command "${words.slice(0, known + 1).join(' ')}"; ${hint}`)
+}
+
+type Style = 'bold' | 'red' | 'green' | 'cyan'
+
+const CODES: Readonly<Record<Style, readonly [on: number, off: number]>> = {
+  bold: [1, 22],
+  red: [31, 39],
+  green: [32, 39],
+  cyan: [36, 39],
+}
+
+function painted(style: Style, text: string): string {
+  const [on, off] = CODES[style]
+  return `\u001b[${on}m${text}\u001b[${off}m`
+}
+
+/** Colours the output of `formatDiagnostics`: the message is bold, the suggestion green. */
+export function coloredProblems(text: string): string {
+  return text
+    .split('\n')
+    .map((line) => {
+      if (/^ +\| +\^+$/.test(line)) return line.replace(/\^+/, (carets) => painted('red', carets))
+      if (line.startsWith('  did you mean')) return painted('green', line)
+      return /^\S/.test(line) ? painted('bold', line) : line
+    })
+    .join('\n')
+}
+
+/** Colours the help of a command: headings are bold, flags cyan. */
+function coloredHelp(text: string): string {
+  return text
+    .split('\n')
+    .map((line) => {
+      if (/^[A-Z][\w ]*:/.test(line)) {
+        return line.replace(/^[^:]*:/, (heading) => painted('bold', heading))
+      }
+      return line.replace(/^ {2}--\S+/, (flag) => painted('cyan', flag))
+    })
+    .join('\n')
 }

@@ -2,12 +2,11 @@ import { duration } from '../../config/schema/number-fields.ts'
 import { section, type Section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { formatDuration } from '../../std/duration.ts'
-import { type Command, defineCommand, type Invocation } from '../command.ts'
+import { type Command, defineCommand, type Invocation, NO_FLAGS } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { type ApiCall, callApi } from '../status/admin-client.ts'
 import { apiConfig } from '../status/settings.ts'
-import { renderResult } from '../status/status-output.ts'
-import { writeWarnings } from '../status/write-warnings.ts'
+import { renderResult, writeWarnings } from '../status/status-output.ts'
 import { UsageError } from '../usage.ts'
 
 interface AdminCommandOptions<Own extends Section> {
@@ -20,8 +19,6 @@ interface AdminCommandOptions<Own extends Section> {
   readonly own: Own
   readonly call: (invocation: Invocation<typeof apiConfig, Own>) => ApiCall
 }
-
-const NO_FLAGS = section({})
 
 /** Defines a command that changes something by one call of the API, and prints its response. */
 export function adminCommand<Own extends Section>(options: AdminCommandOptions<Own>): Command {

@@ -11,8 +11,7 @@ import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
 import { adminConfig, apiConfig } from '../status/settings.ts'
-import { renderStatus } from '../status/status-output.ts'
-import { writeWarnings } from '../status/write-warnings.ts'
+import { renderStatus, writeWarnings } from '../status/status-output.ts'
 import { adminCommand } from './admin-commands.ts'
 
 const createJoinKey = defineCommand({

@@ -4,13 +4,14 @@ import { followEvents } from '../../client/admin/events.ts'
 import { flag, integer } from '../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
+import { unreachable } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
 import { type Command, defineCommand, type CommandContext } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { adminTargetOf, callApi } from '../status/admin-client.ts'
-import { eventsDocument, eventsHead, eventText } from '../status/event-output.ts'
-import { type ApiConfig, apiConfig } from '../status/settings.ts'
-import { renderStatus } from '../status/status-output.ts'
+import { type ApiConfig, apiConfig, type OutputFormat } from '../status/settings.ts'
+import { renderStatus, type StatusDocument } from '../status/status-output.ts'
+import { printable, type TableRow } from '../status/text-table.ts'
 
 const eventFlags = section({
   follow: flag({ help: 'Go on with new events as they happen.' }),
@@ -84,6 +85,57 @@ async function follow(
     for await (const event of events) context.print(eventText(event, output))
   }
   await Promise.race([printAll(), ...(context.outputClosed ? [context.outputClosed] : [])])
+}
+
+/** The columns of a table, with the width that most values fit into. */
+const COLUMNS = [
+  ['TIME', 24],
+  ['TYPE', 19],
+  ['SUBJECT', 20],
+  ['TENANT', 8],
+  ['NODE', 8],
+  ['DATA', 0],
+] as const
+
+const HEADINGS = COLUMNS.map(([heading]) => heading)
+
+/** Events that are all known. */
+function eventsDocument(events: readonly PikoEvent[]): StatusDocument {
+  return { value: { events }, headings: HEADINGS, rows: events.map(rowOf) }
+}
+
+/** The text before the first event of an output without an end. */
+function eventsHead(format: OutputFormat): string {
+  if (format === 'yaml') return 'events:\n'
+  return format === 'json' ? '' : fixedRow(HEADINGS)
+}
+
+/** The next event of such an output: an item of a YAML list, a line of JSON, a row of the table. */
+function eventText(event: PikoEvent, format: OutputFormat): string {
+  switch (format) {
+    case 'yaml':
+      return renderStatus({ value: [event], headings: [], rows: [] }, format)
+    case 'json':
+      return `${JSON.stringify(event)}\n`
+    case 'table':
+      return fixedRow(rowOf(event))
+    default:
+      return unreachable(format)
+  }
+}
+
+function rowOf(event: PikoEvent): TableRow {
+  // `reason=closed agent=vm1`
+  const facts = Object.entries(event.data).map(
+    ([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
+  )
+  const { timestamp, type, subject, tenant_id: tenantId, node_id: nodeId } = event
+  return [timestamp, type, subject, tenantId, nodeId, facts.join(' ')]
+}
+
+function fixedRow(values: TableRow): string {
+  const cells = values.map((value, column) => printable(value).padEnd(COLUMNS[column]?.[1] ?? 0))
+  return `${cells.join('   ').trimEnd()}\n`
 }
 
 export const COMMANDS: readonly Command[] = [eventsCommand]

@@ -1,6 +1,7 @@
 import { isSea } from 'node:sea'
 import { describeError } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
+import { SerialQueue } from '../../std/serial-queue.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { stopSignal } from '../stop-signal.ts'
@@ -34,7 +35,9 @@ const testClusterCommand = defineCommand({
     const cluster = new TestCluster(config, thisProgram(), say)
     try {
       const started = cluster.start().then((addresses) => say(summaryOf(config.nodes, addresses)))
-      let last = started.catch(() => {})
+      // Reloads run one after another, the first when all nodes have started.
+      const queue = new SerialQueue()
+      void queue.run(async () => started.catch(() => {}))
       const reload = async (): Promise<void> => {
         try {
           await cluster.reload(source.load().config)
@@ -42,12 +45,7 @@ const testClusterCommand = defineCommand({
           say(`not reloaded: ${describeError(error)}`)
         }
       }
-      // Reloads run one after another, the first when all nodes have started.
-      if (reloads) {
-        process.on('SIGHUP', () => {
-          last = last.then(reload)
-        })
-      }
+      if (reloads) process.on('SIGHUP', () => void queue.run(reload))
       const end = await Promise.race([stopping, started.then(async () => cluster.failed)])
       if (end instanceof Error) throw end
       say('Stopping.')

@@ -1,19 +1,25 @@
 import { versionText } from '../../build-info.ts'
-import { section } from '../../config/schema/section.ts'
-import { type Command, definePlainCommand } from '../command.ts'
+import type { Command, CommandContext } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 
-const versionCommand = definePlainCommand({
+const versionCommand: Command = {
   words: ['version'],
   arguments: '',
   summary: 'Print the version and the commit of this program',
   description: 'Prints the version of this program and the commit that it was built from.',
   examples: ['piko version', 'piko --version'],
-  own: section({}),
-  async run({ context }) {
-    context.print(`piko ${versionText()}\n`)
-    return ExitCode.ok
+  sections: [],
+  async execute(argv, context) {
+    if (argv.length === 0) return run({ context })
+    // The reader of flags would be a fifth of this command's time. Here it explains the mistake.
+    const { definePlainCommand, NO_FLAGS } = await import('../command.ts')
+    return definePlainCommand({ ...versionCommand, own: NO_FLAGS, run }).execute(argv, context)
   },
-})
+}
+
+async function run({ context }: { readonly context: CommandContext }): Promise<number> {
+  context.print(`piko ${versionText()}\n`)
+  return ExitCode.ok
+}
 
 export const COMMANDS: readonly Command[] = [versionCommand]

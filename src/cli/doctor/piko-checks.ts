@@ -13,7 +13,7 @@ import {
   type SocketAddress,
   SocketDialer,
 } from '../../net/socket/socket-dialer.ts'
-import { formatDuration } from '../../std/duration.ts'
+import { DAY_MS, formatDuration } from '../../std/duration.ts'
 import { toError } from '../../std/errors.ts'
 import { refusal, type DialError } from '../../net/outbound/dial-error.ts'
 import { portOf } from '../../net/outbound/http-connection.ts'
@@ -26,7 +26,7 @@ import { checkTunnel, type PikoTarget } from './tunnel-check.ts'
 /** A larger difference makes tokens invalid that are new or expire soon. */
 export const SKEW_MAX_MS = 30_000
 /** A certificate that expires sooner fails the check: its renewal has not worked. */
-export const EXPIRES_SOON_MS = 3 * 24 * 3_600_000
+export const EXPIRES_SOON_MS = 3 * DAY_MS
 
 /** Checks each step of an agent's connection to the upstream port, in order. */
 export async function checkPiko(list: CheckList, target: PikoTarget): Promise<void> {

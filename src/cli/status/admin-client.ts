@@ -3,6 +3,7 @@ import { CodedError, describeError, errorCode, toError } from '../../std/errors.
 import { portOfError, portWithDefault } from '../../net/http/port-routes.ts'
 import { errorText } from '../../net/outbound/dial-error.ts'
 import { formatDuration } from '../../std/duration.ts'
+import { jsonOf } from '../../std/shape.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
 import { inPlace } from '../../net/tls/tls-error.ts'
 import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
@@ -71,7 +72,7 @@ export async function callApi(config: AdminConfig, call: ApiCall): Promise<unkno
   const request = { method, path: `api/v1/${call.path}`, query, ...(method !== 'GET' && { body }) }
   const failed = (reason: string) => new AdminError('request', `failed to ${what}: ${reason}`)
   const response = await exchange(config, request, failed)
-  const parsed = parseJson(response.text)
+  const parsed = jsonOf(response.text)
   if (response.status === 200 && parsed !== undefined) return parsed
   const reason = explainRefusal(response, config)
   if (reason !== '') throw failed(reason)
@@ -167,14 +168,6 @@ const ERROR_CHARACTERS_MAX = 1_000
 function reasonOf(text: string): string {
   const error = errorText(text) ?? ''
   return error.length <= ERROR_CHARACTERS_MAX ? error.replaceAll(/\p{Cc}/gu, '') : ''
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown
-  } catch {
-    return undefined
-  }
 }
 
 function explain404({ forward }: StatusTarget, { notFound }: StatusQuestion): string {

@@ -1,6 +1,7 @@
 import { stringify } from 'yaml'
 import type { ScalarTag } from 'yaml'
 import type { OutputFormat } from './settings.ts'
+import type { MissingNode } from '../../server/calls/gather.ts'
 import { unreachable } from '../../std/assert.ts'
 import { textTable } from './text-table.ts'
 import type { TableRow } from './text-table.ts'
@@ -74,4 +75,23 @@ export function renderResult(result: object, format: OutputFormat): string {
 
 function plainObject(_key: string, value: unknown): unknown {
   return value instanceof Map ? Object.fromEntries(value) : value
+}
+
+/** The response to a change; only writes of shared records have these members. */
+interface Outcome {
+  readonly durable?: boolean
+  readonly missing_nodes?: readonly MissingNode[] | undefined
+}
+
+/** The lines for standard error when a write may be lost, or is not in force on every node. */
+export function* writeWarnings({ durable, missing_nodes: missing = [] }: Outcome) {
+  if (durable === false) {
+    yield (
+      'piko: warning: the node has not saved this change to a disk, so a stop of all nodes ' +
+        'can lose it; check state_dir\n'
+    )
+  }
+  for (const { id, error } of missing) {
+    yield `piko: warning: node ${id} does not enforce this change yet: ${error}\n`
+  }
 }

@@ -1,3 +1,5 @@
+import { jsonOf } from '../../std/shape.ts'
+
 /** A line of a program's log. `fields` is empty unless the line is JSON. */
 export interface LogLine {
   readonly text: string
@@ -5,15 +7,9 @@ export interface LogLine {
 }
 
 export function parseLogLine(text: string): LogLine {
-  try {
-    const fields: unknown = JSON.parse(text)
-    if (typeof fields === 'object' && fields !== null) {
-      return { text, fields: fields as Record<string, unknown> }
-    }
-  } catch {
-    // Output before the log is open is plain text.
-  }
-  return { text, fields: {} }
+  // Output before the log is open is plain text.
+  const fields = jsonOf(text)
+  return { text, fields: typeof fields === 'object' ? { ...fields } : {} }
 }
 
 /** A short form of the line: `GET / 200 in 1.2ms`, or the message with its fields. */

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { allCommands } from './commands.ts'
-import { completionScript } from './completion.ts'
+import { allCommands } from '../commands.ts'
+import { completionScript } from './completion-command.ts'
 
 const COMMANDS = await allCommands()
 const folder = mkdtempSync(join(tmpdir(), 'piko-completion-'))

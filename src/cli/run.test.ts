@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { wantsColor } from '../log/terminal.ts'
-import { coloredProblems } from './colors.ts'
+import { coloredProblems } from './run.ts'
 
 const terminal = { isTTY: true }
 

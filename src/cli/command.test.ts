@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { secret, text, url } from '../config/schema/text-fields.ts'
 import { section } from '../config/schema/section.ts'
-import { maskedCommandLine } from './process-title.ts'
+import { maskedCommandLine } from './command.ts'
 
 const help = 'Explained elsewhere.'
 const root = section({
