@@ -20,13 +20,16 @@ const USAGE = `Measures what the start of a command costs, beside the start of N
   --piko <path>   the built program (build/piko.cjs)
 `
 
-/** The runs of one command. */
-interface Runs {
-  readonly name: string
+interface Start {
   readonly args: readonly string[]
-  /** Until the first byte of output; without output, until the end. */
+  readonly isEndless: boolean
+}
+
+/** The runs of one command. */
+interface Runs extends Start {
+  readonly name: string
   readonly wallMs: number[]
-  /** Of all runs, each to its end. Linux counts in steps of 10 ms, so only the sum is exact. */
+  /** Of all runs. Linux counts in steps of 10 ms, so only the sum is exact. */
   cpuUs: number
 }
 
@@ -47,8 +50,8 @@ async function main(argv: readonly string[]): Promise<void> {
   const group = new ProcessGroup()
   try {
     const all = [
-      runsOf('node -e 0', ['-e', '0']),
-      runsOf('piko --version', [piko, '--version']),
+      runsOf('node -e 0', { args: ['-e', '0'], isEndless: false }),
+      runsOf('piko --version', { args: [piko, '--version'], isEndless: false }),
       runsOf('piko forward stdio', await startEndpoint(group, piko)),
     ]
     for (let round = 0; round < Number(values.rounds); round++) {
@@ -60,13 +63,18 @@ async function main(argv: readonly string[]): Promise<void> {
   }
 }
 
-function runsOf(name: string, args: readonly string[]): Runs {
-  return { name, args, wallMs: [], cpuUs: 0 }
+function runsOf(name: string, start: Start): Runs {
+  return { name, ...start, wallMs: [], cpuUs: 0 }
 }
 
-/** Starts a node, an agent and a service that greets; returns the arguments that reach it. */
-async function startEndpoint(group: ProcessGroup, piko: string): Promise<readonly string[]> {
-  const service = createServer((socket) => socket.on('error', () => {}).end('hello\n')).unref()
+/** Starts a node, an agent and a service that greets; returns the command that reaches it. */
+async function startEndpoint(group: ProcessGroup, piko: string): Promise<Start> {
+  const service = createServer((socket) =>
+    socket
+      .on('error', () => {})
+      .resume()
+      .write('hello\n'),
+  ).unref()
   await once(service.listen(0, '127.0.0.1'), 'listening')
   const { port } = service.address() as AddressInfo
   const ports = await serverPorts()
@@ -76,8 +84,9 @@ async function startEndpoint(group: ProcessGroup, piko: string): Promise<readonl
   await listening({ name: 'server', port: ports.upstream, processes: [server] })
   start('agent', ['tcp', 'bench', `${port}`, `--connect.url=http://127.0.0.1:${ports.upstream}`])
   const args = [piko, 'forward', 'stdio', 'bench', `--connect.url=http://127.0.0.1:${ports.proxy}`]
+  const stdio = { args, isEndless: true }
   for (let tries = 0; tries < TRIES_MAX; tries++) {
-    if ((await firstByteMs(args)) !== undefined) return args
+    if ((await runMs(stdio)) !== undefined) return stdio
     await delay(100)
   }
   throw new BenchError('the agent has not connected')
@@ -85,23 +94,27 @@ async function startEndpoint(group: ProcessGroup, piko: string): Promise<readonl
 
 async function measure(runs: Runs): Promise<void> {
   const beforeUs = endedChildrenCpuUs()
-  const wallMs = await firstByteMs(runs.args)
+  const wallMs = await runMs(runs)
   if (wallMs === undefined) throw new BenchError(`${runs.name} failed`)
   runs.wallMs.push(wallMs)
   runs.cpuUs += endedChildrenCpuUs() - beforeUs
 }
 
 /**
- * Runs Node to its end; undefined when it fails. The environment is empty: NODE_EXTRA_CA_CERTS, for
- * example, can triple the start of Node, which would flatter the ratios.
+ * Runs Node until it ends. A program that `isEndless` is killed at its first byte of output.
+ * Undefined when it fails.
  */
-async function firstByteMs(args: readonly string[]): Promise<number | undefined> {
+async function runMs({ args, isEndless }: Start): Promise<number | undefined> {
   const startMs = performance.now()
-  const child = spawn(process.execPath, args, { env: {}, stdio: ['pipe', 'pipe', 'ignore'] })
+  const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'ignore'] })
   let outputMs: number | undefined
-  child.stdout.on('data', () => (outputMs ??= performance.now()))
+  child.stdout.once('data', () => {
+    outputMs = performance.now()
+    if (isEndless) child.kill('SIGKILL')
+  })
   const [code] = (await once(child, 'close')) as [number | null]
-  return code === 0 ? (outputMs ?? performance.now()) - startMs : undefined
+  if (isEndless) return outputMs === undefined ? undefined : outputMs - startMs
+  return code === 0 ? performance.now() - startMs : undefined
 }
 
 function report(all: readonly Runs[]): void {
@@ -115,6 +128,8 @@ function report(all: readonly Runs[]): void {
   for (const { name, cpu, wall } of rows) {
     console.log(name.padEnd(20) + cell(cpu, rows[0]?.cpu) + cell(wall, rows[0]?.wall))
   }
+  if (process.env['NODE_EXTRA_CA_CERTS'] === undefined) return
+  console.log('NODE_EXTRA_CA_CERTS is set. Node reads it at each start, which lowers the ratios.')
 }
 
 // The process group ends its programs when this process exits.

@@ -38,8 +38,8 @@ const LAZY_YAML: Plugin = {
  * Bundles the program into piko.cjs, a single file that needs only Node, and returns the web pages
  * that it contains. The same sources and the same commit give the same bytes.
  *
- * The format is CommonJS, because dependencies call `require` at run time. Identifiers are not
- * shortened, so that stack traces in logs stay readable.
+ * esbuild begins a chunk at each `import()`, and puts code that several chunks need into one that
+ * they share. Identifiers are not shortened, so that stack traces in logs stay readable.
  */
 export async function bundleProgram(folder: string): Promise<BuiltPages> {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
@@ -56,7 +56,9 @@ export async function bundleProgram(folder: string): Promise<BuiltPages> {
     mainFields: ['module', 'main'],
     target: 'node20.19',
     format: 'esm',
+    // An `import()` becomes a call of `require`, which is the loader of the chunks.
     supported: { 'dynamic-import': false },
+    // Without `module`, which would give a `require` in prom-client an ES module.
     conditions: [],
     minifySyntax: true,
     minifyWhitespace: true,

@@ -141,8 +141,8 @@ export function maskedCommandLine(
   sections: readonly Section[],
 ): string | undefined {
   const secrets = new Set(
-    sections.flatMap((section) =>
-      [...leavesOf(section)].flatMap(({ flag, setting }) => {
+    sections.flatMap((root) =>
+      [...leavesOf(root)].flatMap(({ flag, setting }) => {
         const field = setting.node === 'list' ? setting.of : setting
         return flag !== undefined && field.node === 'field' && field.secret === true
           ? [`--${flag}`]

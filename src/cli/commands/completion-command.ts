@@ -1,6 +1,6 @@
 import { nearest } from '../../config/diagnostics/nearest.ts'
-import { leavesOf, section } from '../../config/schema/section.ts'
-import { definePlainCommand } from '../command.ts'
+import { leavesOf } from '../../config/schema/section.ts'
+import { definePlainCommand, NO_FLAGS } from '../command.ts'
 import type { Command } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { beginsWith, spellingsOf } from '../find-command.ts'
@@ -18,7 +18,7 @@ export function completing(allCommands: () => Promise<readonly Command[]>) {
       'eval "$(piko completion zsh)"                                   # in ~/.zshrc',
       'piko completion fish > ~/.config/fish/completions/piko.fish',
     ],
-    own: section({}),
+    own: NO_FLAGS,
     async run({ positionals, context }) {
       const word = positionals[0] as string
       const shell = SHELLS.find((known) => known === word)
