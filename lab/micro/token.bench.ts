@@ -2,7 +2,7 @@ import { JwtVerifier } from '../../src/auth/jwt-verifier.ts'
 import { findCredentials } from '../../src/auth/credentials.ts'
 import { StaticKeys } from '../../src/auth/static-keys.ts'
 import { ecdsaKey } from '../../src/auth/verification-key.ts'
-import { RecordingLogger } from '../../src/log/recording-logger.ts'
+import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../test/support/token-keys.ts'
 import type { Benchmark } from './benchmark.ts'
 

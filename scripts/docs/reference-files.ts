@@ -5,7 +5,7 @@ import {
   agentTcpConfig,
 } from '../../src/agent/settings.ts'
 import { jsonSchema } from '../../src/config/describe/json-schema.ts'
-import { referencePage } from '../../src/config/describe/reference-page.ts'
+import { referencePage } from './reference-page.ts'
 import type { Section } from '../../src/config/schema/section.ts'
 import { forwardConfig, forwardTcpConfig } from '../../src/forward/settings.ts'
 import { serverConfig } from '../../src/server/settings.ts'

@@ -8,7 +8,7 @@ import {
   type SigningKey,
   signToken,
 } from '../../test/support/token-keys.ts'
-import { RecordingLogger } from '../log/recording-logger.ts'
+import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { JwksKeys, type JwksOptions } from './jwks-keys.ts'
 import { JwtVerifier } from './jwt-verifier.ts'
 

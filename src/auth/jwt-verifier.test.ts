@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { makeSigningKey, signToken } from '../../test/support/token-keys.ts'
-import { RecordingLogger } from '../log/recording-logger.ts'
+import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { readGrant } from './grant.ts'
 import { JwtVerifier, type JwtVerifierOptions } from './jwt-verifier.ts'
 import type { KeySource, LookOutcome } from './key-source.ts'

@@ -1,7 +1,7 @@
 import type { JsonWebKey } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { makeSigningKey, publicJwk } from '../../test/support/token-keys.ts'
-import { RecordingLogger } from '../log/recording-logger.ts'
+import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
 import { StaticKeys } from './static-keys.ts'
 import { ecdsaKey, hmacKey, keyOfJwk, rsaKey, type VerificationKey } from './verification-key.ts'

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { makeSigningKey, publicJwk, type SigningKey } from '../../test/support/token-keys.ts'
 import { loadConfig } from '../config/read/load-config.ts'
 import { section } from '../config/schema/section.ts'
-import { RecordingLogger } from '../log/recording-logger.ts'
+import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { authSection } from './settings.ts'
 import { KeySources } from './key-sources.ts'
 

@@ -3,7 +3,7 @@ import { parseDuration } from '../std/duration.ts'
 import { flagHelp } from './describe/flag-help.ts'
 import { jsonSchema } from './describe/json-schema.ts'
 import { bytes, duration, flag, integer } from './schema/number-fields.ts'
-import { referencePage } from './describe/reference-page.ts'
+import { referencePage } from '../../scripts/docs/reference-page.ts'
 import { items, list, section } from './schema/section.ts'
 import { address, choice, secret, text } from './schema/text-fields.ts'
 

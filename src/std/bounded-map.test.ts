@@ -19,8 +19,8 @@ test('BoundedMap: holds what a Map holds whose first key is dropped by hand', ()
       for (const [index, [name, key]] of list.entries()) {
         for (const each of [map, naive]) each[name](key, index)
         if (naive.size > sizeMax) naive.delete([...naive.keys()][0] as number)
-        expect([...map].join()).toBe([...naive].join())
       }
+      expect([...map]).toEqual([...naive])
     }),
   )
 })

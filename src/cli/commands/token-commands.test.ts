@@ -6,7 +6,7 @@ import { ecdsaKey, hmacKey, rsaKey, type VerificationKey } from '../../auth/veri
 import { JwtVerifier } from '../../auth/jwt-verifier.ts'
 import { parseJwks } from '../../auth/jwks-document.ts'
 import { StaticKeys } from '../../auth/static-keys.ts'
-import { RecordingLogger } from '../../log/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { run } from '../run.ts'
 
 /** The commands that create keys and tokens, held against the verification of a node. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { eventually } from '../../../test/support/eventually.ts'
-import { RecordingLogger } from '../../log/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { SavedState } from './saved-state.ts'
 
 test('SavedState: failures are logged, and a failed save is repeated', async () => {

@@ -14,7 +14,7 @@ import {
   passTime,
   ticks,
 } from '../../../test/support/record-cluster.ts'
-import { RecordingLogger } from '../../log/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 
 async function temporaryFolder(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'piko-records-'))

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { RecordingLogger } from '../../log/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { EventBus } from '../events/event-bus.ts'
 import { WorkerPool, type PoolNode } from './worker-pool.ts'
 import { eventually } from '../../../test/support/eventually.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RecordingLogger } from '../../log/recording-logger.ts'
+import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import type { Worker } from './worker-group.ts'
 import { WorkerRoll, type RolledPool } from './worker-roll.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RecordingLogger } from '../../../log/recording-logger.ts'
+import { RecordingLogger } from '../../../../test/support/recording-logger.ts'
 import { AccessRules } from '../../policy/access-rules.ts'
 import { routeKeyOf } from '../../tenants/route-key.ts'
 import { RuleRecords } from './rule-records.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { RecordingLogger } from '../../../log/recording-logger.ts'
+import { RecordingLogger } from '../../../../test/support/recording-logger.ts'
 import { UsageLedger, meterReporter } from './usage-ledger.ts'
 import { UsageMeter } from './usage-meter.ts'
 import { UsageStore } from './usage-store.ts'

@@ -1,7 +1,7 @@
 import { GOSSIPED_FEATURES } from '../../../../src/announcement/node-announcement.ts'
 import { FEATURES_KEY, LEAVING_KEY, PROXY_ADDRESS_KEY } from '../../../../src/cluster/node.ts'
 import { SecretText } from '../../../../src/config/schema/secret-text.ts'
-import { RecordingLogger } from '../../../../src/log/recording-logger.ts'
+import { RecordingLogger } from '../../../support/recording-logger.ts'
 import { Metrics } from '../../../../src/metrics/metrics.ts'
 import type { Caller, CallHandler } from '../../../../src/server/calls/call.ts'
 import { NodeOrder } from '../../../../src/server/calls/node-order.ts'

@@ -1,5 +1,5 @@
-import { childrenOf, type Leaf, leavesOf, type Section } from '../schema/section.ts'
-import { defaultText } from './value-text.ts'
+import { childrenOf, type Leaf, leavesOf, type Section } from '../../src/config/schema/section.ts'
+import { defaultText } from '../../src/config/describe/value-text.ts'
 
 /** The reference page of all settings below `root`, in Markdown. */
 export function referencePage(root: Section, title: string): string {
