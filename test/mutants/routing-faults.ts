@@ -14,9 +14,9 @@ const PACED = 'src/server/upstreams/paced-upstream.test.ts'
 export const ROUTING_FAULTS: readonly Fault[] = [
   {
     name: 'relayed-stream-names-its-target',
-    file: 'src/server/relay/relayed-request.ts',
-    search: 'if ((upstream.dialsTargets === true) !== hasTarget) {',
-    replace: 'if (upstream.dialsTargets !== true && hasTarget) {',
+    file: 'src/server/upstreams/open-stream.ts',
+    search: '(upstream.dialsTargets === true) !== hasTarget',
+    replace: 'upstream.dialsTargets !== true && hasTarget',
     why: 'The first bytes of a client name its target, whatever its token permits.',
     tests: [NETWORKS],
   },

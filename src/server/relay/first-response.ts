@@ -19,8 +19,6 @@ interface FirstResponseOptions {
   readonly kind: CarriedKind
   /** Whether another upstream of this node may reach its service. */
   readonly hasSibling: () => boolean
-  /** The upstream confirms connections. */
-  readonly awaits: boolean
   readonly connections: DisappearedClients<ClientConnection>
   /** Of a request that is recorded. */
   readonly span: RelaySpan | undefined
@@ -48,10 +46,10 @@ export class FirstResponse implements StreamHandler {
   private readonly relay: Stream
   private readonly kind: CarriedKind
   private readonly hasSibling: () => boolean
-  private readonly awaits: boolean
   private readonly connections: DisappearedClients<ClientConnection>
   private readonly span: RelaySpan | undefined
   private connection: RelayedConnection | undefined
+  private confirms = false
   private joined: Joined | undefined
 
   constructor(relay: Stream, options: FirstResponseOptions) {
@@ -59,13 +57,20 @@ export class FirstResponse implements StreamHandler {
     this.kind = options.kind
     this.connections = options.connections
     this.hasSibling = options.hasSibling
-    this.awaits = options.awaits
     this.span = options.span
   }
 
-  /** `makesPlain`: the request is written for `late-trailers`, which the listener lacks. */
-  join(tunnel: Stream, request: Uint8Array, makesPlain: boolean): void {
+  /**
+   * `confirms`: the listener reports when a connection has reached its service. `makesPlain`: the
+   * request is written for `late-trailers`, which the listener lacks.
+   */
+  join(
+    tunnel: Stream,
+    request: Uint8Array,
+    { confirms, makesPlain }: { confirms: boolean; makesPlain: boolean },
+  ): void {
     const { relay, kind } = this
+    this.confirms = confirms
     const spliced = this.traced(spliceStreams(relay, tunnel))
     this.joined = { tunnel, spliced }
     if (kind === 'connection') this.watchConnection(this.joined)
@@ -77,7 +82,7 @@ export class FirstResponse implements StreamHandler {
   }
 
   opened(): void {
-    if (this.kind === 'connection' && !this.awaits) this.taken()
+    if (this.kind === 'connection' && !this.confirms) this.taken()
   }
 
   confirmed(): void {

@@ -1,5 +1,4 @@
 import { TRACE_FIELD } from '../../announcement/header-fields.ts'
-import { UNKNOWN_CLIENT } from '../../first-bytes/proxy-header.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
@@ -9,7 +8,8 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { withConnectionId } from '../upstreams/connection-pin.ts'
-import { type LocalUpstream, targetMismatch } from '../upstreams/upstream.ts'
+import { openStream } from '../upstreams/open-stream.ts'
+import type { LocalUpstream } from '../upstreams/upstream.ts'
 import type { CallHandlers } from '../calls/call-handlers.ts'
 import { FirstResponse, refuse } from './first-response.ts'
 import {
@@ -21,9 +21,6 @@ import {
 } from './preamble.ts'
 import type { RelayTracer } from './relay-span.ts'
 import type { RelayedPins } from './relayed-pins.ts'
-
-/** How many local upstreams are tried when one takes no more streams. */
-const PICKS_MAX = 8
 
 /** The parts of the node that take what other nodes relay to it. */
 export interface RelayParts {
@@ -143,35 +140,31 @@ export class RelayedRequest implements StreamHandler {
   }
 
   private handOver(preamble: RelayPreamble): void {
-    const { routeKey, kind, pinning, trace, proxyHeader, hasTarget = false } = preamble
+    const { routeKey, kind, pinning, trace, proxyHeader, hasTarget } = preamble
     const span = trace === undefined ? undefined : this.parts.tracer?.begin(trace, routeKey)
-    for (let picks = 0; picks < PICKS_MAX; picks++) {
-      const upstream = this.pick(preamble)
-      if (upstream === undefined) break
-      if ((upstream.dialsTargets === true) !== hasTarget) {
-        const mismatch = targetMismatch(hasTarget)
-        span?.ended(mismatch)
-        return refuse(this.relay, RelayVerdict.forbidden, mismatch)
-      }
-      const response = new FirstResponse(this.relay, {
-        kind,
-        hasSibling: () => this.hasSibling(preamble),
-        awaits: upstream.confirms === true,
-        connections: this.parts.connections,
-        span,
-      })
-      const tunnel = upstream.open(response)
-      if (tunnel !== undefined) {
-        tunnel.client = preamble.clientAddress
-        const cause = kind === 'request' ? (span?.context ?? trace) : undefined
-        if (upstream.readsProxyHeader === true) tunnel.write(proxyHeader ?? UNKNOWN_CLIENT)
-        const request = this.requestFor(upstream, tunnel, { pinning, cause })
-        const makesPlain = preamble.hasLateTrailers === true && upstream.readsLateTrailers !== true
-        return response.join(tunnel, request, makesPlain)
-      }
+    const response = new FirstResponse(this.relay, {
+      kind,
+      hasSibling: () => this.hasSibling(preamble),
+      connections: this.parts.connections,
+      span,
+    })
+    const upstreams = { pick: () => this.pick(preamble) }
+    const request = { namedAddress: preamble.clientAddress, proxyHeader, hasTarget }
+    const opened = openStream(upstreams.pick(), upstreams, request, response)
+    if (opened === undefined) {
+      span?.ended('no upstream takes the request')
+      return refuse(this.relay, RelayVerdict.refused)
     }
-    span?.ended('no upstream takes the request')
-    refuse(this.relay, RelayVerdict.refused)
+    if ('forbidden' in opened) {
+      span?.ended(opened.forbidden)
+      return refuse(this.relay, RelayVerdict.forbidden, opened.forbidden)
+    }
+    const { stream, upstream } = opened
+    const cause = kind === 'request' ? (span?.context ?? trace) : undefined
+    response.join(stream, this.requestFor(upstream, stream, { pinning, cause }), {
+      confirms: upstream.confirms === true,
+      makesPlain: preamble.hasLateTrailers === true && upstream.readsLateTrailers !== true,
+    })
   }
 
   private pick({ routeKey, pinning, listenerId }: RelayPreamble): LocalUpstream | undefined {

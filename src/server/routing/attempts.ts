@@ -1,5 +1,4 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { UNKNOWN_CLIENT } from '../../first-bytes/proxy-header.ts'
 import type { Fields } from '../../http/fields.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { isIdempotent } from '../../http/idempotent.ts'
@@ -23,9 +22,9 @@ import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { ConnectionPin } from '../upstreams/connection-pin.ts'
-import { PacedUpstream } from '../upstreams/paced-upstream.ts'
+import { openStream } from '../upstreams/open-stream.ts'
 import type { ByteRate } from '../upstreams/rate-limiter.ts'
-import { targetMismatch, type Upstream } from '../upstreams/upstream.ts'
+import type { Upstream } from '../upstreams/upstream.ts'
 import type { ClientExchange, RequestObserver, Outcome } from './client-exchange.ts'
 import type { Hold } from './endpoint-holds.ts'
 import { isUnprocessed, lateResponse, lostStream } from './failure.ts'
@@ -96,9 +95,6 @@ export interface Route extends BalancedSearch {
 
 /** Upstreams that one request is handed to, at most. */
 const ATTEMPTS_MAX = 4
-
-/** How often another upstream is picked when the first takes no more streams. */
-const PICKS_MAX = 8
 
 /** How often a request that waits for its response is checked for bytes that still leave. */
 const QUEUE_CHECK_MS = 1_000
@@ -362,40 +358,20 @@ export class Attempts implements Timed {
     const upstream = upstreams.pick(route)
     if (upstream === undefined) return route.pinning?.abandon() === true
     if (this.count > 0 && !retryAllowance.grant(route.routeKey)) return false
-    return this.open(route, upstream)
-  }
-
-  private open(route: Route, first: Upstream): boolean {
-    const { rate } = route
-    const hasTarget = route.targetHeader !== undefined
-    let upstream: Upstream | undefined = first
-    for (let picks = 0; picks < PICKS_MAX && upstream !== undefined; picks++) {
-      // Of a relayed request, the owner decides.
-      if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
-        this.reply(requestError(403, targetMismatch(hasTarget)))
-        return true
-      }
-      const opener: Upstream = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
-      const stream = opener.open(this.exchange)
-      if (stream !== undefined) {
-        this.begin(route, stream, upstream)
-        return true
-      }
-      upstream = this.options.shared.upstreams.pick(route)
-    }
-    return false
+    const opened = openStream(upstream, upstreams, route, this.exchange)
+    if (opened === undefined) return false
+    if ('forbidden' in opened) this.reply(requestError(403, opened.forbidden))
+    else this.begin(route, opened.stream, opened.upstream)
+    return true
   }
 
   private begin(route: Route, stream: Stream, upstream: Upstream): void {
-    const { pinning, head, proxyHeader, targetHeader } = route
+    const { pinning, head } = route
     if (this.count === 0) this.startDeadline()
     this.count += 1
-    stream.client = route.namedAddress
     this.stream = stream
     this.upstream = upstream
     this.state = 'waiting'
-    if (upstream.readsProxyHeader === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT)
-    if (targetHeader !== undefined) stream.write(targetHeader)
     const ownHead = pinning === undefined ? head : pinning.headOf(head)
     this.exchange.begin(stream, this.trace?.attempted(ownHead, upstream) ?? ownHead, upstream)
     pinning?.started()

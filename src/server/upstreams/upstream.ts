@@ -31,16 +31,6 @@ export interface Upstream {
   open(handler: StreamHandler): Stream | undefined
 }
 
-/**
- * The refusal of a stream whose tunnel is of the wrong kind. A network would read the first bytes
- * of a client without a target as one, and any other listener would lead to the wrong service.
- */
-export function targetMismatch(hasTarget: boolean): string {
-  return hasTarget
-    ? 'the endpoint is no network: it takes no target'
-    : 'the endpoint is a network: it takes TCP connections with a target only'
-}
-
 /** An upstream that is connected to this node. */
 export interface LocalUpstream extends Upstream, PinnableTunnel {
   /** The address and port of the tunnel's other end. */
