@@ -6,6 +6,7 @@ import type { SettingRow } from '../../config/describe/setting-rows.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { CertificateSource } from '../../net/tls/server-tls.ts'
+import { assert } from '../../std/assert.ts'
 import type { AdminLogin } from '../admin/admin-login.ts'
 import type { DescribedOperation, BoundOperation, Operation } from '../admin/api/operation.ts'
 import type { ListenerNotices } from '../balancing/listener-notices.ts'
@@ -21,7 +22,7 @@ import type { PublicOrigins } from '../policy/public-origins.ts'
 import type { EndpointPolicies, FilterSource, GuardSource } from '../policy/endpoint-policy.ts'
 import type { ProxyPort } from '../proxy/proxy-port.ts'
 import type { RequestTelemetry, RequestWatcher } from '../proxy/request-telemetry.ts'
-import type { RecordHandler } from '../records/record-kind.ts'
+import type { RecordHandler, RecordKind } from '../records/record-kind.ts'
 import type { RecordStore } from '../records/record-store.ts'
 import type { RelaySessions } from '../relay/relay-sessions.ts'
 import type { RetryAllowance } from '../routing/retry-budget.ts'
@@ -109,32 +110,48 @@ export interface PrimaryServices {
   drain(): () => void
 }
 
+/** The hooks that one feature at most may provide: see `soleHook`. */
+interface SoleHooks {
+  /** Decides in place of `proxy.auth` who may use an endpoint. */
+  readonly guardFor?: GuardSource
+  /** Admits browsers to the admin port. Primary process only. */
+  readonly adminLogin?: AdminLogin | undefined
+  /** The responses to an authority. */
+  readonly challenges?: Challenges
+  /** The labels of endpoints, for their list. Primary process only. */
+  readonly endpointLabels?: EndpointLabels | undefined
+  /** Gives tokens to agents at the upstream port, and verifies them there. */
+  readonly enrollment?: EnrollmentRoute & { readonly verify: PortGate['verifyEnrolled'] }
+}
+
+/** The hook of the feature that provides it. A second one fails the start: one would be ignored. */
+export function soleHook<Name extends keyof SoleHooks>(
+  features: readonly SoleHooks[],
+  name: Name,
+): SoleHooks[Name] | undefined {
+  const providers = features.filter((feature) => feature[name] !== undefined)
+  assert(providers.length <= 1, `one feature provides ${name}`)
+  return providers[0]?.[name]
+}
+
 /** Everything that a feature adds to a process, and the steps of its life. */
-export interface FeatureParts {
+export interface FeatureParts extends SoleHooks {
   /** Respond to calls of other nodes. */
   readonly handlers?: readonly CallHandler[]
-  /** Enforce kinds of shared records. */
+  /** Kinds of shared records that the feature reads when it needs them. */
+  readonly recordKinds?: readonly RecordKind<object>[]
+  /** Kinds of shared records whose changes the feature has to hear of. */
   readonly recordHandlers?: readonly RecordHandler[]
   /** The filter for the requests and listeners of an endpoint. */
   readonly filterFor?: FilterSource
-  /** Decides in place of `proxy.auth` who may use an endpoint. One feature has it. */
-  readonly guardFor?: GuardSource
   /** A way to be admitted that rules can name. */
   readonly accessMethod?: AccessMethod | undefined
   /** Each request of the proxy port passes it, so a feature that is off has none. */
   readonly ownHost?: OwnHost | undefined
-  /** Admits browsers to the admin port. Primary process only. */
-  readonly adminLogin?: AdminLogin | undefined
   /** Hears of requests that are over. */
   readonly watcher?: RequestWatcher
   /** Certificates of the ports with `tls.acme`, beside those of their files. */
   readonly certificateFor?: CertificateSource
-  /** The responses to an authority. One feature has them. */
-  readonly challenges?: Challenges
-  /** One feature has them. Primary process only. */
-  readonly endpointLabels?: EndpointLabels | undefined
-  /** Gives tokens to agents at the upstream port, and verifies them there. One feature has it. */
-  readonly enrollment?: EnrollmentRoute & { readonly verify: PortGate['verifyEnrolled'] }
   /** A tunnel is connected. The returned call ends it. */
   tunnelOpened?(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
   /** Before any port opens; an error ends the start. Primary process only. */

@@ -9,12 +9,13 @@ import { enrollment } from '../features/agents/enrollment/enrollment.ts'
 import { backup } from '../features/backup/backup.ts'
 import { blocks } from '../features/blocks/blocks.ts'
 import { eventFeed } from '../features/event-feed/event-feed.ts'
-import type {
-  EndpointLabels,
-  Feature,
-  FeatureParts,
-  NodeServices,
-  PrimaryServices,
+import {
+  type EndpointLabels,
+  type Feature,
+  type FeatureParts,
+  type NodeServices,
+  type PrimaryServices,
+  soleHook,
 } from '../features/feature.ts'
 import { captures } from '../features/inspector/endpoint-captures.ts'
 import { requestFeed } from '../features/inspector/request-feed.ts'
@@ -95,6 +96,8 @@ export const OPERATIONS: readonly DescribedOperation[] = [
 /** The features of one process, as one: each step (see FeatureParts) is that of all. */
 export class Features {
   readonly operations: readonly BoundOperation[]
+  readonly adminLogin: AdminLogin | undefined
+  readonly endpointLabels: EndpointLabels | undefined
   private readonly all: readonly FeatureParts[]
 
   /** Builds the features, and plugs them into the process. `primary` is undefined in a worker. */
@@ -105,26 +108,21 @@ export class Features {
     for (const feature of this.all) {
       const { handlers = [], recordHandlers = [], filterFor, watcher, certificateFor } = feature
       node.relays.calls.handle(...handlers)
+      node.records.declare(...(feature.recordKinds ?? []))
       node.records.handle(...recordHandlers)
       if (filterFor !== undefined) node.policies.add(filterFor)
-      const { guardFor, accessMethod, ownHost } = feature
-      if (guardFor !== undefined) node.policies.guardWith(guardFor)
+      const { accessMethod, ownHost } = feature
       if (accessMethod !== undefined) node.accessRules.methods.set(accessMethod.name, accessMethod)
       if (ownHost !== undefined) node.ownHosts.push(ownHost)
       if (watcher !== undefined) node.telemetry.watch(watcher)
       if (certificateFor !== undefined) node.tls.add(certificateFor)
-      node.tls.challenges ??= feature.challenges
-      node.upstream.enrollment ??= feature.enrollment
-      node.authentication.upstream.verifyEnrolled ??= feature.enrollment?.verify
     }
-  }
-
-  get adminLogin(): AdminLogin | undefined {
-    return this.all.find(({ adminLogin }) => adminLogin !== undefined)?.adminLogin
-  }
-
-  get endpointLabels(): EndpointLabels | undefined {
-    return this.all.find(({ endpointLabels }) => endpointLabels !== undefined)?.endpointLabels
+    node.policies.guardFor = soleHook(this.all, 'guardFor')
+    node.tls.challenges = soleHook(this.all, 'challenges')
+    node.upstream.enrollment = soleHook(this.all, 'enrollment')
+    node.authentication.upstream.verifyEnrolled = soleHook(this.all, 'enrollment')?.verify
+    this.adminLogin = soleHook(this.all, 'adminLogin')
+    this.endpointLabels = soleHook(this.all, 'endpointLabels')
   }
 
   tunnelOpened(tenantId: string, endpointId: string, tunnel: Tunnel): () => void {

@@ -41,7 +41,7 @@ export const REMEMBERED_MAX = 10_000
 export class EndpointPolicies {
   private readonly options: EndpointPoliciesOptions
   private readonly sources: FilterSource[] = []
-  private guardFor: GuardSource | undefined
+  guardFor: GuardSource | undefined
   private readonly known = new BoundedMap<RouteKey, EndpointPolicy>(REMEMBERED_MAX)
 
   constructor(options: EndpointPoliciesOptions) {

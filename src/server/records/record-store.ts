@@ -95,7 +95,7 @@ export class RecordStore {
     const hasDisk = options.storage !== undefined
     this.backend =
       this.database ?? new EmbeddedBackend({ ...parts, hasDisk, nowMs: () => this.nowMs })
-    this.handle(recordHandler(LEASE, () => {}))
+    this.declare(LEASE)
   }
 
   /** The calls that the store answers for other nodes. */
@@ -106,6 +106,11 @@ export class RecordStore {
   /** Whether a starting node must get its records from peers, because no database has them. */
   get needsPeers(): boolean {
     return this.options.isShared && this.database?.isFilled !== true
+  }
+
+  /** Makes kinds known whose changes need no handler, before `load`. */
+  declare(...kinds: readonly RecordKind<object>[]): void {
+    this.handle(...kinds.map((kind) => recordHandler(kind, () => {})))
   }
 
   /** Makes kinds known, before `load`. A kind may have several handlers. */

@@ -1,7 +1,6 @@
 import { describeError } from '../../../std/errors.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { handler } from '../../calls/call.ts'
-import { recordHandler } from '../../records/record-kind.ts'
 import { defineFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { DIRECTORY, HAS_CHALLENGE } from './calls.ts'
 import {
@@ -51,12 +50,8 @@ export const acme = defineFeature({
           return records.get(CHALLENGE, key)?.value.keyAuthorization === keyAuthorization
         }),
       ],
-      recordHandlers: [
-        recordHandler(CERTIFICATE, () => {}),
-        challengeHandler,
-        recordHandler(ACCOUNT, () => {}),
-        recordHandler(PROGRESS, () => {}),
-      ],
+      recordKinds: [CERTIFICATE, CHALLENGE, ACCOUNT, PROGRESS],
+      recordHandlers: [challengeHandler],
       load: async () => manager?.load(),
       start: async () => manager?.start(),
       leave: () => manager?.stop(),

@@ -36,12 +36,9 @@ class Enrollment implements FeatureParts {
   readonly roster: Roster
   readonly handlers
   readonly enrollment
+  readonly recordKinds = [AGENT, JOIN_KEY, CLEARED, ENROLLMENT_LEDGER, SIGNING_KEY]
   readonly recordHandlers = [
     recordHandler(AGENT, (key, record) => this.changed(key, record?.value)),
-    ...[JOIN_KEY, CLEARED, ENROLLMENT_LEDGER, SIGNING_KEY].map((kind) => ({
-      kind,
-      changed: () => {},
-    })),
   ]
   private readonly keys: SigningKeys
   private readonly exchange: TokenExchange
