@@ -255,8 +255,8 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   {
     name: 'found-node-kept-to-itself',
     file: 'src/client/tunnels/listener-tunnel.ts',
-    search: 'this.nodeWait.found(this.clusterNodes)\n    if (this.isDuplicate())',
-    replace: 'if (this.isDuplicate())',
+    search: 'this.nodeWait.found(this.clusterNodes)\n    if (this.isDuplicate(',
+    replace: 'if (this.isDuplicate(',
     why: 'Behind a balancer by least connections second tunnels come back after 18 s.',
     tests: ['test/system/cluster-tunnels.test.ts'],
   },

@@ -35,13 +35,29 @@ type TunnelState =
   /** The timer only keeps the process alive. */
   | { readonly kind: 'queued'; readonly timer: NodeJS.Timeout }
   | { readonly kind: 'connecting'; readonly abort: AbortController }
-  | {
-      readonly kind: 'connected'
-      readonly conn: MuxConnection
-      readonly transport: WebSocketTransport
-    }
+  | Connected
   | { readonly kind: 'waiting'; readonly timer: NodeJS.Timeout; readonly hasFailed: boolean }
   | { readonly kind: 'closed' }
+
+interface Connected {
+  readonly kind: 'connected'
+  readonly conn: MuxConnection
+  readonly transport: WebSocketTransport
+  readonly openedMs: number
+  readonly answer: DialAnswer
+}
+
+/** What the response to one dial has said. The dial fills it in; without a response it is empty. */
+interface DialAnswer {
+  /** Of the node that accepted the handshake. */
+  facts: NodeFacts
+  /** Whether a node responded, and not only a proxy in front of it. */
+  isFromNode: boolean
+  /** Whether the listener has to look for another node. */
+  isSentElsewhere: boolean
+  /** The delay that it asked for; 0 without one. */
+  retryAfterMs: number
+}
 
 const SESSION_CONFIG = {
   ...DEFAULT_SESSION_CONFIG,
@@ -77,17 +93,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly dials: DialQueue
   private readonly retired = new RetiredSessions()
   private state: TunnelState = { kind: 'closed' }
-  private openedMs = 0
   private hasConnected = false
-  /** The facts about the node of the last tunnel. */
-  private facts: NodeFacts = NO_NODE
   private clusterNodes = 1
-  /** Whether the response to the last dial sent the listener to another node. */
-  private isSentElsewhere = false
-  /** The delay that the response to the last dial asked for; 0 without one. */
-  private retryAfterMs = 0
-  /** Whether a node responded to the last dial. */
-  private hasReachedNode = false
   private readonly fields: DialFields
   private readonly log: DisconnectLog
   private limitLog: RepeatFilter | undefined
@@ -116,7 +123,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /** The id of its node, percent-encoded; undefined with the Go Piko. */
   get node(): string | undefined {
-    return this.isConnected ? this.facts.node : undefined
+    return this.state.kind === 'connected' ? this.state.answer.facts.node : undefined
   }
 
   /** The round trip time to its node in milliseconds; undefined before it was measured. */
@@ -134,7 +141,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * to a node that announced its feature (ARCHITECTURE.md, Mixed versions).
    */
   get nodeFeatures(): Features<NodeFeature> {
-    return this.isConnected ? this.facts.features : NO_FEATURES
+    return this.state.kind === 'connected' ? this.state.answer.facts.features : NO_FEATURES
   }
 
   /**
@@ -187,9 +194,9 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if (this.state.kind === 'queued') clearTimeout(this.state.timer)
     const abort = new AbortController()
     this.state = { kind: 'connecting', abort }
-    this.hasReachedNode = false
-    await this.connect(abort.signal)
-    return this.hasReachedNode || abort.signal.aborted
+    const answer = { facts: NO_NODE, isFromNode: false, isSentElsewhere: false, retryAfterMs: 0 }
+    await this.connect(abort.signal, answer)
+    return answer.isFromNode || abort.signal.aborted
   }
 
   /**
@@ -217,33 +224,28 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.state = { kind: 'closed' }
   }
 
-  private async connect(signal: AbortSignal): Promise<void> {
-    this.isSentElsewhere = false
-    this.retryAfterMs = 0
+  private async connect(signal: AbortSignal, answer: DialAnswer): Promise<void> {
+    const { needs } = this.options
     try {
       const transport = await connect(this.url, this.options, {
         signal,
         fields: this.fields.next(this.mayHold ? this.retired.heldCount : undefined),
-        answered: (fields) => this.answered(readNodeFacts(fields)),
-        refused: (fields) => this.refused(fields),
+        answered: (fields) => this.answered(readNodeFacts(fields), answer),
+        refused: (fields) => this.refused(fields, answer),
       })
       if (signal.aborted) transport.destroy()
-      else if (this.isNodeFit) this.opened(transport)
-      else this.leaveOldNode(transport)
+      else if (needs === undefined || answer.facts.features.has(needs))
+        this.opened(transport, answer)
+      else this.leaveOldNode(transport, answer)
     } catch (error) {
-      if (!signal.aborted) this.failed(connectError(error))
+      if (!signal.aborted) this.failed(connectError(error), answer)
     }
   }
 
-  private get isNodeFit(): boolean {
-    const { needs } = this.options
-    return needs === undefined || this.facts.features.has(needs)
-  }
-
-  private leaveOldNode(transport: WebSocketTransport): void {
+  private leaveOldNode(transport: WebSocketTransport, answer: DialAnswer): void {
     transport.destroy()
     const lack = `the node lacks the feature ${this.options.needs}: upgrade it`
-    this.retry(new PikoError('unavailable', lack))
+    this.retry(new PikoError('unavailable', lack), answer)
   }
 
   /**
@@ -257,25 +259,25 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return this.options.siblings?.() ?? []
   }
 
-  private answered(facts: NodeFacts): void {
-    this.hasReachedNode = true
-    this.facts = facts
+  private answered(facts: NodeFacts, answer: DialAnswer): void {
+    answer.isFromNode = true
+    answer.facts = facts
     this.clusterNodes = facts.clusterNodes
     this.handler.answered?.(facts)
   }
 
-  private refused(fields: IncomingHttpHeaders): void {
-    this.hasReachedNode = readNodeFacts(fields).node !== undefined
-    this.retryAfterMs = this.redial.askedMs(fields['retry-after'])
-    if (this.retryAfterMs > 0) this.dials.pauseFurther(this.url.origin, this.retryAfterMs)
-    this.sentElsewhere(fields[OTHER_NODES_FIELD])
+  private refused(fields: IncomingHttpHeaders, answer: DialAnswer): void {
+    answer.isFromNode = readNodeFacts(fields).node !== undefined
+    answer.retryAfterMs = this.redial.askedMs(fields['retry-after'])
+    if (answer.retryAfterMs > 0) this.dials.pauseFurther(this.url.origin, answer.retryAfterMs)
+    this.sentElsewhere(fields[OTHER_NODES_FIELD], answer)
   }
 
   /** A node refused the tunnel and reported how many other nodes may accept it. */
-  private sentElsewhere(otherNodes: unknown): void {
+  private sentElsewhere(otherNodes: unknown, answer: DialAnswer): void {
     const count = Number(otherNodes)
     if (typeof otherNodes !== 'string' || !Number.isSafeInteger(count)) return
-    this.isSentElsewhere = true
+    answer.isSentElsewhere = true
     this.clusterNodes = count + 1
     this.nodeWait.found(this.clusterNodes)
     this.handler.clusterSized?.()
@@ -288,10 +290,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.options.logger?.warn('limit exceeded', { ...this.about, reason })
   }
 
-  private opened(transport: WebSocketTransport): void {
+  private opened(transport: WebSocketTransport, answer: DialAnswer): void {
     // Every build of this project sends its node id and supports half-close.
-    const halfCloses = this.facts.node !== undefined
-    const { features, renewInMs } = this.facts
+    const halfCloses = answer.facts.node !== undefined
+    const { features, renewInMs } = answer.facts
     const peerReads = {
       peerReadsReasons: features.has('failure-reasons'),
       peerReadsResetCodes: features.has('reset-codes'),
@@ -321,22 +323,21 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.hasConnected = true
     // Told here too: behind a balancer by least connections, nodes may never refuse a dial.
     this.nodeWait.found(this.clusterNodes)
-    if (this.isDuplicate()) return this.searchOn(conn)
+    if (this.isDuplicate(answer.facts)) return this.searchOn(conn, answer)
     this.retireOldSessions()
     this.redial.found()
     this.fields.isMoving = false
-    this.state = { kind: 'connected', conn, transport }
-    this.openedMs = performance.now()
+    this.state = { kind: 'connected', conn, transport, openedMs: performance.now(), answer }
     this.log.reset()
     // One line per listener: its further tunnels matter for debugging only.
     const level = this.siblings.length === 0 ? 'info' : 'debug'
-    this.options.logger?.[level]('connected', { ...this.about, ...shownFacts(this.facts) })
+    this.options.logger?.[level]('connected', { ...this.about, ...shownFacts(answer.facts) })
     this.handler.connected()
   }
 
   /** Whether another tunnel of the listener leads to this node. */
-  private isDuplicate(): boolean {
-    return this.facts.node !== undefined && this.siblings.includes(this.facts.node)
+  private isDuplicate({ node }: NodeFacts): boolean {
+    return node !== undefined && this.siblings.includes(node)
   }
 
   /**
@@ -344,18 +345,21 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * stays open and serves: one more connection makes it likelier that the balancer chooses another
    * node. Otherwise the session finishes its streams and ends.
    */
-  private searchOn(conn: MuxConnection): void {
+  private searchOn(conn: MuxConnection, answer: DialAnswer): void {
     if (this.mayHold) this.retired.hold(conn)
     else {
       this.retired.add(conn)
       retire(conn)
     }
-    this.isSentElsewhere = true
-    this.retry(new PikoError('unavailable', 'another tunnel of the listener leads to this node'))
+    answer.isSentElsewhere = true
+    this.retry(
+      new PikoError('unavailable', 'another tunnel of the listener leads to this node'),
+      answer,
+    )
   }
 
-  private failed(reason: PikoError): void {
-    if (!this.isFinal(reason)) return this.retry(reason)
+  private failed(reason: PikoError, answer: DialAnswer): void {
+    if (!this.isFinal(reason, answer)) return this.retry(reason, answer)
     this.state = { kind: 'closed' }
     this.options.logger?.error('refused by the server; giving up', {
       ...this.about,
@@ -370,11 +374,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * before retries. For one that never was, a refused token is a mistake in the program, unless
    * time cures it: the node asks for a retry, or the file of an expired token may be replaced.
    */
-  private isFinal(reason: PikoError): boolean {
+  private isFinal(reason: PikoError, answer: DialAnswer): boolean {
     const { token, hasTokenFile = false } = this.options
     if (isEnrollment(token) && token.refused(reason)) return false
     const { code, retryable } = reason
-    const isCurable = this.retryAfterMs > 0 || (hasTokenFile && isExpiredToken(reason))
+    const isCurable = answer.retryAfterMs > 0 || (hasTokenFile && isExpiredToken(reason))
     if (code === 'unauthorized' && isCurable) return false
     const mayRecover = typeof token === 'function' && this.hasConnected
     return !retryable && !(mayRecover && (code === 'unauthorized' || code === 'invalid-option'))
@@ -382,35 +386,39 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /** The server sent GoAway: connects to another node while the open streams finish. */
   private replace(conn: MuxConnection): void {
-    if (!this.isCurrent(conn)) return
+    const answer = this.answerOf(conn)
+    if (answer === undefined) return
     this.retired.add(conn)
-    this.fields.moveFrom(this.facts.node ?? '')
+    this.fields.moveFrom(answer.facts.node ?? '')
     // New requests can use the other tunnels at once.
     if (this.siblings.length > 0) conn.retire()
-    this.retry(new PikoError('draining'))
+    this.retry(new PikoError('draining'), answer)
   }
 
   private lost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
     this.retired.delete(conn)
     // The node counts a tunnel that broke off as lost, not as moved.
     if (code !== 'peer-go-away') this.fields.isMoving = false
-    if (this.isCurrent(conn)) this.retry(new PikoError('connection-lost', message, { cause }))
+    const answer = this.answerOf(conn)
+    if (answer !== undefined)
+      this.retry(new PikoError('connection-lost', message, { cause }), answer)
   }
 
-  private retry(reason: PikoError): void {
+  private retry(reason: PikoError, answer: DialAnswer): void {
+    const { state } = this
     // A server that accepts and drops the tunnel must not be dialled in a tight loop.
-    const wasConnected = this.state.kind === 'connected'
+    const wasConnected = state.kind === 'connected'
     const isDraining = reason.code === 'draining'
     const settledMs = SETTLED_MS[isDraining ? 'draining' : 'lost']
-    if (wasConnected && performance.now() - this.openedMs > settledMs) this.redial.settled()
+    if (wasConnected && performance.now() - state.openedMs > settledMs) this.redial.settled()
     // Before `extraDelayMs`, which asks whether a tunnel is connected.
     this.state = { kind: 'closed' }
     const extraMs = wasConnected && !isDraining ? (this.options.extraDelayMs?.() ?? 0) : 0
-    const retryMs = Math.round(Math.max(this.retryDelayMs(), this.retryAfterMs) + extraMs)
+    const retryMs = Math.round(Math.max(this.retryDelayMs(answer), answer.retryAfterMs) + extraMs)
     if (!this.redial.isStuck && this.retired.heldCount > 0) this.retireOldSessions()
-    this.wait(retryMs, !wasConnected && !this.isSentElsewhere)
+    this.wait(retryMs, !wasConnected && !answer.isSentElsewhere)
     // The search for another node, and a busy node, are normal while another tunnel is open.
-    const isNormal = (this.isSentElsewhere || this.retryAfterMs > 0) && this.siblings.length > 0
+    const isNormal = (answer.isSentElsewhere || answer.retryAfterMs > 0) && this.siblings.length > 0
     this.log.write({ reason, retryMs, isNormal, advice: this.options.adviceOn?.(reason) })
     this.handler.disconnected(reason, retryMs)
   }
@@ -426,8 +434,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return this.keepsAlive ? timer : timer.unref()
   }
 
-  private retryDelayMs(): number {
-    if (!this.isSentElsewhere) {
+  private retryDelayMs(answer: DialAnswer): number {
+    if (!answer.isSentElsewhere) {
       this.nodeWait.beginAfterFailure(this)
       return this.redial.failedMs()
     }
@@ -439,7 +447,9 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return { 'endpoint-id': this.options.endpointId, url: shownUrl(this.options.url) }
   }
 
-  private isCurrent(conn: MuxConnection): boolean {
-    return this.state.kind === 'connected' && this.state.conn === conn
+  /** Undefined unless `conn` is the session of the open tunnel. */
+  private answerOf(conn: MuxConnection): DialAnswer | undefined {
+    const { state } = this
+    return state.kind === 'connected' && state.conn === conn ? state.answer : undefined
   }
 }
