@@ -8,6 +8,11 @@ export function yamlName(key: string): string {
   return key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
 }
 
+/** `yamlName`, for types. */
+export type YamlName<Key> = Key extends `${infer First}${infer Rest}`
+  ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${YamlName<Rest>}`
+  : ''
+
 /** `['proxy', 'bind_addr']` → `proxy.bind-addr`, without leading dashes. */
 export function flagName(path: readonly string[]): string {
   return path.join('.').replaceAll('_', '-')

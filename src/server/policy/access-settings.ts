@@ -1,8 +1,9 @@
 import { readUsersFile } from '../../auth/users-file.ts'
 import { path } from '../../config/schema/file-fields.ts'
+import type { YamlName } from '../../config/schema/names.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import type { ConfigOf, Diagnostic, List } from '../../config/schema/section.ts'
-import { items, list, section } from '../../config/schema/section.ts'
+import { childrenOf, items, list, section } from '../../config/schema/section.ts'
 import { choice, text, url } from '../../config/schema/text-fields.ts'
 import { networks } from '../../net/limits/settings.ts'
 import { prefixError } from './request-path.ts'
@@ -113,24 +114,19 @@ export function claimsOf({ claims }: Pick<AccessRule, 'claims'>): Map<string, st
   return values
 }
 
-/** A rule as a file has it, without the settings that are not set. */
-export function ruleSettings(rule: AccessRule) {
-  const { endpoint, tenant, path: prefix, allow, claims, networks: within, rate } = rule
-  const { preflight, usersFile, forwardUrl, audiences, scopes } = rule
-  return {
-    endpoint,
-    ...(tenant !== '' && { tenant }),
-    ...(prefix !== '' && { path: prefix }),
-    allow,
-    ...(claims.length > 0 && { claims: Object.fromEntries(claimsOf(rule)) }),
-    ...(within.length > 0 && { networks: within }),
-    ...(rate !== '' && { rate }),
-    ...(preflight && { preflight }),
-    ...(usersFile !== '' && { users_file: usersFile }),
-    ...(forwardUrl !== '' && { forward_url: forwardUrl }),
-    ...(audiences.length > 0 && { audiences }),
-    ...(scopes.length > 0 && { scopes }),
-  }
+type RuleSettings = Pick<AccessRule, 'endpoint' | 'allow'> & {
+  readonly [Key in Exclude<keyof AccessRule, 'claims'> as YamlName<Key>]?: AccessRule[Key]
+} & { readonly claims?: Readonly<Record<string, readonly string[]>> }
+
+/** A rule as a file has it, without the optional settings that are empty. */
+export function ruleSettings(rule: AccessRule): RuleSettings {
+  const entries = childrenOf(accessRuleSection).flatMap(({ key, name }) => {
+    const value = rule[key as keyof AccessRule]
+    const isSet = typeof value === 'boolean' ? value : value.length > 0
+    if (!isSet && key !== 'endpoint' && key !== 'allow') return []
+    return [[name, key === 'claims' ? Object.fromEntries(claimsOf(rule)) : value]]
+  })
+  return Object.fromEntries(entries) as RuleSettings
 }
 
 /** Undefined: no limit. */

@@ -39,9 +39,10 @@ export const REMEMBERED_MAX = 10_000
  * upstreams are remembered: made-up names neither fill the memory nor push others out.
  */
 export class EndpointPolicies {
+  /** Set once, while the features are built. */
+  guardFor: GuardSource | undefined
   private readonly options: EndpointPoliciesOptions
   private readonly sources: FilterSource[] = []
-  guardFor: GuardSource | undefined
   private readonly known = new BoundedMap<RouteKey, EndpointPolicy>(REMEMBERED_MAX)
 
   constructor(options: EndpointPoliciesOptions) {
@@ -51,11 +52,6 @@ export class EndpointPolicies {
   /** Filters run in the order in which their sources were added. */
   add(source: FilterSource): void {
     this.sources.push(source)
-    this.changed()
-  }
-
-  guardWith(source: GuardSource): void {
-    this.guardFor = source
     this.changed()
   }
 

@@ -1,6 +1,5 @@
 import { maskUrl } from '../../../std/mask-url.ts'
 import {
-  flag,
   integer,
   list,
   object,
@@ -10,25 +9,24 @@ import {
   type ValueOf,
   word,
 } from '../../admin/api/schema.ts'
-import { type AccessRule, ADMISSIONS, ruleSettings } from '../../policy/access-settings.ts'
+import { settingsMembers } from '../../admin/api/settings-members.ts'
+import {
+  type AccessRule,
+  accessRuleSection,
+  ADMISSIONS,
+  ruleSettings,
+} from '../../policy/access-settings.ts'
 import { admitted } from './explanation.ts'
 
-const texts = (description: string) => optional(list(description, text('')))
-
-/** The settings of a rule, as in `proxy.access`. */
+/** The settings of `proxy.access`. Those that are listed here have limits or forms of their own. */
 export const RULE_SETTINGS = {
+  ...settingsMembers(accessRuleSection),
   endpoint: text('Its endpoints; `*` stands for any characters.', { maxLength: 1_024 }),
   tenant: optional(text('Their tenant; `*` stands for any characters.', { maxLength: 64 })),
   path: optional(text('The path that it is for, with those below.', { maxLength: 1_024 })),
   allow: list('Who is admitted; empty admits nobody.', word('', ADMISSIONS)),
   claims: optional(table('Each claim, with one of its values.', list('', text('')))),
-  networks: texts('Addresses or networks that the client must be in.'),
-  rate: optional(text('Requests that each node admits: `100/s`.')),
-  preflight: optional(flag('Whether CORS preflights pass.')),
   users_file: optional(text('For `basic`: a file of `htpasswd -B`, on every node.')),
-  forward_url: optional(text('For `forward`: the URL that is asked.')),
-  audiences: texts("For `oauth`: audiences beside the endpoint's URL."),
-  scopes: texts('For `oauth`: scopes that the token must have.'),
 }
 
 export const ruleSchema = object('AccessRule', 'Who may call which endpoints.', {

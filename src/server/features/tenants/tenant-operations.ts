@@ -1,66 +1,44 @@
+import { tenantSection } from '../../../auth/settings.ts'
 import { WRITTEN, unknownTenant } from '../../admin/api/members.ts'
 import { type ApiError, operation } from '../../admin/api/operation.ts'
-import {
-  flag,
-  integer,
-  list,
-  object,
-  optional,
-  text,
-  time,
-  word,
-  type ValueOf,
-} from '../../admin/api/schema.ts'
+import { list, object, optional, text, time, word, type ValueOf } from '../../admin/api/schema.ts'
+import { settingsMembers } from '../../admin/api/settings-members.ts'
 
-const amount = (description: string) => optional(integer(description, { minimum: 0 }))
+const { auth: authSection, limits: limitsSection } = tenantSection.fields
+const issuerSection = authSection.fields.issuers.of
 
-const limits = object('TenantLimits', 'What it may use of each node; 0 and missing are no limit.', {
-  endpoints: amount('Endpoints.'),
-  connections: amount('Tunnels.'),
-  requests_in_flight: amount('Requests and connections of its clients at the same time.'),
-  bytes_per_second: amount('Bytes per second, in both directions together.'),
-})
+/** Not `file:`, which the configuration permits: a caller must not make a node read its files. */
+const HTTP_URL = { pattern: '^https?://' }
+
+const limits = object(
+  'TenantLimits',
+  'What it may use of each node; 0 and missing are no limit.',
+  settingsMembers(limitsSection),
+)
 
 const mapping = object('TenantMapping', 'What tokens with certain claims permit.', {
-  claims: list('Claims that a token must have: `sub: repo:acme/{repo}:*`.', text('')),
-  listen: optional(list('Endpoints that it may listen on: `{repo}`.', text(''))),
-  connect: optional(list('Endpoints that it may send requests to.', text(''))),
-  hosts: optional(list('Hosts that its listeners may claim.', text(''))),
+  ...settingsMembers(issuerSection.fields.mappings.of, ['admin', 'tenant']),
+  claims: list('Claims that a token must have: `sub: repo:{ns}/{name}:*`.', text('')),
 })
 
 const issuer = object('TenantIssuer', 'An issuer of workload tokens.', {
-  issuer: text('The claim `iss` of its tokens.'),
-  audience: text('What the claim `aud` has to contain.'),
-  jwks_url: optional(text('Its key set, instead of discovery.', { pattern: '^https?://' })),
+  ...settingsMembers(issuerSection, ['token']),
+  jwks_url: optional(text('Its key set, instead of discovery.', HTTP_URL)),
   mappings: list('The first that matches decides.', mapping),
 })
 
-const auth = object('TenantAuth', 'How its tokens are verified: by keys, a key set or issuers.', {
-  hmac_secret_key: optional(text('Secret for HS256, HS384 and HS512.')),
-  rsa_public_key: optional(text('Public key in PEM for RS256, RS384 and RS512.')),
-  ecdsa_public_key: optional(text('Public key in PEM for ES256, ES384 and ES512.')),
-  jwks: optional(
-    object('', 'A key set.', {
-      endpoint: text('Its URL: https or http.', { pattern: '^https?://' }),
-      cache_ttl: optional(text('How long it is used before it is loaded again: `1h`.')),
-      timeout: optional(text('How long it may take to load: `10s`.')),
-    }),
-  ),
-  issuers: optional(list('Issuers of workload tokens.', issuer)),
-  audience: optional(text('What the claim `aud` has to contain.')),
-  issuer: optional(text('What the claim `iss` has to be.')),
-  leeway: optional(text('How long a token is valid before its `nbf` and after its `exp`: `30s`.')),
-  min_key_bytes: amount('HMAC keys with fewer bytes are refused.'),
-  require_endpoints: optional(flag('Whether a token without `piko.endpoints` permits none.')),
-  disable_disconnect_on_expiry: optional(flag('Whether tunnels stay after their token expired.')),
+const jwks = object('', 'A key set.', {
+  ...settingsMembers(authSection.fields.jwks),
+  endpoint: text('Its URL: https or http.', HTTP_URL),
 })
 
-const settings = {
-  auth,
-  domains: optional(list('Domains whose subdomains name its endpoints.', text(''))),
-  hosts: optional(list('Hosts that its listeners may claim.', text(''))),
-  limits: optional(limits),
-}
+const auth = object('TenantAuth', 'How its tokens are verified: by keys, a key set or issuers.', {
+  ...settingsMembers(authSection),
+  jwks: optional(jwks),
+  issuers: optional(list('Issuers of workload tokens.', issuer)),
+})
+
+const settings = { auth, ...settingsMembers(tenantSection, ['id']), limits: optional(limits) }
 
 const tenant = object('Tenant', 'A group of endpoints with keys and limits of its own.', {
   id: text('What listeners and clients send as `x-piko-tenant-id`.'),

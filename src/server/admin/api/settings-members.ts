@@ -1,0 +1,43 @@
+import type { Field } from '../../../config/schema/field.ts'
+import type { YamlName } from '../../../config/schema/names.ts'
+import {
+  childrenOf,
+  type ConfigOf,
+  type Section,
+  type Shape,
+} from '../../../config/schema/section.ts'
+import { flag, integer, list, type Optional, optional, type Schema, text, word } from './schema.ts'
+
+type SettingsMembers<Fields> = {
+  readonly [Key in keyof Fields as YamlName<Key>]: Optional<ConfigOf<Fields[Key]>>
+}
+
+/**
+ * The values and lists of a section as members of an object of the API, with the names and the help
+ * of the configuration. They give the types only: `loadValue` checks the rest, as it does in files.
+ *
+ * A new setting is thus a part of the API, unless `leftOut` has its name or it is the path of a
+ * file: callers must not make a node read its own files. Sections within it are left to the caller.
+ */
+export function settingsMembers<Fields extends Shape>(
+  section: Section<Fields>,
+  leftOut: readonly YamlName<keyof Fields>[] = [],
+): SettingsMembers<Fields> {
+  const members: Record<string, Schema> = {}
+  for (const { name, setting } of childrenOf(section as Section)) {
+    if (setting.node === 'section' || setting.node === 'items') continue
+    const field = setting.node === 'list' ? setting.of : setting
+    if (field.file === true || leftOut.some((other) => other === name)) continue
+    const { help, required = false } = setting.options
+    const schema = field === setting ? valueSchema(field, help) : list(help, valueSchema(field, ''))
+    members[name] = required ? schema : optional(schema)
+  }
+  return members as SettingsMembers<Fields>
+}
+
+function valueSchema(field: Field<unknown>, help: string): Schema {
+  if (field.choices !== undefined) return word(help, field.choices)
+  if (typeof field.empty === 'boolean') return flag(help)
+  if (field.type === 'duration') return text(`${help} A duration, such as \`30s\`.`)
+  return typeof field.empty === 'number' ? integer(help, { minimum: 0 }) : text(help)
+}
