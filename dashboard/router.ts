@@ -33,7 +33,7 @@ function decodePart(part: string): string {
 }
 
 /**
- * The address behind `#` names what the page shows, so that links to it work on any node, below any
+ * The address after `#` names what the page shows, so that links to it work on any node, below any
  * path, without the server's help.
  */
 export class Router {

@@ -5,7 +5,7 @@ import type { JSX, TargetedPointerEvent } from 'preact'
 export interface ChartLine {
   readonly name: string
   readonly values: readonly (number | undefined)[]
-  /** `quiet` stays behind the first line. */
+  /** `quiet` stays after the first line. */
   readonly tone?: 'error' | 'warning' | 'quiet'
 }
 

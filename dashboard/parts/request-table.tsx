@@ -5,7 +5,7 @@ import { bytesText, latencyText } from './quantities.ts'
 interface RequestTableProps {
   /** Then no column names it. */
   readonly isOfOneEndpoint?: boolean
-  /** The titles behind the columns that all requests have. */
+  /** The titles after the columns that all requests have. */
   readonly moreColumns?: readonly string[]
   /** A RequestLine for each request, the newest first. */
   readonly children: ComponentChildren

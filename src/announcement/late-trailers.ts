@@ -1,5 +1,5 @@
 /**
- * Trailers behind a body with a Content-Length, which HTTP/2 has and HTTP/1.1 has not. In a tunnel
+ * Trailers after a body with a Content-Length, which HTTP/2 has and HTTP/1.1 has not. In a tunnel
  * the head stays as it is, and a trailer section follows the body, as it follows a last chunk:
  *
  *     Connection: x-piko-trailers ⏎ Content-Length: 2 ⏎ ⏎   hi   grpc-status: 0 ⏎ ⏎

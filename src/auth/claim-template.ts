@@ -39,7 +39,7 @@ export function templateMistake(template: ClaimTemplate): string | undefined {
   return undefined
 }
 
-/** The literals that tell a placeholder's value from what varies behind it. */
+/** The literals that tell a placeholder's value from what varies after it. */
 export function separatorsOf({ literals, isPrefix }: ClaimTemplate): readonly string[] {
   return literals.slice(1, isPrefix ? undefined : -1)
 }

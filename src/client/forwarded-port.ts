@@ -94,7 +94,7 @@ export class ForwardedPort {
       const stream = await dialStream({ ...plan, target }, closed.signal)
       request?.opened()
       void new Splice(stream, socket, () => logger?.debug('connection closed', about))
-      // The client of a proxy may have ended its side right behind its request.
+      // The client of a proxy may have ended its side right after its request.
       if (socket.readableEnded) stream.end()
       socket.resume()
       logger?.debug('connection opened', about)

@@ -19,7 +19,7 @@ export interface StreamDuplexOptions {
  *     stream lost ──▶ 'error' (a PikoError), 'close'; if the peer has ended both directions, only
  *                     when the program writes again
  *     write       ──▶ stream.write  false: the callback waits for drain
- *     end         ──▶ stream.end    FIN, behind the last byte
+ *     end         ──▶ stream.end    FIN, after the last byte
  *     destroy     ──▶ stream.reset  unless both sides had ended
  *
  * The stream's window bounds the bytes that were received and not read. An exception in a handler

@@ -11,7 +11,7 @@ export interface ListenerSearch {
 /**
  * The listener for a request: among those that are usable the one with the lowest priority, and
  * among equals the one that the key belongs to, or one at random by weight. Listeners of weight 0
- * come last, behind every priority.
+ * come last, after every priority.
  */
 export function chooseListener(
   targets: readonly ListenerTarget[],

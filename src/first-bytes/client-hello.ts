@@ -55,7 +55,7 @@ export class ClientHelloReader {
   private totalBytes = 0
   private result: ClientHello
 
-  /** Takes the next bytes of the connection. Bytes behind the ClientHello are ignored. */
+  /** Takes the next bytes of the connection. Bytes after the ClientHello are ignored. */
   read(chunk: Uint8Array): ClientHello {
     const bytes = chunk.subarray(0, HELLO_RECORDS_BYTES_MAX - this.totalBytes)
     this.totalBytes += bytes.length
@@ -187,7 +187,7 @@ class Cursor {
     return this.bytes.subarray(start, this.at).reduce((sum, byte) => sum * 256 + byte, 0)
   }
 
-  /** Bytes behind their length, which has `size` bytes. */
+  /** Bytes after their length, which has `size` bytes. */
   vector(size: number): Cursor {
     const length = this.number(size)
     const start = this.at

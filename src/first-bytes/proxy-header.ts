@@ -3,7 +3,7 @@ import { ipBytes, ipText } from '../std/ip-address.ts'
 
 /**
  * - undefined: more bytes are needed
- * - header: the connection continues behind `byteLength` bytes. `client` is undefined where the
+ * - header: the connection continues after `byteLength` bytes. `client` is undefined where the
  *   proxy connects for itself, for example to check the port, or does not know the client.
  * - invalid: no such header, or one that is malformed
  */

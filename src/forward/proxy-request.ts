@@ -13,7 +13,7 @@ const HANDSHAKE_MS = 10_000
 const LINGER_MS = 500
 
 /**
- * Reads which target a client of `piko forward socks` asks for; the bytes behind its request stay
+ * Reads which target a client of `piko forward socks` asks for; the bytes after its request stay
  * in the socket. Undefined: the client is refused or too slow, and its connection closes.
  */
 export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | undefined> {

@@ -104,7 +104,13 @@ const LINE_END_BYTES = 2
 /** The length of a request's head in bytes. */
 export function requestHeadBytes(method: string, target: string, fields: Readonly<Fields>): number {
   const lines = (fields.length / 2) * FIELD_LINE_BYTES
-  let bytes = method.length + target.length + REQUEST_LINE_BYTES + lines + LINE_END_BYTES
-  for (const part of fields) bytes += part.length
+  const requestLine = method.length + target.length + REQUEST_LINE_BYTES
+  return requestLine + textBytes(fields) + lines + LINE_END_BYTES
+}
+
+/** The length of all names and values. */
+export function textBytes(fields: Readonly<Fields>): number {
+  let bytes = 0
+  for (const text of fields) bytes += text.length
   return bytes
 }

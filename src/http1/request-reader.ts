@@ -31,8 +31,8 @@ const NO_TRAILERS: Fields = []
  *     push ──▶ head ──▶ body ──▶ done ──next()──▶ head …
  *                └────────┴─ violation, stop() ─▶ stopped
  *
- * The reader stops for good at the first violation. Bytes behind a request are returned unread, so
- * that nothing behind a refused request is ever interpreted.
+ * The reader stops for good at the first violation. Bytes after a request are returned unread, so
+ * that nothing after a refused request is ever interpreted.
  */
 export class RequestReader {
   private readonly handler: RequestHandler
@@ -46,7 +46,7 @@ export class RequestReader {
   lastHead: RequestHead | undefined
   /** Why the reader has stopped; undefined after `stop`. */
   violation: HttpViolation | undefined
-  /** While a chunk is read: its bytes behind the head. They belong to the body or follow it. */
+  /** While a chunk is read: its bytes after the head. They belong to the body or follow it. */
   unreadBytes = 0
 
   constructor(handler: RequestHandler, options: RequestReaderOptions) {
@@ -55,12 +55,12 @@ export class RequestReader {
     this.heads = new HeadReader(options.headBytesMax, options.decodeLatin1)
   }
 
-  /** Reads a chunk. Returns the bytes behind the request. */
+  /** Reads a chunk. Returns the bytes after the request. */
   push(chunk: Uint8Array): Uint8Array {
     assert(this.state !== 'done', 'a request is read after next()')
-    const behind = this.read(chunk)
+    const after = this.read(chunk)
     this.unreadBytes = 0
-    return behind
+    return after
   }
 
   /** Makes the reader ready for the next request. */
@@ -152,7 +152,7 @@ export class RequestReader {
   }
 }
 
-/** Old clients send an empty line behind a body (RFC 9112 §2.2). */
+/** Old clients send an empty line after a body (RFC 9112 §2.2). */
 function skipLineEnds(chunk: Uint8Array): number {
   let at = 0
   while (chunk[at] === CR || chunk[at] === LF) at += 1

@@ -21,7 +21,7 @@ export interface MendedHead {
   /**
    * The rest of the refused text, which belongs to the body. Undefined if the head was all of it.
    */
-  readonly behind: string | undefined
+  readonly after: string | undefined
   /** Whether a line, or the empty line after them, ended with LF alone. */
   readonly hadBareLineFeed: boolean
 }
@@ -34,7 +34,7 @@ export interface MendedHead {
 export function mendResponseHead(text: string): MendedHead | undefined {
   const end = /\n\r?\n/.exec(text)
   const head = end === null ? text : text.slice(0, end.index + 1)
-  const behind = end === null ? undefined : text.slice(end.index + end[0].length)
+  const after = end === null ? undefined : text.slice(end.index + end[0].length)
   const [start = '', ...lines] = head.split(/\r?\n/).slice(0, -1)
   const mended = [start]
   let mayFold = false
@@ -53,7 +53,7 @@ export function mendResponseHead(text: string): MendedHead | undefined {
   }
   mended.push('\r\n')
   const hadBareLineFeed = end !== null || /(?<!\r)\n/.test(head)
-  return { text: mended.join(''), behind, hadBareLineFeed }
+  return { text: mended.join(''), after, hadBareLineFeed }
 }
 
 /** Merges equal copies of Content-Length (RFC 9110 §8.6). Returns undefined if they differ. */

@@ -138,7 +138,7 @@ export class ResponseReader {
     }
     this.isEndUncertain ||= mended.hadBareLineFeed
     this.takeHead(head)
-    return mended.behind === undefined ? rest : joined(mended.behind, rest)
+    return mended.after === undefined ? rest : joined(mended.after, rest)
   }
 
   private takeHead(parsed: ResponseHead): void {
@@ -216,8 +216,8 @@ function hasCoding({ fields }: ResponseHead): boolean {
 }
 
 /** The rest of a text that was decoded with the head, with its CRLF, followed by `rest`. */
-function joined(behind: string, rest: Uint8Array): Uint8Array {
-  const text = `${behind}\r\n`
+function joined(after: string, rest: Uint8Array): Uint8Array {
+  const text = `${after}\r\n`
   const bytes = new Uint8Array(text.length + rest.length)
   for (let i = 0; i < text.length; i += 1) bytes[i] = text.charCodeAt(i)
   bytes.set(rest, text.length)

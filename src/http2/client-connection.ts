@@ -52,7 +52,7 @@ export class ClientConnection extends Connection<ConnectionHost> {
 
   /**
    * Opens no more streams, and closes when the last one has ended. GOAWAY is sent only then:
-   * grpc-js ends all calls of a connection when a PING is due behind a GOAWAY.
+   * grpc-js ends all calls of a connection when a PING is due after a GOAWAY.
    */
   goAway(): void {
     this.isDraining = true

@@ -1,4 +1,4 @@
-import type { Fields } from '../http/fields.ts'
+import { type Fields, textBytes } from '../http/fields.ts'
 import { assert } from '../std/assert.ts'
 import type { Cause } from './cause.ts'
 import type { ConnectionConfig } from './config.ts'
@@ -38,7 +38,7 @@ export interface ConnectionHost extends StreamSetHost {
   peerGoAway?(code: number): void
   /**
    * The last call, after those of all streams: send what was written, and close the transport.
-   * Without a cause, the last stream ended behind a GOAWAY without an error.
+   * Without a cause, the last stream ended after a GOAWAY without an error.
    */
   closed(cause: Cause | undefined): void
 }
@@ -136,7 +136,7 @@ export abstract class Connection<Host extends ConnectionHost> {
 
   /**
    * Processes the next bytes of the peer, split anywhere. Handlers get views of them, so they must
-   * not change later. Returns the bytes behind `framesMax` frames, which must come next. A
+   * not change later. Returns the bytes after `framesMax` frames, which must come next. A
    * large head counts as many frames, however few bytes HPACK needed for it.
    */
   receive(bytes: Uint8Array, nowMs: number, framesMax = Number.POSITIVE_INFINITY): Uint8Array {
@@ -420,7 +420,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     const verdict = STATES[state][event]
     if (verdict === 'take') return stream
     if (verdict === 'ignore') {
-      // Credit was counted before. A whole window of DATA may be on its way behind a reset.
+      // Credit was counted before. A whole window of DATA may be on its way after a reset.
       if (event === 'headers' || event === 'reset') this.count('noop')
       return undefined
     }
@@ -464,10 +464,4 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.streams.config.budget?.leave?.(this.streams)
     this.host.closed(cause)
   }
-}
-
-function textBytes(list: Fields): number {
-  let bytes = 0
-  for (const text of list) bytes += text.length
-  return bytes
 }

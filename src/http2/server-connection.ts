@@ -17,7 +17,7 @@ export interface ServerHost extends ConnectionHost {
   /** A head exceeds `headBytesMax` or `fieldsMax`: respond with 431. The stream is finished. */
   headTooLarge(stream: Stream): void
   /**
-   * A request is malformed: respond with 400 at once. The stream is reset behind this call (RFC
+   * A request is malformed: respond with 400 at once. The stream is reset after this call (RFC
    * 9113 §8.1.1). Go clients take a reset alone for a reason to send the request again and again.
    */
   malformed(stream: Stream, mistake: Malformed, list: Readonly<Fields>): void

@@ -1,7 +1,7 @@
 import type { LogFields } from './logger.ts'
 
 /**
- * Fields as members of a JSON object, each behind a comma: `,"a":1,"b":"c"`. It never throws, so
+ * Fields as members of a JSON object, each after a comma: `,"a":1,"b":"c"`. It never throws, so
  * that no value costs a line of the log. Values that JSON omits, such as `undefined`, are omitted.
  */
 export function jsonMembers(fields: LogFields): string {

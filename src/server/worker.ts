@@ -179,7 +179,7 @@ export class Worker {
     const cut = setTimeout(() => traffic.cut(), withinMs)
     traffic.leave()
     traffic.moveListeners(departure())
-    // Clients that send one request after the other connect anew, each behind a response.
+    // Clients that send one request after the other connect anew, each after a response.
     await wait(Math.min(CLIENTS_MOVE_MS, withinMs / 2))
     const clientsGone = traffic.finishRequests()
     await traffic.sendListenersAway(departure())

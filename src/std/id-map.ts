@@ -10,7 +10,7 @@ export interface Identified {
  * A map of members by id, for sets whose members change all the time:
  *
  *     slot:  0    1    2    3    4    5    6    7        wanted: (id >>> 1) mod capacity
- *           [16] [  ] [ 4] [ 6] [20] [  ] [  ] [14]      taken: the next free one behind it
+ *           [16] [  ] [ 4] [ 6] [20] [  ] [  ] [14]      taken: the next free one after it
  *                       ▲         ╰─ wanted 2; 2 and 3 were taken
  *
  * A `Map` moves to a new table every few insertions and leaves the old table, with its members of

@@ -3,12 +3,12 @@ export function ipBytes(text: string): Uint8Array | undefined {
   if (!text.includes(':')) return ipv4Bytes(text)
   const [front = '', back, ...more] = text.split('::')
   const before = groupsOf(front, back === undefined)
-  const behind = groupsOf(back ?? '', true)
-  if (before === undefined || behind === undefined || more.length > 0) return undefined
-  const missing = 8 - before.length - behind.length
+  const after = groupsOf(back ?? '', true)
+  if (before === undefined || after === undefined || more.length > 0) return undefined
+  const missing = 8 - before.length - after.length
   // `::` stands for one group or more.
   if (back === undefined ? missing !== 0 : missing < 1) return undefined
-  const groups = [...before, ...Array<number>(missing).fill(0), ...behind]
+  const groups = [...before, ...Array<number>(missing).fill(0), ...after]
   return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 255]))
 }
 

@@ -19,7 +19,7 @@ export function maskUrl(url: string): string {
   ) {
     return start + withoutTail(rest).replace(/^[^/]*@/, `${MASK}@`)
   }
-  // The `@` may be one of the query, so that all behind it is secret, too.
+  // The `@` may be one of the query, so that all after it is secret, too.
   if (tail !== -1 && tail < at) return start + name + MASK
   return start + name + MASK + withoutTail(rest.slice(at))
 }

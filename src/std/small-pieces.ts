@@ -1,9 +1,12 @@
 const NO_BYTES = new Uint8Array(0)
 const GATHERED_BYTES_MAX = 1_024
 
-/** A view of a buffer that is so many times as large, and so many bytes larger, is copied. */
-const MERE_VIEW_FACTOR = 4
-const MERE_VIEW_BYTES = 256
+/**
+ * A piece is a view of a read, and keeps the whole buffer of that read in memory. So it is copied
+ * when the buffer is larger than VIEW_WASTE_FACTOR times the piece plus VIEW_WASTE_BYTES.
+ */
+const VIEW_WASTE_FACTOR = 4
+const VIEW_WASTE_BYTES = 256
 
 /**
  * Joins the small pieces of a byte stream, so that memory and work stay in proportion to its bytes.
@@ -44,8 +47,8 @@ export class SmallPieces {
       return piece
     }
     if (piece.length >= this.smallBytes || ++this.singles <= this.singlesMax) {
-      const isMereView = piece.buffer.byteLength > MERE_VIEW_FACTOR * piece.length + MERE_VIEW_BYTES
-      return isMereView ? new Uint8Array(piece) : piece
+      const isWasteful = piece.buffer.byteLength > VIEW_WASTE_FACTOR * piece.length + VIEW_WASTE_BYTES
+      return isWasteful ? new Uint8Array(piece) : piece
     }
     if (this.length === 0) this.gathered = new Uint8Array(GATHERED_BYTES_MAX)
     this.gathered.set(piece, this.length)

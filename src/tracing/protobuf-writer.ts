@@ -102,7 +102,7 @@ export class ProtobufWriter {
   }
 
   /**
-   * Begins a message in this one, behind room for its length: one byte is enough for 127, two for
+   * Begins a message in this one, after room for its length: one byte is enough for 127, two for
    * 16,383. The result is for `close`.
    */
   open(tag: number, lengthBytes = 1): number {

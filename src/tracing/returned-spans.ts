@@ -75,7 +75,7 @@ const REST = / (\d{1,11}) (\d{1,3}) (\d{1,5}) ([!-~]{1,255}) ([^\n]{0,256})\n$/
 const LINE = new RegExp(IDS.source + REST.source)
 
 /**
- * Agents in networks that reach no collector send their spans to the node, behind the response on
+ * Agents in networks that reach no collector send their spans to the node, after the response on
  * the tunnel's stream, as a line:
  *
  *     <parent><agent><service> 1250 200 3000 127.0.0.1 <error>

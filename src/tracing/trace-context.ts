@@ -70,7 +70,7 @@ export function withTraceparent(head: string, context: SpanContext, isSameTrace:
   return withField(head.replace(stale, ''), 'traceparent', formatTraceparent(context, replaced))
 }
 
-/** A request head, or its beginning, with one more field behind the request line. */
+/** A request head, or its beginning, with one more field after the request line. */
 export function withField(head: string, name: string, value: string): string {
   const lineEnd = head.indexOf('\r\n') + 2
   return `${head.slice(0, lineEnd)}${name}: ${value}\r\n${head.slice(lineEnd)}`

@@ -16,7 +16,7 @@ const ANY: Rule = [() => true, '']
 const COUNT: Rule = [(value) => countOf(value) !== undefined, 'a whole number above 0']
 const SAMPLERS = ['always_on', 'always_off', 'traceidratio']
 
-/** By the name behind `OTEL_`; the exporter's variables also exist with `TRACES_`. */
+/** By the name after `OTEL_`; the exporter's variables also exist with `TRACES_`. */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['SDK_DISABLED', oneOf('true', 'false')],
   ['SERVICE_NAME', ANY],

@@ -1,6 +1,6 @@
 const LINE_END = 0x0a
 
-/** Cuts a stream of bytes behind its last complete line, so that processes can share a log. */
+/** Cuts a stream of bytes after its last complete line, so that processes can share a log. */
 export class WholeLines {
   private readonly write: (lines: Uint8Array) => void
   private rest: Buffer = Buffer.alloc(0)

@@ -58,7 +58,7 @@ export interface SessionConfig {
   /** Whether the peer distinguishes `finish` from a reset (ResetReason.ended). */
   readonly peerReadsEnded?: boolean
   /**
-   * Whether the peer goes on reading behind its FIN; by default it does. Programs of the Go
+   * Whether the peer goes on reading after its FIN; by default it does. Programs of the Go
    * Piko close a stream as a whole.
    */
   readonly peerHalfCloses?: boolean

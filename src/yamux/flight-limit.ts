@@ -57,7 +57,7 @@ export interface FlightHost {
  *     ──────┼────────────────┼──────────┼──────────┼────────────┤
  *           ├────────────────── in flight ≤ limit ──────────────┤
  *
- * A mark is a ping behind each quarter of the limit. Its pong shows what was delivered, and how
+ * A mark is a ping after each quarter of the limit. Its pong shows what was delivered, and how
  * long it queued: its delay above the base, the lowest one seen. The limit becomes the bytes that
  * the link carries in a round trip with a queue of the target length, as in FAST TCP.
  *

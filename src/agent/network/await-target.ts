@@ -3,7 +3,7 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
 /**
  * Reads the header that begins each stream of a network listener. `begin` attaches the handler of
- * the connection and returns it; it then gets the bytes that came behind the header.
+ * the connection and returns it; it then gets the bytes that came after the header.
  */
 export function awaitTarget(stream: Stream, begin: (header: TargetHeader) => StreamHandler): void {
   let held = Buffer.alloc(0)

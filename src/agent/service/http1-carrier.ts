@@ -103,7 +103,7 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     if (!this.isOver) handler.response.flush()
     if (reader.violation !== undefined) handler.refusedResponse(reader.violation)
     else if (reader.upgraded) this.upgraded(rest)
-    // Bytes behind the response belong to no request, and must not reach another client.
+    // Bytes after the response belong to no request, and must not reach another client.
     else if (rest.length > 0) service.destroy()
     else if (!this.isOver && !handler.response.writable) service.pause()
   }

@@ -44,7 +44,7 @@ export class Http2Carrier implements ServiceCarrier {
   private readonly handler: ServiceCarrierHandler
   /** Of the request. */
   private readonly method: string
-  /** Whether the tunnel takes trailers behind a response with a length. */
+  /** Whether the tunnel takes trailers after a response with a length. */
   private readonly takesTrailers: boolean
   private readonly connection: PooledHttp2Connection
   /** Whether the connection has the ordinary requests of other clients. */
@@ -99,7 +99,7 @@ export class Http2Carrier implements ServiceCarrier {
     if (!this.isSending) return
     this.isSending = false
     this.sendLoneByte()
-    // nginx ends the connection for trailers, and haproxy for those behind its response. A proxy
+    // nginx ends the connection for trailers, and haproxy for those after its response. A proxy
     // may drop them (RFC 9110 §6.5.1), and gRPC has none in requests.
     const sent = this.isShared ? [] : withoutHopByHop(trailers)
     if (sent.length > 0) this.connection.retire()

@@ -59,7 +59,7 @@ interface Forwarding {
   /** Undefined until an HTTP/2 connection is found. */
   carrier: ServiceCarrier | undefined
   /**
-   * Bytes that wait for the carrier, or behind the head of an upgrade for the 101; at most one
+   * Bytes that wait for the carrier, or after the head of an upgrade for the 101; at most one
    * window.
    */
   held: Uint8Array[]
@@ -364,7 +364,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
 
   // Response.
 
-  /** The response is complete: the stream ends behind it. */
+  /** The response is complete: the stream ends after it. */
   private responded(): void {
     const { state } = this
     assert(state.kind === 'forwarding', 'a response is read while its request is forwarded')

@@ -52,7 +52,7 @@ export class ServiceTracer {
     const parent = parseTraceparent(value)
     if (parent === undefined) return undefined
     if (collector === undefined && isUpgrade) {
-      // Behind the response there may be bytes of the other protocol.
+      // After the response there may be bytes of the other protocol.
       head.fields = withCause(head.fields, parent)
       return undefined
     }
@@ -75,7 +75,7 @@ interface ServiceTraceOptions {
 
 /**
  * The two spans of a recorded request at the agent: `agent`, and below it `service`, which is the
- * parent of the service's own. They go to the collector, or to the node behind the response.
+ * parent of the service's own. They go to the collector, or to the node after the response.
  */
 export class ServiceTrace {
   readonly traceId: string
@@ -92,7 +92,7 @@ export class ServiceTrace {
     this.options = options
   }
 
-  /** Whether the node waits for the spans, behind a response with an end of its own. */
+  /** Whether the node waits for the spans, after a response with an end of its own. */
   get isReturned(): boolean {
     return this.options.sink === undefined
   }

@@ -107,7 +107,7 @@ function codeFence(text: string): YamlDiagnostic | undefined {
   return { text: 'the lines with ``` are Markdown; delete them', range: { start, end: start + 3 } }
 }
 
-/** YAML reads `[::1]:3000` as a list and something behind it. */
+/** YAML reads `[::1]:3000` as a list and something after it. */
 function bareAddress(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | undefined {
   const address = /\[[\da-f.]*:[\da-f.]*:[\da-f:.]*(?:%\w+)?\]:\d+/iy
   for (const { type, offset } of tokens) {

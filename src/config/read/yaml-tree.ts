@@ -56,7 +56,7 @@ export interface YamlDiagnostic {
   readonly range?: Range
   /** The message repeats a part of the file, which may be a secret. */
   readonly isQuoting?: boolean
-  /** It is about a value, and is shown behind the name of its setting. */
+  /** It is about a value, and is shown after the name of its setting. */
   readonly isOfValue?: boolean
 }
 

@@ -10,7 +10,7 @@ export function changedSettings(root: Section, before: unknown, after: unknown):
   const old = [...settledValues(root, before)]
   const present = [...settledValues(root, after)]
   return present.filter((settled, index) => {
-    // `orFile` puts the path behind the value. A changed path is a change of its own.
+    // `orFile` puts the path after the value. A changed path is a change of its own.
     const isInFile = old[index + 1]?.value !== '' && present[index + 1]?.value !== ''
     if (settled.setting.options.followsFile === true && isInFile) return false
     return !isSame(settled, old[index]?.value, settled.value)

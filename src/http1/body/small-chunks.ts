@@ -3,7 +3,7 @@ import { CR, LF } from '../../http/characters.ts'
 const CRLF_BYTES = 2
 const DIGITS_MAX = 2
 
-/** The data of some chunks as one piece, and the index behind the last of them. */
+/** The data of some chunks as one piece, and the index after the last of them. */
 export interface JoinedChunks {
   readonly data: Uint8Array
   readonly end: number

@@ -59,7 +59,7 @@ function formatLine(name: string, value: string): string {
   return `${name}: ${value}\r\n`
 }
 
-/** How many fields in a row may be missing, so that the lines behind them are still found. */
+/** How many fields in a row may be missing, so that the lines after them are still found. */
 const DROPPED_MAX = 2
 
 /** The colon, the space and the line end. */
@@ -104,7 +104,7 @@ export class ReceivedLines {
   /** Writes `fields` as lines. Those that were not received are checked. */
   format(fields: Readonly<Fields>): string {
     let lines = ''
-    // The slice that grows, and the index of the received field behind it.
+    // The slice that grows, and the index of the received field after it.
     let start = this.start
     let end = start
     let next = 0

@@ -1,4 +1,4 @@
-/** The symbol behind the 256 bytes. Its first bits pad a string, and it never occurs whole. */
+/** The symbol after the 256 bytes. Its first bits pad a string, and it never occurs whole. */
 export const EOS = 256
 
 /** The length of each symbol's code (RFC 7541 Appendix B). */

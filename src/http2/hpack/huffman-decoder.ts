@@ -6,7 +6,7 @@ export const BAD_PADDING = -2
 
 /**
  * A state is an inner node of the code's tree: the bits read since the last symbol. State 0 is the
- * root, and no bits lead out of the state behind EOS.
+ * root, and no bits lead out of the state after EOS.
  */
 const AFTER_EOS = 256
 const STATES = AFTER_EOS + 1
@@ -20,7 +20,7 @@ const STEPS = new Uint32Array(STATES << 4)
 const HAS_SYMBOL = 1
 const STATE_MASK = 0xff_f0
 
-/** The states in which a string may end: behind at most seven bits of EOS. */
+/** The states in which a string may end: after at most seven bits of EOS. */
 const MAY_END = new Uint8Array(STATES)
 
 fillTables()

@@ -157,7 +157,7 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     else if (this.isFinished) this.stopPeer()
   }
 
-  /** A field block behind the one that opened the stream. */
+  /** A field block after the one that opened the stream. */
   peerFields(list: Fields, isLast: boolean): Cause | undefined {
     if (!this.hasHead) return this.peerResponse(list, isLast)
     if (this.isTunnel) return malformed('HEADERS in a tunnel')

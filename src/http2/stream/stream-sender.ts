@@ -50,7 +50,7 @@ export class StreamSender implements Sender {
   }
 
   write(bytes: Uint8Array): boolean {
-    assert(this.trailers === undefined, 'no byte is written behind the end')
+    assert(this.trailers === undefined, 'no byte is written after the end')
     if (this.queuedBytes === 0 && bytes.length === 0) return true
     if (this.maySend(bytes)) {
       this.send(bytes, false)

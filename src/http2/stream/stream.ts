@@ -34,7 +34,7 @@ export interface Stream {
   write(bytes: Uint8Array): boolean
 
   /**
-   * Ends this direction behind the last written byte, with trailers if there are any. `last` saves
+   * Ends this direction after the last written byte, with trailers if there are any. `last` saves
    * a frame against a `write` of its own.
    */
   end(trailers?: Readonly<Fields>, last?: Uint8Array): void
@@ -68,7 +68,7 @@ export interface StreamHandler {
   drain(): void
   /**
    * The last call. Without a cause, both messages were whole or the stream was finished. A cause
-   * behind `end` leaves the peer's message valid: servers stop an upload that way (§8.1).
+   * after `end` leaves the peer's message valid: servers stop an upload that way (§8.1).
    */
   closed(cause: Cause | undefined): void
 }

@@ -54,7 +54,7 @@ export interface MalformedRequest {
  * - readingHead: waits for the end of a head, or for the first byte of a new connection
  * - inFlight: a head was received; its body has not arrived whole, or its response is not sent
  * - detached: the socket belongs to the exchange that asks for another protocol, and carries it
- * - closing: what was written is on its way, with a FIN behind it; bytes of the client are dropped
+ * - closing: what was written is on its way, with a FIN after it; bytes of the client are dropped
  */
 type State =
   | { readonly kind: 'idle' | 'readingHead' | 'closing' | 'closed' }
@@ -63,7 +63,7 @@ type State =
 /** Bytes of later requests that are kept while a response is on its way. */
 const AHEAD_BYTES_MAX = 64 * 1024
 
-/** A client that sends more behind a head that is too large is not about to read its response. */
+/** A client that sends more after a head that is too large is not about to read its response. */
 const DROPPED_BYTES_MAX = 128 * 1024
 
 /** How long a client that has ended its side is silent before the operating system probes it. */
@@ -81,7 +81,7 @@ const PROBE_MS = 15_000
  *     idle, readingHead, inFlight ──refusal, timeout, drain or last response──▶ closing
  *     every state ──the socket closes──▶ closed
  *
- * Bytes behind a request stay unread until its response was sent. A connection that is `closing`
+ * Bytes after a request stay unread until its response was sent. A connection that is `closing`
  * never interprets another byte (RFC 9112 §9.6). After a half-close by the client, the ordinary
  * requests that have arrived whole get their responses before `closing`. An upgrade that is not
  * granted returns to `idle` if the service's response leaves the connection usable; else its
@@ -130,7 +130,7 @@ export class Http1Connection implements RequestHandler, Timed {
     return state.kind === 'inFlight' || state.kind === 'closing'
   }
 
-  /** Whether the connection closes behind the response to the request in flight. */
+  /** Whether the connection closes after the response to the request in flight. */
   get closesBehind(): boolean {
     return this.isLast || (this.isHalfClosed && this.aheadBytes + this.reader.unreadBytes === 0)
   }
@@ -140,7 +140,7 @@ export class Http1Connection implements RequestHandler, Timed {
     return this.state.kind === 'readingHead'
   }
 
-  /** No request is read behind the one in flight. */
+  /** No request is read after the one in flight. */
   last(): void {
     this.isLast = true
   }
@@ -152,7 +152,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.close()
   }
 
-  /** Closes behind everything that was written. */
+  /** Closes after everything that was written. */
   close(): void {
     if (this.state.kind === 'closed' || this.state.kind === 'closing') return
     this.stopHeadDeadline()
@@ -187,7 +187,7 @@ export class Http1Connection implements RequestHandler, Timed {
     else this.next()
   }
 
-  /** Hands the socket over to another protocol. Returns the bytes behind the request. */
+  /** Hands the socket over to another protocol. Returns the bytes after the request. */
   detach(request: Http1Request): Buffer {
     this.state = { kind: 'detached', request }
     this.socket.off('data', this.onData).off('end', this.onEnd).off('drain', this.onDrain)
@@ -218,7 +218,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.isLast = !request.keepsConnection || this.port.isLeaving()
     this.state = { kind: 'inFlight', request }
     if (!request.asksForUpgrade) return this.port.handler.request(request)
-    // Behind this read, when the bytes behind the request are known.
+    // After this read, when the bytes after the request are known.
     process.nextTick(() => {
       if (this.state.kind === 'inFlight') this.port.handler.upgrade(request)
     })

@@ -34,7 +34,7 @@ export class Http1Connections implements Ticking {
     return connection
   }
 
-  /** Forgets a connection whose request is in flight. Returns the bytes behind the request. */
+  /** Forgets a connection whose request is in flight. Returns the bytes after the request. */
   handOver(socket: Socket): Buffer {
     return this.remove(socket).handOver()
   }
@@ -56,7 +56,7 @@ export class Http1Connections implements Ticking {
   }
 
   /**
-   * Closes each connection behind its last response. `closeSilent` is called to close the
+   * Closes each connection after its last response. `closeSilent` is called to close the
    * connections that have sent nothing yet.
    */
   drain(closeSilent: () => void): void {

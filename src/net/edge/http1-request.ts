@@ -46,7 +46,7 @@ export class Http1Request implements ClientRequest {
     return this.connection.socket
   }
 
-  /** Whether the client wants to send another request behind this one (RFC 9112 §9.3). */
+  /** Whether the client wants to send another request after this one (RFC 9112 §9.3). */
   get keepsConnection(): boolean {
     const { close, keepAlive } = this.connectionField
     return this.head.protocol === 'HTTP/1.1' ? !close : keepAlive
@@ -66,7 +66,7 @@ export class Http1Request implements ClientRequest {
     this.connection.replyAndClose(reply)
   }
 
-  /** Hands the connection over to another protocol. Returns the bytes behind the request. */
+  /** Hands the connection over to another protocol. Returns the bytes after the request. */
   detach(): Buffer {
     return this.connection.detach(this)
   }

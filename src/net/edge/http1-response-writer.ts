@@ -38,9 +38,9 @@ type Ending = 'none' | 'length' | 'chunked' | 'close'
 export interface WritableConnection {
   readonly socket: Socket
   readonly port: { readonly turn: TurnFlush; readonly idleMs: () => number }
-  /** Whether the connection closes behind this response. */
+  /** Whether the connection closes after this response. */
   readonly closesBehind: boolean
-  /** No request is read behind the one in flight. */
+  /** No request is read after the one in flight. */
   last(): void
 }
 

@@ -117,7 +117,7 @@ export class LocalServer {
     this.take(request)
   }
 
-  /** Gives up the socket of a request for good. Returns the bytes behind the request. */
+  /** Gives up the socket of a request for good. Returns the bytes after the request. */
   handOver({ socket }: LocalRequest): Buffer {
     return this.connections.handOver(socket)
   }
@@ -140,7 +140,7 @@ export class LocalServer {
     const url = targetOf(request)
     if (typeof url !== 'string') return request.replyAndClose(this.refusal(url))
     const local = new LocalRequest(request, url, this.options.timeoutMs)
-    // Behind this read, which may show that the body is malformed.
+    // After this read, which may show that the body is malformed.
     queueMicrotask(() => void this.serve(local))
   }
 

@@ -26,7 +26,7 @@ export interface RequestRewriteHandler {
 }
 
 /**
- * Rewrites the head of one request in a stream of bytes. Bytes behind the request pass only after
+ * Rewrites the head of one request in a stream of bytes. Bytes that follow it pass only after
  * a 101: as another request they would evade the rules.
  */
 export class RequestRewrite {
@@ -35,7 +35,7 @@ export class RequestRewrite {
   private readonly heads = new HeadReader(HEAD_BYTES_MAX, decodeLatin1)
   private body: BodyDecoder | undefined
   /** At most one window. Undefined after a 101. */
-  private behind: Uint8Array[] | undefined = []
+  private after: Uint8Array[] | undefined = []
   private isUpgrade = false
   /** As the client sent them. */
   fields: Fields = []
@@ -46,20 +46,20 @@ export class RequestRewrite {
   }
 
   push(bytes: Uint8Array): void {
-    const { body, behind, handler } = this
+    const { body, after, handler } = this
     if (body === undefined) return this.readHead(bytes)
-    const end = behind === undefined ? bytes.length : body.push(bytes)
+    const end = after === undefined ? bytes.length : body.push(bytes)
     if (body.violation !== undefined) return this.refuse(body.violation)
     if (end > 0) handler.data(bytes.subarray(0, end))
-    if (end < bytes.length) behind?.push(bytes.subarray(end))
+    if (end < bytes.length) after?.push(bytes.subarray(end))
   }
 
   /** The service has sent a 101. */
   switched(): void {
     if (!this.isUpgrade) return
-    const { behind = [] } = this
-    this.behind = undefined
-    for (const bytes of behind) this.handler.data(bytes)
+    const { after = [] } = this
+    this.after = undefined
+    for (const bytes of after) this.handler.data(bytes)
   }
 
   private readHead(bytes: Uint8Array): void {
@@ -100,7 +100,7 @@ export interface ResponseRewriteHandler {
 export class ResponseRewrite {
   private readonly rewrite: (fields: Fields) => Fields
   private readonly handler: ResponseRewriteHandler
-  /** Undefined behind the final head. */
+  /** Undefined after the final head. */
   private heads: HeadReader | undefined = new HeadReader(HEAD_BYTES_MAX, decodeLatin1, true)
 
   constructor(rewrite: (fields: Fields) => Fields, handler: ResponseRewriteHandler) {
@@ -117,12 +117,12 @@ export class ResponseRewrite {
     return passed.length === 0 ? rest : Buffer.concat([...passed, rest])
   }
 
-  /** Adds a head that is complete to `passed`; returns the bytes behind it. */
+  /** Adds a head that is complete to `passed`; returns the bytes after it. */
   private readHead(heads: HeadReader, bytes: Uint8Array, passed: Uint8Array[]): Uint8Array {
     const progress = heads.push(bytes)
     if (progress.kind === 'more') return NOTHING
     if (progress.kind === 'violation') return this.refuse(progress.violation)
-    const { text = progress.text, behind } = mendResponseHead(progress.text) ?? {}
+    const { text = progress.text, after } = mendResponseHead(progress.text) ?? {}
     const head = parseResponseHead(text)
     if (head instanceof HttpViolation) return this.refuse(head)
     const isFinal = head.status >= 200 || head.status === 101
@@ -131,9 +131,9 @@ export class ResponseRewrite {
     if (isFinal) this.heads = undefined
     else heads.reset()
     if (head.status === 101) this.handler.switched()
-    return behind === undefined
+    return after === undefined
       ? progress.rest
-      : Buffer.concat([encodeLatin1(behind), progress.rest])
+      : Buffer.concat([encodeLatin1(after), progress.rest])
   }
 
   private refuse({ message }: HttpViolation): Uint8Array {

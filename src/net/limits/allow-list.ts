@@ -7,7 +7,7 @@ export const ALLOW_FORMS =
   'an address, a network or a name, and ports: 10.0.0.0/24:5432, [fd00::/64]:8000-8099, ' +
   'db.corp:*, *.corp.example:443'
 
-/** A network as the bits of its prefix, behind a mark of the family: `4:00001010` is 10.0.0.0/8. */
+/** A network as the bits of its prefix, after a mark of the family: `4:00001010` is 10.0.0.0/8. */
 type Prefix = string
 
 interface Entry {
@@ -104,7 +104,7 @@ function parseEntry(text: string): Entry | string {
   return { name: wildcard + name, firstPort, lastPort }
 }
 
-/** Undefined for other texts, and for a network with bits behind its prefix: 10.0.0.7/24. */
+/** Undefined for other texts, and for a network with bits after its prefix: 10.0.0.7/24. */
 function prefixOf(network: string): Prefix | undefined {
   const [, address = '', written] = /^([^/]+)(?:\/(0|[1-9]\d{0,2}))?$/.exec(network) ?? []
   const bytes = ipBytes(address)

@@ -33,7 +33,7 @@ export class Http2ResponseBody {
     stream.prependListener('close', () => this.closed())
   }
 
-  /** Begins to read, behind the head of the response. */
+  /** Begins to read, after the head of the response. */
   read(framing: BodyFraming, handler: Http2BodyHandler): void {
     this.handler = handler
     if (framing.kind === 'none') this.missingBytes = 0

@@ -25,7 +25,7 @@ export class Http2Socket implements Flushable {
     this.output = new SocketOutput(socket, { congested: (is) => this.core?.setCongested(is) })
   }
 
-  /** Begins to read. `received` is called behind the events of each read. */
+  /** Begins to read. `received` is called after the events of each read. */
   start(core: Core, received?: () => void): void {
     this.core = core
     const read = (bytes: Buffer): void => {

@@ -72,7 +72,7 @@ export class PooledHttp2Connection implements ConnectionHost {
   private resetCount = 0
   private unreadBytes = 0
   private usedMs = performance.now()
-  /** The time of the first request behind the service's last byte. */
+  /** The time of the first request after the service's last byte. */
   private silentSinceMs: number | undefined
   /** Whether it has completed a request, so that the service may have closed it meanwhile. */
   hasServed = false

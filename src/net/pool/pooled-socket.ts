@@ -179,7 +179,7 @@ export class PooledSocket implements Flushable {
   }
 
   /** Continues on the connection of an idle socket, instead of the one that it has yet to dial. */
-  inherit(idle: PooledSocket): void {
+  takeOver(idle: PooledSocket): void {
     this.cancelDial?.()
     this.cancelDial = undefined
     this.reused = true

@@ -78,7 +78,7 @@ test('SocketPool: a client whose requests wait leaves idle connections to the ot
   expect(ask('quiet').pooled).toBe(used)
 })
 
-test('SocketPool: a connection that is closed right after its release has no heir', async () => {
+test('SocketPool: a connection that is closed right after its release is not handed on', async () => {
   const { pool, ask, used } = await start()
   const { pooled } = ask('quiet')
   pool.release(used)
@@ -87,7 +87,7 @@ test('SocketPool: a connection that is closed right after its release has no hei
   expect(pooled.socket).toBeUndefined()
 })
 
-test('SocketPool: a request that may not reuse a connection inherits none', async () => {
+test('SocketPool: a request that may not reuse a connection takes none over', async () => {
   const { pool, ask, used } = await start('idempotent')
   const { pooled } = ask('quiet', false)
   pool.release(used)

@@ -39,7 +39,7 @@ export interface SocketPoolOptions {
  *
  *     idle    [ a  b  c ]◀──release──   any request takes c
  *     bound   { 1f… → d }◀──release──   only requests of the client connection 1f… take d
- *     heirs   { 10.0.0.1 → e f }        e and f wait for a handshake; e takes the next socket that
+ *     waiting { 10.0.0.1 → e f }        e and f wait for a handshake; e takes the next socket that
  *                                       10.0.0.1 releases, if that comes sooner
  */
 export class SocketPool {
@@ -53,7 +53,7 @@ export class SocketPool {
    * By client, the oldest first: sockets that wait for their turn to dial and may take a used
    * connection instead, each with whether its request may be sent twice. No line is empty.
    */
-  private readonly heirs = new Map<string, Map<PooledSocket, boolean>>()
+  private readonly waiting = new Map<string, Map<PooledSocket, boolean>>()
   /**
    * All sockets read into this buffer. Received bytes are processed or copied before the next read.
    */
@@ -121,10 +121,10 @@ export class SocketPool {
     const { reuse } = this.options
     if (reuse === 'none' || (reuse === 'idempotent' && !isReplayable)) return this.dial(user)
     // A client in the middle of a burst would take every connection that the others release.
-    const isInLine = this.heirs.size > 0 && this.heirs.has(user.client ?? '')
+    const isInLine = this.waiting.size > 0 && this.waiting.has(user.client ?? '')
     const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.freshMs()
     const pooled = isInLine ? undefined : this.take(user, idleMaxMs)
-    if (pooled === undefined) return this.dialOrInherit(user, isReplayable)
+    if (pooled === undefined) return this.dialOrWait(user, isReplayable)
     if (!isReplayable) this.lookBeforeWriting(pooled)
     return pooled
   }
@@ -136,30 +136,30 @@ export class SocketPool {
     })
   }
 
-  private dialOrInherit(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
+  private dialOrWait(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
     const hasToWait = this.options.handshakes?.isFull === true
     const pooled = this.dial(user)
     if (!hasToWait) return pooled
     const client = user.client ?? ''
-    const line = this.heirs.get(client) ?? new Map<PooledSocket, boolean>()
-    this.heirs.set(client, line.set(pooled, isReplayable))
+    const line = this.waiting.get(client) ?? new Map<PooledSocket, boolean>()
+    this.waiting.set(client, line.set(pooled, isReplayable))
     return pooled
   }
 
-  private removeHeir(client: string, pooled: PooledSocket): void {
-    const line = this.heirs.get(client)
-    if (line?.delete(pooled) === true && line.size === 0) this.heirs.delete(client)
+  private stopWaiting(client: string, pooled: PooledSocket): void {
+    const line = this.waiting.get(client)
+    if (line?.delete(pooled) === true && line.size === 0) this.waiting.delete(client)
   }
 
-  /** Gives the connection of `released` to the first heir of the client, if it is still idle. */
-  private bequeath(client: string, released: PooledSocket): void {
-    const [first] = this.heirs.get(client) ?? []
+  /** Gives the connection of `released` to the client's first waiting socket, if it is idle. */
+  private handToWaiting(client: string, released: PooledSocket): void {
+    const [first] = this.waiting.get(client) ?? []
     const at = this.idle.lastIndexOf(released)
     if (first === undefined || at < 0 || !released.isUsable) return
     this.idle.splice(at, 1)
-    const [heir, isReplayable] = first
-    if (!isReplayable) this.lookBeforeWriting(heir)
-    heir.inherit(released)
+    const [pooled, isReplayable] = first
+    if (!isReplayable) this.lookBeforeWriting(pooled)
+    pooled.takeOver(released)
   }
 
   /** Opens a new connection. Bytes that are written before it exists are queued. */
@@ -239,7 +239,7 @@ export class SocketPool {
     const client = pooled.user?.client ?? ''
     let cancel: (() => void) | undefined
     const withdraw = handshakes.add(client, (over) => {
-      this.removeHeir(client, pooled)
+      this.stopWaiting(client, pooled)
       const cancelDial = this.open(options, (outcome) => {
         if (outcome instanceof Socket) outcome.once('secureConnect', over).once('close', over)
         else over()
@@ -251,7 +251,7 @@ export class SocketPool {
       }
     })
     return () => {
-      this.removeHeir(client, pooled)
+      this.stopWaiting(client, pooled)
       withdraw()
       cancel?.()
     }
@@ -306,10 +306,10 @@ export class SocketPool {
       pooled.destroy()
       return
     }
-    if (this.heirs.size > 0) {
+    if (this.waiting.size > 0) {
       const client = pooled.user?.client ?? ''
-      // Not at once: the user closes the socket if it finds bytes behind the response.
-      setImmediate(() => this.bequeath(client, pooled))
+      // Not at once: the user closes the socket if it finds bytes after the response.
+      setImmediate(() => this.handToWaiting(client, pooled))
     }
     pooled.user = undefined
     pooled.reused = true

@@ -4,7 +4,7 @@ import { decodeText, isDer, readBytes } from '../../config/schema/read-text.ts'
 import { type PemBlock, pemBlocks } from '../../std/key-text.ts'
 import { TlsError } from './tls-error.ts'
 
-/** Paths of PEM files with a certificate, the chain behind it, and its key. */
+/** Paths of PEM files with a certificate, the chain after it, and its key. */
 export interface CertificateFiles {
   readonly cert: string
   readonly key: string

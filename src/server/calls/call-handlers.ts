@@ -63,7 +63,7 @@ export class CallHandlers {
     return merge([own, ...(await askWorkers(name, body))])
   }
 
-  /** Another node opened a stream for a call; `rest` is what came behind the preamble. */
+  /** Another node opened a stream for a call; `rest` is what came after the preamble. */
   accept(stream: Stream, call: CallPreamble, rest: Uint8Array): void {
     let isOpen = true
     const close = (): void => {

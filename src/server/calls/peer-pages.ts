@@ -42,7 +42,7 @@ export async function readList(
 /** The bodies that ask for one page after the other. */
 interface Paging<Body, Page> {
   readonly first: Body
-  /** Undefined behind the last page. */
+  /** Undefined after the last page. */
   readonly next: (page: Page, asked: Body) => Body | undefined
   readonly timeoutMs?: number
 }

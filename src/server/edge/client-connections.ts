@@ -115,7 +115,7 @@ export class ClientConnections implements Ticking {
     return this.http1.remove(socket)
   }
 
-  /** Closes each connection behind its last response. */
+  /** Closes each connection after its last response. */
   drain(closeSilent: () => void): void {
     this.http2.drain()
     this.http1.drain(closeSilent)

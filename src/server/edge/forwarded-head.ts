@@ -154,7 +154,7 @@ function withoutCopies({ fields, token, hasAuthorization }: ReceivedFields): Fie
   return kept
 }
 
-/** The part behind the scheme. */
+/** The part after the scheme. */
 function credentialsOf(value: string): string {
   return value.slice(value.trimEnd().lastIndexOf(' ') + 1).trimEnd()
 }

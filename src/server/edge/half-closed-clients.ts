@@ -9,9 +9,9 @@ interface Mark {
 }
 
 /**
- * Ends connections of clients that ended their side behind a request and are gone. A client that
+ * Ends connections of clients that ended their side after a request and are gone. A client that
  * waits for its response (`nc -N`) and a client that closed its connection send the same FIN.
- * Before the response a probe tells them apart (Http1ResponseWriter), but not within one or behind
+ * Before the response a probe tells them apart (Http1ResponseWriter), but not within one or after
  * a proxy: so the connection is kept until nothing was written to it for the timeout.
  *
  * A reset ends it earlier. Such a socket is not read any more, and only a read or a write reports

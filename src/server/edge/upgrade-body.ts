@@ -31,7 +31,7 @@ export function isPlainWithBody({ body, isTcp }: EdgeRequest, { expectation }: H
 
 /**
  * Reads the whole body of a request for another protocol, so that it can be sent again when an
- * upstream fails, and the bytes behind it are known.
+ * upstream fails, and the bytes after it are known.
  */
 export class UpgradeBody implements InFlight, BodyHandler {
   private readonly request: Http1Request
@@ -75,7 +75,7 @@ export class UpgradeBody implements InFlight, BodyHandler {
     const framed = isChunked
       ? [...this.pieces.flatMap(encodeChunk), encodeLastChunk(forwardedTrailers(trailers))]
       : this.pieces
-    // Behind this read, when the bytes behind the request are known.
+    // After this read, when the bytes after the request are known.
     process.nextTick(() => {
       if (!this.isOver) this.options.read(Buffer.concat(framed))
     })

@@ -26,7 +26,7 @@ interface AskedWebSocket {
 }
 
 export interface ConnectionExchangeOptions {
-  /** Bytes that came right behind the request, or the ClientHello. */
+  /** Bytes that came right after the request, or the ClientHello. */
   readonly early: Buffer
   /** Without it, the client speaks TLS with the service. */
   readonly webSocket?: AskedWebSocket

@@ -23,7 +23,7 @@ import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
 export interface UpgradeExchangeOptions {
   /** The body of the request, framed as its head says; empty without one. */
   readonly body: Uint8Array
-  /** Bytes that the client sent right behind its request. */
+  /** Bytes that the client sent right after its request. */
   readonly early: Buffer
   /** The service has begun a response other than 101. */
   readonly declined: () => void
@@ -48,7 +48,7 @@ type State =
 /**
  * A request to speak another protocol. After a 101 the client's socket and the stream are spliced;
  * any other response goes out as an ordinary one. The connection then serves the next request, if
- * nothing came behind this one that may have been meant for the other protocol; else it closes.
+ * nothing came after this one that may have been meant for the other protocol; else it closes.
  *
  *     waiting ──101──▶ spliced
  *        ├─────other response──▶ responding ──▶ kept, closing
@@ -203,7 +203,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
 
   private responded(trailers: Fields): void {
     const { state, attempts, socket } = this
-    assert(state.kind === 'responding', 'a response ends behind its head')
+    assert(state.kind === 'responding', 'a response ends after its head')
     attempts.done()
     attempts.stream?.end()
     if (state.isChunked) socket.write(encodeLastChunk(trailers))

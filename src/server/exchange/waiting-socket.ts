@@ -14,7 +14,7 @@ export class WaitingSocket {
   private readonly early: Buffer[]
   private earlyBytes: number
 
-  /** `early` came right behind the request. */
+  /** `early` came right after the request. */
   constructor(socket: Socket, early: Buffer) {
     this.socket = socket
     this.early = [early]
@@ -33,7 +33,7 @@ export class WaitingSocket {
     return Buffer.concat(this.early.splice(0))
   }
 
-  /** Whether no byte arrived behind the request. */
+  /** Whether no byte arrived after the request. */
   get isQuiet(): boolean {
     return this.earlyBytes === 0
   }
@@ -44,7 +44,7 @@ export class WaitingSocket {
     return this.stopWaiting()
   }
 
-  /** Closes behind a response that did not grant the protocol. */
+  /** Closes after a response that did not grant the protocol. */
   close(): void {
     this.stopWaiting()
     closeGently(this.socket)

@@ -15,7 +15,7 @@ export type Admission = (typeof ADMISSIONS)[number]
 const RATE = /^([1-9]\d{0,8})\/([smh])$/
 const WINDOWS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000 }
 
-/** A claim's name may have colons (`cognito:groups`), but none with a blank behind it. */
+/** A claim's name may have colons (`cognito:groups`), but none with a blank after it. */
 const CLAIM = /^(.+?): (.+)$/s
 
 /** RFC 6749 §3.3 */

@@ -11,7 +11,7 @@ import type { Decision } from './access-control.ts'
 export const REQUESTS_MIN = 4_096
 
 /** The work of a head is counted in bytes. So much of it is ordinary, and never waits. */
-export const ORDINARY_HEAD_BYTES = 8 * 1024
+const ORDINARY_HEAD_BYTES = 8 * 1024
 
 /** A field or a member of a list becomes a string, which costs as much as so many bytes. */
 const MEMBER_BYTES = 32
@@ -20,8 +20,8 @@ const MEMBER_BYTES = 32
 const SEARCHED_BYTES_MIN = 2 * 1024
 
 /** The work beyond ordinary heads that a client gets done: 2 MiB a second, and 1 MiB at once. */
-export const COSTLY_BYTES_PER_MS = (2 * 1024 * 1024) / 1_000
-export const BURST_MS = 500
+const COSTLY_BYTES_PER_MS = (2 * 1024 * 1024) / 1_000
+const BURST_MS = 500
 
 /** A request that would have to wait for longer is refused after this time. */
 export const HEAD_WAIT_MS_MAX = 2_000

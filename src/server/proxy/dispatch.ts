@@ -78,7 +78,7 @@ interface Exchange {
  *     upgrade ─▶ edge ─▶ body ─▶┼▶ token, policy, filters, ┼▶ UpgradeExchange
  *     ClientHello ─────────────▶┘  quota (AccessControl)   └▶ ConnectionExchange: TCP, TLS
  *
- * Behind the edge, a request may have to wait for its client's limits (ClientLimits).
+ * After the edge, a request may have to wait for its client's limits (ClientLimits).
  * The edge refuses at once. All later refusals are sent and counted by the exchange.
  */
 export class Dispatch {

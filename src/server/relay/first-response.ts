@@ -27,7 +27,7 @@ interface FirstResponseOptions {
 const STATUS_AT = 'HTTP/1.1 '.length
 const [ONE, ZERO] = Buffer.from('10')
 
-/** Whether a response begins with a 101. One behind another 1xx is not noticed. */
+/** Whether a response begins with a 101. One after another 1xx is not noticed. */
 function switchesProtocols(response: Uint8Array): boolean {
   return (
     response[STATUS_AT] === ONE &&

@@ -15,7 +15,7 @@ export class PlainRequest implements StreamHandler {
   private readonly relay: Stream
   private readonly tunnel: Stream
   private readonly splice: StreamHandler
-  /** The part of the head that has come; undefined behind the head. */
+  /** The part of the head that has come; undefined after the head. */
   private head: string | undefined = ''
   /** Bytes of the body that are still to pass. */
   private bodyBytes = 0
@@ -47,7 +47,7 @@ export class PlainRequest implements StreamHandler {
     this.splice.reset(error)
   }
 
-  /** Returns the bytes behind the head. */
+  /** Returns the bytes after the head. */
   private readHead(before: string, bytes: Uint8Array): Uint8Array {
     const text = before + decodeLatin1(bytes, 0, bytes.length)
     const at = text.indexOf(HEAD_END, before.length - HEAD_END.length)

@@ -91,10 +91,10 @@ export const PREAMBLE_BYTES_MAX =
  *     └─────────┴──────┴──────┴──────┴────────┴─────────┴────────┴────────┘
  *                lengths in bytes               UTF-8
  *
- * Behind that, for the kinds 2, 3 and 5, the 16 bytes of the client connection's id. Behind that,
+ * After that, for the kinds 2, 3 and 5, the 16 bytes of the client connection's id. After that,
  * for a kind with the bit 16, the ids of the trace (16 bytes) and of the span (8) of the request.
- * Behind that, for a kind with the bit 32, the id of the listener that the request is for (16
- * bytes). Last, for a kind with the bit 64, a PROXY header behind its length (1 byte).
+ * After that, for a kind with the bit 32, the id of the listener that the request is for (16
+ * bytes). Last, for a kind with the bit 64, a PROXY header after its length (1 byte).
  */
 export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   const endpoint = Buffer.from(preamble.routeKey)
@@ -198,7 +198,7 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
 /**
  * The first byte of a relayed response: whether an upstream of the owner took the request.
  * `declined`: the upstream cannot reach its service; `sibling`: another upstream there may.
- * `forbidden`: no upstream is to have it; older nodes take this for `refused`. Behind these three
+ * `forbidden`: no upstream is to have it; older nodes take this for `refused`. After these three
  * may follow the reason as text, which older nodes do not read.
  */
 export const RelayVerdict = { taken: 0, refused: 1, declined: 2, sibling: 3, forbidden: 4 } as const

@@ -46,7 +46,7 @@ export class RelayUpstream implements Upstream {
   }
 }
 
-/** The longest reason behind a refusal. */
+/** The longest reason after a refusal. */
 const REASON_BYTES_MAX = 255
 
 /** Takes the verdict off the front of a relayed response, then hands over to the handler. */
@@ -54,7 +54,7 @@ class RelayedResponse implements StreamHandler {
   private readonly handler: StreamHandler
   private readonly serviceUnreachable: ServiceUnreachable
   stream: Stream | undefined
-  /** A verdict by which the request was not acted on, and what has come of the reason behind it. */
+  /** A verdict by which the request was not acted on, and what has come of the reason after it. */
   private refusal: Buffer | undefined
 
   constructor(handler: StreamHandler, serviceUnreachable: ServiceUnreachable) {

@@ -61,7 +61,7 @@ export class RelayedRequest implements StreamHandler {
   private readonly relay: Stream
   private readonly parts: RelayParts
   private held = Buffer.alloc(0)
-  /** Set while a request waits for the end of its request line, behind which it gets fields. */
+  /** Set while a request waits for the end of its request line, after which it gets fields. */
   private preamble: RelayPreamble | undefined
 
   constructor(relay: Stream, parts: RelayParts) {
@@ -181,7 +181,7 @@ export class RelayedRequest implements StreamHandler {
     refuse(this.relay, RelayVerdict.refused)
   }
 
-  /** Waits for the end of the request line, behind which fields for the agent go. */
+  /** Waits for the end of the request line, after which fields for the agent go. */
   private handOverWithLine(preamble: RelayPreamble): void {
     if (this.held.includes('\r\n')) this.handOver(preamble)
   }

@@ -202,7 +202,7 @@ export class Attempts implements Timed {
     this.options.shared.telemetry.connected(this.startedMs, () => this.outcome())
   }
 
-  /** Bytes behind the response: spans of the agent, or nothing that can have a meaning. */
+  /** Bytes after the response: spans of the agent, or nothing that can have a meaning. */
   receivedBehind(bytes: Uint8Array): void {
     if (this.trace?.received(bytes) !== true) this.stream?.reset()
   }

@@ -132,7 +132,7 @@ export class RequestTrace {
     this.endMs ??= this.nowMs()
   }
 
-  /** Bytes behind the response. False: they are not the spans of an agent. */
+  /** Bytes after the response. False: they are not the spans of an agent. */
   received(bytes: Uint8Array): boolean {
     const { sentMs, options } = this
     if (sentMs === undefined) return false

@@ -17,7 +17,7 @@ export interface ClaimedHostsOptions {
   /** See HostDirectory. */
   readonly find: (host: string) => HostTarget | undefined
   /**
-   * How long a claim stays behind its last tunnel: the listener may be dialling again, and its
+   * How long a claim stays after its last tunnel: the listener may be dialling again, and its
    * requests must not go to the endpoint that the first label of the host names.
    */
   readonly lingerMs: number

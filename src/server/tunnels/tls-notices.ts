@@ -9,7 +9,7 @@ export interface TlsNoticesOptions {
     withdraw(key: string): void
   }
   /**
-   * How long a notice stays behind the last agent, which may be dialling again: a client must not
+   * How long a notice stays after the last agent, which may be dialling again: a client must not
    * get the certificate of the node meanwhile.
    */
   readonly lingerMs: number

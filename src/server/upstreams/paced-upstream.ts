@@ -36,7 +36,7 @@ export class PacedUpstream implements Upstream {
  *     peer ──data──▶ user ──consumed──▶ [in line while overdrawn] ──credit──▶ peer
  *     user ──write──▶ peer    drain comes when there is room, and it is the user's turn
  *
- * Bytes that have arrived are delivered at once. The bytes behind them wait for longer.
+ * Bytes that have arrived are delivered at once. The bytes after them wait for longer.
  */
 class PacedStream implements Stream {
   private readonly rate: ByteRate

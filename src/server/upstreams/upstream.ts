@@ -15,7 +15,7 @@ export interface Upstream {
   readonly confirms?: boolean | undefined
   /** Whether its agent reads which span a request belongs to, and returns its own spans. */
   readonly readsTrace?: boolean | undefined
-  /** Whether it reads and sends trailers behind a length (announcement/late-trailers.ts). */
+  /** Whether it reads and sends trailers after a length (announcement/late-trailers.ts). */
   readonly readsLateTrailers?: boolean | undefined
   /** Whether each of its streams has to begin with a PROXY header. */
   readonly readsProxyHeader?: boolean | undefined

@@ -48,7 +48,7 @@ export class GrpcMessages {
     if (held !== undefined) this.pass(held.subarray(0, heldBytes))
   }
 
-  /** Returns the index behind the bytes that it took. */
+  /** Returns the index after the bytes that it took. */
   private fill(held: Buffer, bytes: Uint8Array, start: number): number {
     const end = Math.min(bytes.length, start + held.length - this.heldBytes)
     held.set(bytes.subarray(start, end), this.heldBytes)

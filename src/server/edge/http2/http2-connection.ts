@@ -129,7 +129,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
 
   /**
    * Asks the client to use another connection from now on (RFC 9113 §6.8). A new connection is told
-   * behind its first request: else its client would only dial again.
+   * after its first request: else its client would only dial again.
    */
   leave(): void {
     this.isLeaving = true

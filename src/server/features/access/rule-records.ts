@@ -1,5 +1,6 @@
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
+import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { type AccessRule, accessRuleSection } from '../../policy/access-settings.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { shaped } from '../../../std/shape.ts'
@@ -20,7 +21,11 @@ export class RuleRecords {
   private readonly node: Pick<NodeServices, 'accessRules' | 'logger'>
   private readonly rules = new Map<string, AccessRule>()
   private readonly names = new WeakMap<AccessRule, string>()
-  private isDue = false
+  /** Once for all records of a start, and still before the next request. */
+  private readonly apply = oncePerMicrotask(() => {
+    const sorted = [...this.rules].toSorted(([a], [b]) => (a < b ? -1 : 1))
+    this.node.accessRules.setMade(sorted.map(([, rule]) => rule))
+  })
 
   constructor(node: Pick<NodeServices, 'accessRules' | 'logger'>) {
     this.node = node
@@ -38,14 +43,7 @@ export class RuleRecords {
       this.rules.set(name, rule)
       this.names.set(rule, name)
     }
-    if (this.isDue) return
-    this.isDue = true
-    // Once for all records of a start, and still before the next request.
-    queueMicrotask(() => {
-      this.isDue = false
-      const sorted = [...this.rules].toSorted(([a], [b]) => (a < b ? -1 : 1))
-      this.node.accessRules.setMade(sorted.map(([, rule]) => rule))
-    })
+    this.apply()
   }
 
   /** A rule that this node cannot read, such as one of a later release, closes its endpoints. */

@@ -50,7 +50,7 @@ export class CaptureLog {
     }
   }
 
-  /** The requests behind the one with this number. */
+  /** The requests after the one with this number. */
   page(after: number): CapturePart {
     const { id: logId, requests, last: newest } = this
     const found: CapturedRequestDocument[] = []

@@ -213,7 +213,7 @@ export function placeOf({ url, key }: Site): string {
 }
 
 /**
- * The path to which a login returns. It is always put behind the site's URL, so that `//x` and
+ * The path to which a login returns. It is always put after the site's URL, so that `//x` and
  * `/\x` remain paths.
  */
 export function returnPath(target: string): string {

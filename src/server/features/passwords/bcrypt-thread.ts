@@ -7,7 +7,7 @@ import { GuessBudget } from './guess-budget.ts'
 /** The source of bcryptjs. Constant of a bundle (scripts/bundle-program.ts), which has no files. */
 declare const PIKO_BCRYPT: string | undefined
 
-/** Runs behind the source of the library. */
+/** Runs after the source of the library. */
 const ANSWER = `;
 const { parentPort } = require('node:worker_threads')
 parentPort.on('message', ([password, hash]) =>

@@ -7,7 +7,7 @@ import { readPages } from '../../calls/peer-pages.ts'
 import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
 import { pageOf } from '../../calls/page.ts'
 
-/** Asks for the page behind a cursor, or the first one. */
+/** Asks for the page after a cursor, or the first one. */
 const HISTORY_CALL = defineCall<string | null, HistoryPage>({
   name: 'endpoint-history',
   parse: (cursor) => textBody(cursor) ?? null,

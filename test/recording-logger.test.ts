@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { RecordingLogger } from '../../test/support/recording-logger.ts'
+import { RecordingLogger } from './support/recording-logger.ts'
 
 test('children write into the same list, with their subsystem and fields', () => {
   const logger = new RecordingLogger()
