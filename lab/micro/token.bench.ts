@@ -1,6 +1,6 @@
 import { JwtVerifier } from '../../src/auth/jwt-verifier.ts'
 import { findCredentials } from '../../src/auth/credentials.ts'
-import { StaticKeys } from '../../src/auth/static-keys.ts'
+import { StaticKeys } from '../../src/auth/key-sources.ts'
 import { ecdsaKey } from '../../src/auth/verification-key.ts'
 import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { makeSigningKey, secondsFromNow, signToken } from '../../test/support/token-keys.ts'

@@ -4,7 +4,7 @@ import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { readGrant } from './grant.ts'
 import { JwtVerifier, type JwtVerifierOptions } from './jwt-verifier.ts'
 import type { KeySource, LookOutcome } from './key-source.ts'
-import { StaticKeys } from './static-keys.ts'
+import { StaticKeys } from './key-sources.ts'
 import { ecdsaKey, hmacKey, type VerificationKey } from './verification-key.ts'
 
 const signer = makeSigningKey('ES256')

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { makeSigningKey, publicJwk } from '../../test/support/token-keys.ts'
 import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
-import { StaticKeys } from './static-keys.ts'
+import { StaticKeys } from './key-sources.ts'
 import { ecdsaKey, hmacKey, keyOfJwk, rsaKey, type VerificationKey } from './verification-key.ts'
 
 const SECRET = 'a secret of more than thirty-two bytes'

@@ -1,14 +1,13 @@
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { readValueFile } from '../config/schema/secret-file.ts'
 import { FileWatch } from '../config/reload/file-watch.ts'
+import { readValueFile } from '../config/schema/secret-file.ts'
 import type { Logger } from '../log/logger.ts'
 import { describeError } from '../std/errors.ts'
-import type { AuthConfig } from './settings.ts'
 import { firstUrlOf, type IssuerLocation } from './issuer-keys.ts'
 import { JwksKeys, type JwksOptions, type KeySetStatus } from './jwks-keys.ts'
-import type { KeySource } from './key-source.ts'
-import { StaticKeys } from './static-keys.ts'
+import { type KeySource, fittingKeys, type LookOutcome } from './key-source.ts'
+import type { AuthConfig } from './settings.ts'
 import {
   ecdsaKeys,
   fewerThan,
@@ -193,4 +192,32 @@ function current(text: string, file: string): string {
   const content = readValueFile(file)
   if ('refused' in content) throw new Error(`${file} ${content.refused}`)
   return content.text
+}
+
+/** Keys from the configuration, or from files that it names. */
+export class StaticKeys implements KeySource {
+  keys: readonly VerificationKey[]
+  version = 0
+
+  constructor(keys: readonly VerificationKey[]) {
+    this.keys = keys
+  }
+
+  /** Replaces the keys. */
+  replace(keys: readonly VerificationKey[]): void {
+    this.keys = keys
+    this.version += 1
+  }
+
+  async start(): Promise<void> {}
+
+  close(): void {}
+
+  candidates(_id: string | undefined, algorithm: string): readonly VerificationKey[] {
+    return fittingKeys(this.keys, undefined, algorithm)
+  }
+
+  async lookAgain(): Promise<LookOutcome> {
+    return 'looked'
+  }
 }

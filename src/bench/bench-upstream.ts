@@ -1,12 +1,17 @@
-import { ListenerTunnel } from '../client/tunnels/listener-tunnel.ts'
 import type {
   ListenerTunnelOptions,
   ListenerTunnelHandler,
 } from '../client/tunnels/listener-tunnel-options.ts'
+import { ListenerTunnel } from '../client/tunnels/listener-tunnel.ts'
+import { BodyDecoder } from '../http1/body/body-decoder.ts'
+import { requestBodyFraming } from '../http1/body/body-framing.ts'
+import { parseRequestHead } from '../http1/head/head-parser.ts'
+import { HeadReader } from '../http1/head/head-reader.ts'
+import { HttpViolation } from '../http1/head/violation.ts'
 import type { Logger } from '../log/logger.ts'
+import { decodeLatin1 } from '../net/http/latin1.ts'
 import { describeError } from '../std/errors.ts'
-import type { Stream } from '../yamux/session.ts'
-import { BenchRequest } from './bench-request.ts'
+import type { Stream, StreamHandler } from '../yamux/session.ts'
 
 /** A listener that responds to every request of its endpoint with the same bytes. */
 export class BenchUpstream implements ListenerTunnelHandler {
@@ -56,5 +61,59 @@ export class BenchUpstream implements ListenerTunnelHandler {
   refused(reason: Error): void {
     this.lastReason = reason
     this.refusedOnce(reason)
+  }
+}
+
+const HEAD_BYTES_MAX = 64 * 1024
+
+/** Reads one request to the end of its body, then sends a fixed response. */
+class BenchRequest implements StreamHandler {
+  private readonly stream: Stream
+  private readonly response: Uint8Array
+  private readonly heads = new HeadReader(HEAD_BYTES_MAX, decodeLatin1)
+  private body: BodyDecoder | undefined
+
+  constructor(stream: Stream, response: Uint8Array) {
+    this.stream = stream
+    this.response = response
+  }
+
+  data(bytes: Uint8Array): void {
+    if (this.body === undefined) this.readHead(bytes)
+    else this.readBody(this.body, bytes)
+    this.stream.consumed(bytes.length)
+  }
+
+  /** The client left before the response. */
+  end(): void {
+    this.stream.reset()
+  }
+
+  drain(): void {}
+
+  reset(): void {}
+
+  private readHead(bytes: Uint8Array): void {
+    const progress = this.heads.push(bytes)
+    if (progress.kind === 'more') return
+    const head = progress.kind === 'head' ? parseRequestHead(progress.text) : progress.violation
+    const framing = head instanceof HttpViolation ? head : requestBodyFraming(head)
+    if (framing instanceof HttpViolation || progress.kind !== 'head') return this.stream.reset()
+    this.body = new BodyDecoder(
+      framing,
+      { data: () => {}, end: () => this.respond() },
+      { decodeLatin1, trailerBytesMax: HEAD_BYTES_MAX },
+    )
+    this.readBody(this.body, progress.rest)
+  }
+
+  private readBody(body: BodyDecoder, bytes: Uint8Array): void {
+    body.push(bytes)
+    if (body.violation !== undefined) this.stream.reset()
+  }
+
+  private respond(): void {
+    this.stream.write(this.response)
+    this.stream.end()
   }
 }

@@ -1,21 +1,20 @@
-import { ClientTls } from '../net/tls/client-tls.ts'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Logger } from '../log/logger.ts'
 import { MuxShared } from '../mux/mux-connection.ts'
 import { encodeLatin1 } from '../net/http/latin1.ts'
+import type { TurnFlush } from '../net/loop/turn-flush.ts'
 import { Http2Pool } from '../net/pool/http2-pool.ts'
 import { SocketPool } from '../net/pool/socket-pool.ts'
-import type { TurnFlush } from '../net/loop/turn-flush.ts'
-import type { Logger } from '../log/logger.ts'
+import { ClientTls } from '../net/tls/client-tls.ts'
 import { CodedError } from '../std/errors.ts'
 import type { HostPort } from '../std/host-port.ts'
 import { randomBelow } from '../std/prng.ts'
-import { BenchUpstream } from './bench-upstream.ts'
-import { BenchClient } from './bench-client.ts'
-import type { BenchClientEvents } from './bench-client.ts'
+import { BenchClient, type BenchClientEvents } from './bench-client.ts'
 import type { BenchReport } from './bench-report.ts'
+import { BenchUpstream } from './bench-upstream.ts'
 import { Http2BenchClient } from './http2-bench-client.ts'
 import type { BenchHttpConfig } from './settings.ts'
 import { Tally } from './tally.ts'
-import { waitUntil, within } from './within.ts'
 
 /** `upstreams`: the upstreams cannot connect. `endpoints`: requests do not reach the upstreams. */
 export type BenchErrorCode = 'upstreams' | 'endpoints'
@@ -211,4 +210,33 @@ function createHttp2Pool(address: ProxyAddress): Http2Pool {
     keepAliveMs: KEEP_ALIVE_MS,
     http1: (socket) => socket.destroy(),
   })
+}
+
+/** Settles like `promise`, or rejects after `timeoutMs`. */
+async function within<Value>(promise: Promise<Value>, timeoutMs: number): Promise<Value> {
+  const timer = new AbortController()
+  const late = delay(timeoutMs, undefined, { signal: timer.signal }).then((): never => {
+    throw new Error('timeout')
+  })
+  try {
+    return await Promise.race([promise, late])
+  } finally {
+    timer.abort()
+  }
+}
+
+const RETRY_MS = 50
+
+/**
+ * Repeats `attempt` until it resolves to undefined. At the deadline, rejects with the reason that
+ * the last attempt resolved to.
+ */
+async function waitUntil(
+  attempt: () => Promise<string | undefined>,
+  deadlineMs: number,
+): Promise<void> {
+  for (let reason = await attempt(); reason !== undefined; reason = await attempt()) {
+    if (performance.now() > deadlineMs) throw new Error(reason)
+    await delay(RETRY_MS)
+  }
 }

@@ -1,11 +1,14 @@
 import { closeSync, openSync } from 'node:fs'
 import { PassThrough } from 'node:stream'
+import fc from 'fast-check'
+import { pino } from 'pino'
 import { expect, test } from 'vitest'
 import { SecretText } from '../config/schema/secret-text.ts'
 import { CodedError } from '../std/errors.ts'
-import type { LogConfig } from './settings.ts'
 import { FdWriter } from './fd-writer.ts'
-import { openLog } from './json-logger.ts'
+import { openLog, jsonMembers } from './json-logger.ts'
+import type { LogFields } from './logger.ts'
+import type { LogConfig } from './settings.ts'
 
 function logged(config: Partial<LogConfig> = {}) {
   const lines: string[] = []
@@ -104,4 +107,43 @@ test('a full disk loses messages only', async () => {
   await log.close()
   expect(writer.lost).toBe(2)
   closeSync(fd)
+})
+
+function parsed(fields: LogFields): unknown {
+  return JSON.parse(`{"level":30${jsonMembers(fields)}}`)
+}
+
+function parsedFromPino(fields: LogFields): unknown {
+  let line = ''
+  pino({ base: null, timestamp: false }, { write: (text) => (line = text) }).info(fields)
+  return JSON.parse(line)
+}
+
+test('jsonMembers: a reader gets the same values as from pino', () => {
+  const value = fc.oneof(fc.anything({ withDate: true }), fc.bigInt())
+  fc.assert(
+    fc.property(value, value, (a, b) => {
+      const fields = { a, 'b "\n': b }
+      expect(parsed(fields)).toEqual(parsedFromPino(fields))
+    }),
+  )
+})
+
+test('jsonMembers: only a value inside itself is circular, not one that appears twice', () => {
+  const twice = { size: 1n }
+  const circle: Record<string, unknown> = { first: twice, second: [twice] }
+  circle['inner'] = { circle }
+  expect(jsonMembers({ circle })).toBe(
+    ',"circle":{"first":{"size":1},"second":[{"size":1}],"inner":{"circle":"[Circular]"}}',
+  )
+  expect(parsed({ circle })).toEqual(parsedFromPino({ circle }))
+})
+
+test('jsonMembers: a value that throws costs no other field', () => {
+  const broken = {
+    toJSON: () => {
+      throw new Error('broken')
+    },
+  }
+  expect(jsonMembers({ broken, absent: undefined, n: 1 })).toBe(',"broken":"[unreadable]","n":1')
 })

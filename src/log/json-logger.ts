@@ -1,13 +1,11 @@
 import { describeError, errorCode } from '../std/errors.ts'
-import type { LogConfig } from './settings.ts'
+import { escapeControls } from '../std/terminal-text.ts'
 import { FdWriter } from './fd-writer.ts'
 import { JsonBytes } from './json-bytes.ts'
-import { jsonMembers } from './json-members.ts'
-import { LogLevels, rankOf } from './log-levels.ts'
-import type { LogFields, Logger, LogLevel } from './logger.ts'
+import { type LogFields, type Logger, type LogLevel, LOG_LEVELS } from './logger.ts'
+import type { LogConfig } from './settings.ts'
 import { wantsColor } from './terminal.ts'
 import { TextLines } from './text-line.ts'
-import { escapeControls } from '../std/terminal-text.ts'
 
 /** Receives one line at a time. Bytes are valid until the call returns. */
 export interface LogDestination {
@@ -266,4 +264,76 @@ function hasError(fields: LogFields): boolean {
 function explained(error: Error): LogFields {
   const code = errorCode(error)
   return { error: describeError(error), ...(code === undefined ? {} : { code }) }
+}
+
+/** The level filter: one level for all subsystems, and all messages of the listed ones. */
+class LogLevels {
+  /**
+   * Grows with each change, so that loggers can validate their cached threshold by a comparison.
+   */
+  version = 0
+  private config: LogConfig
+
+  constructor(config: LogConfig) {
+    this.config = config
+  }
+
+  change(config: LogConfig): void {
+    this.config = config
+    this.version += 1
+  }
+
+  /** The rank of the lowest level that `subsystem` writes. */
+  thresholdOf(subsystem: string): number {
+    const listed = this.config.subsystems.some(
+      (name) => subsystem === name || subsystem.startsWith(`${name}.`),
+    )
+    return listed ? 0 : rankOf(this.config.level)
+  }
+}
+
+/** `debug` is 0, `error` the highest. */
+function rankOf(level: LogLevel): number {
+  return LOG_LEVELS.indexOf(level)
+}
+
+/**
+ * Fields as members of a JSON object, each after a comma: `,"a":1,"b":"c"`. It never throws, so
+ * that no value costs a line of the log. Values that JSON omits, such as `undefined`, are omitted.
+ */
+export function jsonMembers(fields: LogFields): string {
+  let members = ''
+  for (const key of Object.keys(fields)) {
+    const json = jsonOf(fields[key])
+    if (json !== undefined) members += `,${JSON.stringify(key)}:${json}`
+  }
+  return members
+}
+
+function jsonOf(value: unknown): string | undefined {
+  if (typeof value === 'bigint') return String(value)
+  try {
+    return JSON.stringify(value)
+  } catch {
+    return lenientJsonOf(value)
+  }
+}
+
+/** For values that `JSON.stringify` refuses: those that contain themselves or a `bigint`. */
+function lenientJsonOf(value: unknown): string {
+  /** The objects from `value` down to the one that is being written. */
+  const path: unknown[] = []
+  try {
+    return JSON.stringify(value, function (this: unknown, _key, member: unknown) {
+      if (typeof member === 'bigint') return Number(member)
+      if (typeof member !== 'object' || member === null) return member
+      path.length = path.indexOf(this) + 1
+      if (path.includes(member)) return '[Circular]'
+      path.push(member)
+      return member
+    })
+  } catch {
+    // A getter or a `toJSON` threw.
+    return '"[unreadable]"'
+  }
 }

@@ -47,7 +47,8 @@ export class SmallPieces {
       return piece
     }
     if (piece.length >= this.smallBytes || ++this.singles <= this.singlesMax) {
-      const isWasteful = piece.buffer.byteLength > VIEW_WASTE_FACTOR * piece.length + VIEW_WASTE_BYTES
+      const isWasteful =
+        piece.buffer.byteLength > VIEW_WASTE_FACTOR * piece.length + VIEW_WASTE_BYTES
       return isWasteful ? new Uint8Array(piece) : piece
     }
     if (this.length === 0) this.gathered = new Uint8Array(GATHERED_BYTES_MAX)

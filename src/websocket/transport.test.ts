@@ -1,11 +1,15 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { closeBody, encodeRaw, OP, pattern } from '../../test/conformance/raw-frame.ts'
-import type { RawFrame } from '../../test/conformance/raw-frame.ts'
-import { FLOOD_LIMITS } from '../yamux/flood-guard.ts'
-import type { FloodKind } from '../yamux/flood-guard.ts'
-import { WebSocketTransport } from './transport.ts'
+import {
+  closeBody,
+  encodeRaw,
+  OP,
+  pattern,
+  type RawFrame,
+} from '../../test/conformance/raw-frame.ts'
+import { FLOOD_LIMITS, type FloodKind } from '../yamux/flood-guard.ts'
+import { WebSocketTransport, CheapFrames } from './transport.ts'
 
 /** A socket that accepts all bytes and drops them. */
 
@@ -120,4 +124,37 @@ describe.each(['server', 'client'] as const)('WebSocketTransport of a %s', (role
     receive([{ opcode: OP.close, payload: closeBody(1000) }], 5_000)
     expect(told).toEqual(['closed: undefined'])
   })
+})
+
+/** The number of pings that are accepted at one moment. */
+function admitted(frames: CheapFrames): number {
+  let count = 0
+  while (frames.admits('ping')) count += 1
+  return count
+}
+
+test('CheapFrames: accepts frames up to the limit in each second', () => {
+  let nowMs = 5_000
+  const frames = new CheapFrames(() => nowMs)
+  expect(admitted(frames)).toBe(FLOOD_LIMITS.ping)
+  nowMs += 999
+  expect(frames.admits('ping')).toBe(false)
+  nowMs += 1
+  expect(admitted(frames)).toBe(FLOOD_LIMITS.ping)
+})
+
+test('CheapFrames: a slow series of frames never reaches the limit', () => {
+  let nowMs = 0
+  const frames = new CheapFrames(() => nowMs)
+  for (let i = 0; i < 10 * FLOOD_LIMITS.ping; i++) {
+    expect(frames.admits('ping')).toBe(true)
+    nowMs += 2
+  }
+})
+
+test('CheapFrames: each kind has its own limit', () => {
+  const frames = new CheapFrames(() => 0)
+  admitted(frames)
+  expect(frames.admits('ping')).toBe(false)
+  expect(frames.admits('idleShortRead')).toBe(true)
 })

@@ -1,18 +1,15 @@
 import type { Socket } from 'node:net'
+import type { TransportHandler } from '../mux/transport.ts'
 import { inTurns, type TurnShare } from '../net/loop/turn-share.ts'
 import { peerAddress } from '../net/socket/peer-address.ts'
-import type { FloodKind } from '../yamux/flood-guard.ts'
-import { CheapFrames } from './cheap-frames.ts'
-import type { MessageTransport } from './message-transport.ts'
-import type { TransportHandler } from '../mux/transport.ts'
+import { WindowCounter } from '../std/window-counter.ts'
+import { type FloodKind, FloodGuard } from '../yamux/flood-guard.ts'
 import { closePayload } from './close.ts'
-import { WebSocketDecoder } from './decoder.ts'
-import type { WebSocketHandler } from './decoder.ts'
-import { CloseCode, closeError, floodError } from './error.ts'
-import type { WebSocketError } from './error.ts'
-import { controlFrame, frameMessage, Opcode } from './frame.ts'
-import type { WebSocketRole } from './frame.ts'
+import { WebSocketDecoder, type WebSocketHandler } from './decoder.ts'
+import { CloseCode, closeError, floodError, type WebSocketError } from './error.ts'
+import { controlFrame, frameMessage, Opcode, type WebSocketRole } from './frame.ts'
 import { MaskKeys } from './mask.ts'
+import type { MessageTransport } from './message-transport.ts'
 
 /** The maximum size of a message. Go peers send at most 256 KiB + 12 bytes. */
 export const MESSAGE_BYTES_MAX = 1024 * 1024
@@ -261,5 +258,30 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     socket.write(pieces[last] as Uint8Array, this.onWritten)
     if (last > 0) socket.uncork()
     if (socket.writableLength > 0) this.backlogged = true
+  }
+}
+
+/**
+ * Counts frames of a WebSocket that cost their sender almost nothing, per second. The clock is read
+ * only when a limit is reached, not for every frame.
+ */
+export class CheapFrames {
+  private readonly guard = new FloodGuard()
+  private readonly now: () => number
+  /** How often a limit was reached; the first time in a window renews the limits. */
+  private readonly reached = new WindowCounter()
+
+  /** `now` is a monotonic clock in milliseconds. */
+  constructor(now: () => number = () => performance.now()) {
+    this.now = now
+    this.reached.add(now())
+  }
+
+  /** Counts one frame. Returns false if it exceeds the limit. */
+  admits(kind: FloodKind): boolean {
+    if (this.guard.admits(kind)) return true
+    if (this.reached.add(this.now()) > 1) return false
+    this.guard.tick()
+    return this.guard.admits(kind)
   }
 }

@@ -1,9 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
-import { WholeLines } from './whole-lines.ts'
 import { WorkerChannel, type Api } from './worker-channel.ts'
-import { PING_MS, WorkerSilence } from './worker-silence.ts'
 
 /** How to start a worker: the program and its arguments. */
 export interface WorkerProgram {
@@ -87,7 +85,7 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
   }
 
   private watch(): void {
-    if (!this.silence.isFrozen(performance.now(), () => queuedMs(this.pid))) {
+    if (!this.silence.isFrozen(performance.now(), () => queuedMsOf(this.pid))) {
       return this.channel.ping()
     }
     this.killedFor = { reason: 'it was frozen' }
@@ -96,7 +94,7 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
 }
 
 /** How long a process has waited for a core; 0 where the system does not tell. */
-function queuedMs(pid: number | undefined): number {
+function queuedMsOf(pid: number | undefined): number {
   try {
     const [, queuedNs] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ')
     return Number(queuedNs ?? 0) / 1e6
@@ -111,4 +109,77 @@ function queuedMs(pid: number | undefined): number {
  */
 function withoutServer(socket: Socket | undefined): Socket | undefined {
   return socket && Object.assign(socket, { server: undefined })
+}
+
+const LINE_END = 0x0a
+
+/** Cuts a stream of bytes after its last complete line, so that processes can share a log. */
+export class WholeLines {
+  private readonly write: (lines: Uint8Array) => void
+  private rest: Buffer = Buffer.alloc(0)
+
+  constructor(write: (lines: Uint8Array) => void) {
+    this.write = write
+  }
+
+  data(chunk: Buffer): void {
+    const bytes = this.rest.length === 0 ? chunk : Buffer.concat([this.rest, chunk])
+    const end = bytes.lastIndexOf(LINE_END) + 1
+    if (end > 0) this.write(bytes.subarray(0, end))
+    this.rest = bytes.subarray(end)
+  }
+
+  /** Writes a last line without an end, such as one of a process that crashed. */
+  end(): void {
+    if (this.rest.length > 0) this.write(Buffer.concat([this.rest, Buffer.of(LINE_END)]))
+    this.rest = Buffer.alloc(0)
+  }
+}
+
+/** How often a worker is asked for a sign of life, and its silence is looked at. */
+export const PING_MS = 500
+
+/** A worker that could have run for so long and has sent nothing is frozen. */
+const FROZEN_MS = 8_000
+
+/** The same before its first message: it reads the program from a disk that may be slow. */
+const FROZEN_AT_START_MS = 60_000
+
+/**
+ * Decides when a worker is frozen. Only time in which it could have responded counts: not the time
+ * that it waited for a core, nor the time in which the watching process stood still itself.
+ */
+export class WorkerSilence {
+  private limitMs = FROZEN_AT_START_MS
+  private silentMs = 0
+  private lookedMs: number
+  /** Undefined until the second look after a message. */
+  private firstQueuedMs: number | undefined
+  private wasHeard = false
+
+  constructor(nowMs: number) {
+    this.lookedMs = nowMs
+  }
+
+  /** The worker sent a message. */
+  heard(): void {
+    this.wasHeard = true
+    this.limitMs = FROZEN_MS
+  }
+
+  /** Called every PING_MS. `queuedMs`: how long the worker has waited for a core, in all. */
+  isFrozen(nowMs: number, queuedMs: () => number): boolean {
+    const passedMs = Math.min(nowMs - this.lookedMs, 2 * PING_MS)
+    this.lookedMs = nowMs
+    if (this.wasHeard) {
+      this.wasHeard = false
+      this.silentMs = 0
+      this.firstQueuedMs = undefined
+      return false
+    }
+    this.silentMs += passedMs
+    const queued = queuedMs()
+    this.firstQueuedMs ??= queued
+    return this.silentMs - (queued - this.firstQueuedMs) >= this.limitMs
+  }
 }

@@ -4,11 +4,11 @@ import type { Fault } from './fault.ts'
 export const FEATURE_FAULTS: readonly Fault[] = [
   {
     name: 'starved-worker-killed',
-    file: 'src/workers/worker-silence.ts',
+    file: 'src/workers/worker-process.ts',
     search: 'this.silentMs - (queued - this.firstQueuedMs)',
     replace: 'this.silentMs',
     why: 'A busy machine kills workers that only wait for a core.',
-    tests: ['src/workers/worker-silence.test.ts'],
+    tests: ['src/workers/worker-process.test.ts'],
   },
   {
     name: 'one-caller-takes-all-look-ups',

@@ -230,7 +230,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   },
   {
     name: 'drain-notices-at-once',
-    file: 'src/server/tunnels/stagger.ts',
+    file: 'src/server/tunnels/tunnel-set.ts',
     search: '(index + Math.random()) * shareMs',
     replace: 'Math.random() * shareMs',
     why: 'Thousands of listeners dial the next node in the same moment.',

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { ecdsaKey, hmacKey, rsaKey, type VerificationKey } from '../../auth/verification-key.ts'
 import { JwtVerifier } from '../../auth/jwt-verifier.ts'
 import { parseJwks } from '../../auth/jwks-document.ts'
-import { StaticKeys } from '../../auth/static-keys.ts'
+import { StaticKeys } from '../../auth/key-sources.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { run } from '../run.ts'
 

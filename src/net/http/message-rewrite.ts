@@ -131,9 +131,7 @@ export class ResponseRewrite {
     if (isFinal) this.heads = undefined
     else heads.reset()
     if (head.status === 101) this.handler.switched()
-    return after === undefined
-      ? progress.rest
-      : Buffer.concat([encodeLatin1(after), progress.rest])
+    return after === undefined ? progress.rest : Buffer.concat([encodeLatin1(after), progress.rest])
   }
 
   private refuse({ message }: HttpViolation): Uint8Array {

@@ -78,7 +78,7 @@ test('SocketPool: a client whose requests wait leaves idle connections to the ot
   expect(ask('quiet').pooled).toBe(used)
 })
 
-test('SocketPool: a connection that is closed right after its release is not handed on', async () => {
+test('SocketPool: a connection closed right after its release is not handed on', async () => {
   const { pool, ask, used } = await start()
   const { pooled } = ask('quiet')
   pool.release(used)

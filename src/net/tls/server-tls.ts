@@ -1,3 +1,4 @@
+import { createHash, hkdfSync } from 'node:crypto'
 import {
   createSecureContext,
   type SecureContext,
@@ -8,7 +9,6 @@ import {
 } from 'node:tls'
 import { callbackify } from 'node:util'
 import { hostNameOf } from '../../std/host-name.ts'
-import { TlsError } from './tls-error.ts'
 import {
   type CertificateFiles,
   type LoadedCertificate,
@@ -16,7 +16,7 @@ import {
   readCertificate,
   readNamedCertificate,
 } from './pem-files.ts'
-import { TICKET_PERIOD_MS, ticketKeys, type TicketScope } from './ticket-keys.ts'
+import { TlsError } from './tls-error.ts'
 import { MIN_TLS_VERSION, TLS_CIPHERS } from './tls-versions.ts'
 
 /** Paths of PEM files; '' where there is none. Without `cert`, other names are refused. */
@@ -192,4 +192,42 @@ function isSame(left: Loaded, right: Loaded): boolean {
   const isSameCa = left.ca === undefined || right.ca === undefined || left.ca.equals(right.ca)
   if (left.own === undefined || right.own === undefined) return isSameCa
   return isSameCa && left.own.cert.equals(right.own.cert) && left.own.key.equals(right.own.key)
+}
+
+/** How long the keys of tickets last. A TLS server of Node knows one at a time. */
+export const TICKET_PERIOD_MS = 3_600_000
+
+/** The name of the key, and the keys for HMAC and AES, as `setTicketKeys` takes them. */
+const KEYS_BYTES = 48
+
+/** The values that servers share in order to resume each other's sessions. */
+interface TicketScope {
+  readonly secret: string
+  /** The name of the port: `proxy`. */
+  readonly port: string
+}
+
+/** The contents of the files of a port. */
+interface PortFiles {
+  /** '' for a port without a certificate file. */
+  readonly key: string | Buffer
+  /** The authorities of client certificates. */
+  readonly ca: Buffer | undefined
+}
+
+/**
+ * The keys of session tickets (RFC 8446 §4.6.1, RFC 5077) in one period, by HKDF (RFC 5869).
+ *
+ * A resumed session shows no certificates (RFC 8446 §2.2), so a ticket must open only where the
+ * same clients are accepted: the keys depend on the port and its authorities. They also depend on
+ * the private key: the secret alone then neither forges a ticket nor opens a recorded one.
+ */
+function ticketKeys({ secret, port }: TicketScope, { key, ca }: PortFiles, period: number): Buffer {
+  const material = digestOf(secret) + digestOf(key)
+  const use = `tls tickets ${port} ${period} ${ca === undefined ? 'anyone' : digestOf(ca)}`
+  return Buffer.from(hkdfSync('sha256', material, 'piko cluster secret', use, KEYS_BYTES))
+}
+
+function digestOf(content: string | Buffer): string {
+  return createHash('sha256').update(content).digest('hex')
 }

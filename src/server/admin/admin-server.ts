@@ -1,22 +1,26 @@
 import type { Server, Socket } from 'node:net'
+import { TOKEN_FIELD } from '../../announcement/header-fields.ts'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
 import type { Identity } from '../../auth/port-gate.ts'
+import { fieldValue } from '../../http/fields.ts'
 import type { Logger } from '../../log/logger.ts'
 import { probeReply } from '../../metrics/metrics-server.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { LocalRequest, Reply } from '../../net/edge/local-request.ts'
 import { LocalServer, type ConnectionGuard } from '../../net/edge/local-server.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
-import { jsonReply, localReply, requestError } from '../../net/http/local-reply.ts'
+import { jsonReply, localReply, requestError, ERROR_REPLIES } from '../../net/http/local-reply.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
 import { PAGES_PATH, TO_PAGES, type StaticPages } from '../../net/http/static-pages.ts'
 import type { Introduction } from '../../net/limits/connection-limits.ts'
+import { sendRequest } from '../../net/outbound/http-request.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
+import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
+import { describeError } from '../../std/errors.ts'
 import type { HostPort } from '../../std/host-port.ts'
-import { forwardToNode } from './admin-forward.ts'
 import { SIGN_IN_PATH, type AdminLogin, type SignInDocument } from './admin-login.ts'
 import { Api } from './api/api.ts'
 import type { BoundOperation } from './api/operation.ts'
@@ -223,4 +227,61 @@ function foreignHostResponse(host: string): Reply {
 
 function isRead({ method }: LocalRequest): boolean {
   return method === 'GET' || method === 'HEAD'
+}
+
+/** How long the other node may take for its head, and pause in its body. */
+const TIMEOUT_MS = 15_000
+
+/** The other node verifies the client's token or session as well. */
+const REQUEST_FIELDS = ['authorization', TOKEN_FIELD, 'cookie']
+const RESPONSE_FIELDS = ['content-type', 'www-authenticate', 'retry-after']
+
+/** The admin port of another node, and the path to ask it for. */
+interface ForwardTarget {
+  readonly address: string
+  /** Undefined for a port without TLS. */
+  readonly tls: ClientTls | undefined
+  readonly path: string
+}
+
+/** Forwards a request to the admin port of another node, without its body. */
+async function forwardToNode(
+  request: LocalRequest,
+  { address, tls, path }: ForwardTarget,
+  logger: Logger,
+): Promise<Reply> {
+  const ended = new AbortController()
+  const end = (): void => ended.abort()
+  const timer = setTimeout(end, TIMEOUT_MS)
+  request.signal.addEventListener('abort', end)
+  try {
+    const response = await sendRequest({
+      url: new URL(`${tls === undefined ? 'http' : 'https'}://${address}`),
+      tls,
+      proxyUrl: 'none',
+      method: request.method,
+      path,
+      headers: only(REQUEST_FIELDS, request.rawHeaders),
+      signal: ended.signal,
+    })
+    const { statusCode: status = 502, rawHeaders } = response.setTimeout(TIMEOUT_MS, end)
+    return { status, fields: only(RESPONSE_FIELDS, rawHeaders), stream: response }
+  } catch (error) {
+    if (ended.signal.aborted) return ERROR_REPLIES.timeout
+    const failure = explainTlsFailure(error as Error, tls?.hasCertificate ?? false)
+    const reason = failure ?? describeError(error)
+    logger.warn('could not forward to the admin port of another node', { address, reason })
+    return ERROR_REPLIES.unreachable
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+function only(names: readonly string[], fields: string[]): Record<string, string> {
+  return Object.fromEntries(
+    names.flatMap((name) => {
+      const value = fieldValue(fields, name)
+      return value === undefined ? [] : [[name, value]]
+    }),
+  )
 }

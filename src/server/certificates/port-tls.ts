@@ -4,15 +4,19 @@ import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
 import type { AlpnChallenges } from '../../net/tls/alpn-challenges.ts'
-import type { CertificateFiles } from '../../net/tls/pem-files.ts'
-import { ServerTls, type ServerTlsFiles, type CertificateSource } from '../../net/tls/server-tls.ts'
-import type { ClientTls } from '../../net/tls/client-tls.ts'
 import { ClientTlsFiles, type ClientTlsSettings } from '../../net/tls/client-tls-files.ts'
+import type { ClientTls } from '../../net/tls/client-tls.ts'
+import type { CertificateFiles, LoadedCertificate } from '../../net/tls/pem-files.ts'
+import {
+  ServerTls,
+  type ServerTlsFiles,
+  type CertificateSource,
+  type CertificatePair,
+} from '../../net/tls/server-tls.ts'
 import { hasTls } from '../../net/tls/settings.ts'
 import { inPlace } from '../../net/tls/tls-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
-import { CertificateStore } from './certificate-store.ts'
 
 /** The ports that can have TLS of their own. */
 const PORTS = ['proxy', 'upstream', 'admin'] as const
@@ -198,4 +202,26 @@ export class PortTls {
 function aboutOf({ tls, ...place }: PortCertificate): Record<string, string> {
   const own = tls.certificate
   return { ...place, ...(own && { expires: new Date(own.expiresMs).toISOString() }) }
+}
+
+/** Finds the certificates of a port by host name: in its files first, then in those of features. */
+export class CertificateStore {
+  private readonly files: () => readonly LoadedCertificate[]
+  private readonly sources: readonly CertificateSource[]
+
+  /** Both may change while the port listens. */
+  constructor(files: () => readonly LoadedCertificate[], sources: readonly CertificateSource[]) {
+    this.files = files
+    this.sources = sources
+  }
+
+  /** Among files, an exact name goes before a wildcard. */
+  readonly certificateFor: CertificateSource = async (name) => {
+    const files = this.files()
+    const wildcard = name.replace(/^[^.]+/, '*')
+    let found: CertificatePair | undefined =
+      files.find(({ names }) => names.has(name)) ?? files.find(({ names }) => names.has(wildcard))
+    for (const source of this.sources) found ??= await source(name)
+    return found
+  }
 }

@@ -1,15 +1,16 @@
 import { changedSettings } from '../../config/reload/changed-settings.ts'
+import { SecretText } from '../../config/schema/secret-text.ts'
 import { MergedMetrics } from '../../metrics/merged-metrics.ts'
-import { type Departure, NodeTraffic, type Traffic, type TrafficLoad } from './node-traffic.ts'
+import { sendableSettings } from '../../workers/sent-settings.ts'
+import { bufferedBytesMax } from '../limits/settings.ts'
 import type { Membership } from '../peers/membership.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
 import type { SheddingUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { NodeRedial } from '../tunnels/tunnel-set.ts'
 import type { DialledListeners } from '../tunnels/upstream-demand.ts'
-import { sendableSettings } from '../../workers/sent-settings.ts'
-import type { ProcessParts } from './process-parts.ts'
-import { workerSettings } from './worker-settings.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
+import { type Departure, NodeTraffic, type Traffic, type TrafficLoad } from './node-traffic.ts'
+import type { ProcessParts } from './process-parts.ts'
 
 /** The traffic of a node whose workers serve. `own`: this process accepts the connections. */
 export class PoolTraffic implements Traffic {
@@ -162,5 +163,36 @@ export class PoolListeners implements DialledListeners {
 
   get movedHereMs(): number {
     return performance.now() - this.pool.workers.load.movedHereAgoMs
+  }
+}
+
+/**
+ * The settings of one of `count` workers. What the primary process limits itself has no limit in a
+ * worker; other limits of the whole node are divided. `isText`: the log of the node is text.
+ */
+export function workerSettings(config: ServerConfig, count: number, isText: boolean): ServerConfig {
+  const { proxy, upstream, cluster, limits, log } = config
+  const share = (limit: number): number => Math.ceil(limit / count)
+  return {
+    ...config,
+    proxy: { ...proxy, limits: { ...proxy.limits, maxConnections: 0 } },
+    upstream: {
+      ...upstream,
+      limits: {
+        ...upstream.limits,
+        // The primary process does not know which connections of the proxy port are tunnels.
+        maxConnections: upstream.shareProxyPort ? share(upstream.limits.maxConnections) : 0,
+        maxTunnels: share(upstream.limits.maxTunnels),
+      },
+    },
+    cluster: {
+      ...cluster,
+      gossip: { ...cluster.gossip, maxConnections: share(cluster.gossip.maxConnections) },
+    },
+    limits: { ...limits, maxBufferedBytes: share(bufferedBytesMax(limits.maxBufferedBytes)) },
+    log: { ...log, format: isText ? 'text' : 'json' },
+    // The primary process has the state of the node.
+    stateDir: '',
+    stateUrl: new SecretText(''),
   }
 }

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import { HALF_CLOSE_FIELD, TARGET_FIELD } from '../../announcement/header-fields.ts'
-import { encodeTargetHeader } from '../../announcement/target-header.ts'
+import { encodeTargetHeader, type TargetHeader } from '../../announcement/target-header.ts'
+import { parseTarget, TARGET_FORMS } from '../../announcement/target.ts'
 import { DENIALS } from '../../auth/denial.ts'
 import { fieldValue } from '../../http/fields.ts'
 import { wantsUpgrade } from '../../http/hop-by-hop.ts'
@@ -8,10 +9,12 @@ import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import { Http1Request } from '../../net/edge/http1-request.ts'
-import type { LocalReply } from '../../net/http/local-reply.ts'
+import { type LocalReply, badRequest, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
+import { AllowList } from '../../net/limits/allow-list.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import { formatHostPort } from '../../std/host-port.ts'
 import { acceptWebSocket, handshakeRefusal } from '../../websocket/accept.ts'
 import {
   isDial,
@@ -29,7 +32,6 @@ import { UpgradeExchange } from '../exchange/upgrade-exchange.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import type { AttemptsOptions, AttemptsShared, Route } from '../routing/attempts.ts'
 import type { AccessControl, Client, Decision } from './access-control.ts'
-import { askedTarget } from './asked-target.ts'
 import type { ClientLimits } from './client-limits.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'
@@ -301,4 +303,26 @@ async function onceDecided(
   const decided = await decision
   if (isOver) decided.release?.()
   else goOn(decided)
+}
+
+/**
+ * The target that an admitted TCP connection asks for, or the reason why it may not; undefined
+ * without one. The node resolves no name: a token has to list the target as it is written.
+ */
+function askedTarget(
+  { fields, grant, caller }: EdgeRequest,
+  clientAddress: string,
+): TargetHeader | LocalReply | undefined {
+  const written = fieldValue(fields, TARGET_FIELD)
+  if (written === undefined) return undefined
+  const target = parseTarget(written)
+  if (target === undefined) return badRequest(`invalid target: use ${TARGET_FORMS}`)
+  if (grant?.targets !== undefined && !new AllowList(grant.targets).lists(target)) {
+    return requestError(403, `the token does not permit the target ${formatHostPort(target)}`)
+  }
+  const subject = caller?.subject ?? grant?.subject
+  return {
+    target,
+    caller: subject === undefined ? clientAddress : `${clientAddress} as ${subject}`,
+  }
 }

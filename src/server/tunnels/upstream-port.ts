@@ -1,23 +1,29 @@
 import type { Socket } from 'node:net'
+import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
 import { PROBE_FIELD, RENEW_IN_FIELD, TENANT_FIELD } from '../../announcement/header-fields.ts'
 import { whenKnown, type PortGate } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import type { MuxShared } from '../../mux/mux-connection.ts'
-import type { PortSecurity } from '../../net/edge/socket-server.ts'
+import { type MuxShared, MuxConnection } from '../../mux/mux-connection.ts'
+import type { Transport } from '../../mux/transport.ts'
 import type { Http1Connection } from '../../net/edge/http1-connection.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import { LocalServer } from '../../net/edge/local-server.ts'
+import type { PortSecurity } from '../../net/edge/socket-server.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { isEnrollmentPath } from '../../net/http/port-routes.ts'
 import { moveConnection } from '../../net/socket/moved-connection.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
+import { formatDuration } from '../../std/duration.ts'
+import type { HeldBudget } from '../../std/held-budget.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 import { acceptWebSocket } from '../../websocket/accept.ts'
-import type { HeldBudget } from '../../std/held-budget.ts'
+import type { SessionConfig } from '../../yamux/config.ts'
+import { YamuxError } from '../../yamux/errors.ts'
+import { GoAwayCode } from '../../yamux/frame.ts'
 import type { NewEvent } from '../events/event.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
@@ -26,22 +32,20 @@ import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { AgentAnnouncements, noticeTo } from './agent-announcements.ts'
-import { answerProbe } from './answer-probe.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
 import { DialShedding, SHED } from './dial-shedding.ts'
+import { EndpointMachines } from './endpoint-machines.ts'
 import { EndpointNameAdvice, type CaseVariants } from './endpoint-name-advice.ts'
 import { Handshake, type Authorized } from './handshake.ts'
 import type { Placement } from './placement.ts'
+import type { PublicUrls } from './public-urls.ts'
+import type { UpstreamLimits } from './settings.ts'
 import { renewInMs } from './token-expiry.ts'
-import { timeoutAdvice } from './timeout-advice.ts'
 import { TunnelEvents } from './tunnel-events.ts'
 import { TunnelHost, type TunnelUsage } from './tunnel-host.ts'
-import type { PublicUrls } from './public-urls.ts'
-import { EndpointMachines } from './endpoint-machines.ts'
-import type { UpstreamLimits } from './settings.ts'
 import { TunnelLimits } from './tunnel-limits.ts'
-import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import { tunnelSessionConfig } from './tunnel-session-config.ts'
+import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
 export interface UpstreamPortOptions {
@@ -330,4 +334,31 @@ export class UpstreamPort {
 /** Calls `act` when the event loop has polled its sockets once more. */
 function afterNextPoll(act: () => void): void {
   setImmediate(() => setImmediate(act))
+}
+
+/** The pings of a probe need one round trip. */
+const PROBE_MS = 10_000
+
+/**
+ * Responds to the pings of `piko doctor` (PROBE_FIELD). The session is no upstream, so it leaves no
+ * endpoint, event or usage behind.
+ */
+function answerProbe(transport: Transport, runtime: MuxShared, config: SessionConfig): void {
+  const end = (): void => connection.close(GoAwayCode.normal, new YamuxError('closed'))
+  const timer = setTimeout(end, PROBE_MS).unref()
+  const connection = new MuxConnection(
+    transport,
+    { accepted: (stream) => stream.reset(), peerGoAway() {}, closed: () => clearTimeout(timer) },
+    { runtime, config },
+  )
+}
+
+/** A warning for an agent that would wait longer for its service than this node does. */
+function timeoutAdvice(agent: AgentAnnouncement, proxyTimeoutMs: number): string | undefined {
+  const { timeoutMs = 0 } = agent
+  if (proxyTimeoutMs === 0 || timeoutMs <= proxyTimeoutMs) return undefined
+  return (
+    `the listener's timeout of ${formatDuration(timeoutMs)} exceeds the node's proxy.timeout: ` +
+    `requests get a 504 after ${formatDuration(proxyTimeoutMs)}`
+  )
 }

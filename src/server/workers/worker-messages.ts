@@ -22,7 +22,7 @@ export type TableChange =
 
 /** What a worker needs to begin. */
 export interface WorkerOrders {
-  /** The settings of this worker (server/node/worker-settings.ts). */
+  /** The settings of this worker (server/node/pool-traffic.ts). */
   readonly settings: object
   readonly nodeId: string
   /** With it, workers resume each other's TLS sessions. */

@@ -6,21 +6,20 @@ import { join } from 'node:path'
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
-import type { EventBus } from '../events/event-bus.ts'
-import type { NodeLimits } from '../limits/node-limits.ts'
-import type { Announcer } from '../peers/membership.ts'
-import type { PeerEvent } from '../peers/membership-events.ts'
-import type { SharedRecord } from '../records/record.ts'
-import type { CallHandlers } from '../calls/call-handlers.ts'
-import { ConnectionDispatch, type ConnectionTaker } from './connection-dispatch.ts'
-import { MergedKeys } from './merged-keys.ts'
-import { PeerFacts } from './peer-facts.ts'
-import { QuotaUse } from './quota-use.ts'
-import { makeSocketFolder } from './socket-folder.ts'
-import type { KeyChange, PrimaryMethods, TableChange, WorkerMethods } from './worker-messages.ts'
-import { NO_LOAD, WorkerGroup, type Worker } from './worker-group.ts'
 import { WorkerProcess, type WorkerEnd, type WorkerProgram } from '../../workers/worker-process.ts'
 import { WorkerSupervisor } from '../../workers/worker-supervisor.ts'
+import type { CallHandlers } from '../calls/call-handlers.ts'
+import type { EventBus } from '../events/event-bus.ts'
+import type { NodeLimits } from '../limits/node-limits.ts'
+import type { PeerEvent } from '../peers/membership-events.ts'
+import type { Announcer } from '../peers/membership.ts'
+import type { SharedRecord } from '../records/record.ts'
+import { ConnectionDispatch, type ConnectionTaker } from './connection-dispatch.ts'
+import { MergedKeys } from './merged-keys.ts'
+import { QuotaUse } from './quota-use.ts'
+import { makeSocketFolder } from './socket-folder.ts'
+import { NO_LOAD, WorkerGroup, type Worker } from './worker-group.ts'
+import type { KeyChange, PrimaryMethods, TableChange, WorkerMethods } from './worker-messages.ts'
 import { WorkerRoll } from './worker-roll.ts'
 
 export interface WorkerPoolOptions {
@@ -312,4 +311,38 @@ export class WorkerPool {
 
 function tableChangeOf(id: string, { key, value }: KeyChange): TableChange {
   return value === undefined ? { type: 'deleted', id, key } : { type: 'upserted', id, key, value }
+}
+
+interface Peer {
+  readonly address: string
+  status: 'reachable' | 'unreachable' | 'left'
+  readonly keys: Map<string, string>
+}
+
+/** What gossip has told of the other nodes, for the routing table of a worker that begins. */
+class PeerFacts {
+  private readonly peers = new Map<string, Peer>()
+
+  apply(event: PeerEvent): void {
+    const { id } = event
+    if (event.type === 'expired') return void this.peers.delete(id)
+    if (event.type === 'joined') {
+      this.peers.set(id, { address: event.address, status: 'reachable', keys: new Map() })
+      return
+    }
+    const peer = this.peers.get(id)
+    if (peer === undefined) return
+    if (event.type === 'upserted') peer.keys.set(event.key, event.value)
+    else if (event.type === 'deleted') peer.keys.delete(event.key)
+    else peer.status = event.type
+  }
+
+  /** The events that lead to the present state. */
+  *events(): Generator<PeerEvent> {
+    for (const [id, { address, status, keys }] of this.peers) {
+      yield { type: 'joined', id, address }
+      for (const [key, value] of keys) yield { type: 'upserted', id, key, value }
+      if (status !== 'reachable') yield { type: status, id }
+    }
+  }
 }

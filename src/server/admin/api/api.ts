@@ -3,9 +3,13 @@ import type { Identity } from '../../../auth/port-gate.ts'
 import type { Logger } from '../../../log/logger.ts'
 import type { LocalRequest, Reply } from '../../../net/edge/local-request.ts'
 import { ERROR_REPLIES, jsonReply, requestError } from '../../../net/http/local-reply.ts'
+import {
+  isLocalRequest,
+  isOfForeignPage,
+  type OriginRequest,
+} from '../../../net/http/request-origin.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import { describeError } from '../../../std/errors.ts'
-import { callerFields, callerError, type CallerRules } from './api-caller.ts'
 import { API_PREFIX, ApiRoutes, type FoundOperation } from './api-routes.ts'
 import { EVENT_FIELDS, EventStream } from './event-stream.ts'
 import {
@@ -13,8 +17,9 @@ import {
   type ApiRequest,
   type BoundOperation,
   type DescribedOperation,
+  type Scope,
 } from './operation.ts'
-import { readParameters } from './parameters.ts'
+import { membersJson, type JsonSchema, type Members } from './schema.ts'
 import { valueError } from './value-error.ts'
 
 export interface ApiOptions {
@@ -169,4 +174,92 @@ function routeRefusal(asked: string, methods: readonly string[]): Reply {
     return requestError(404, `no operation ${asked.slice(0, 200)}; ${known}`)
   const allow = methods.join(', ')
   return { ...requestError(405, `this path has ${allow} only; ${known}`), fields: { Allow: allow } }
+}
+
+interface CallerRules {
+  /** Whether the port asks for no token. */
+  readonly isOpen: boolean
+  /** Whether the port is bound to a loopback address. */
+  readonly isLoopbackPort: boolean
+}
+
+const FOREIGN_PAGE =
+  'pages of other sites may not use the API; a proxy before this port has to keep Host'
+
+const OPEN_PORT =
+  'the admin port has no admin.auth and is open to other machines, so it refuses this to every ' +
+  'caller, also on its own machine: set admin.bind_addr to a loopback address'
+const NOT_DIRECT =
+  'without admin.auth this needs a direct request, and this one came through a proxy or by ' +
+  'another name than localhost: use localhost or 127.0.0.1 in the URL'
+
+/**
+ * Why the caller may not use an operation of this scope; undefined when it may. Tokens were checked
+ * before. Without keys every host that reaches the port is a caller, so that operations that show
+ * requests or change something are for this machine only.
+ */
+export function callerError(
+  request: OriginRequest,
+  scope: Scope,
+  { isOpen, isLoopbackPort }: CallerRules,
+): ApiError | undefined {
+  if (isOfForeignPage(request)) return new ApiError(403, FOREIGN_PAGE)
+  if (scope === 'read' || !isOpen || (isLoopbackPort && isLocalRequest(request))) return undefined
+  const need = scope === 'write' ? 'with the claim piko.admin: write' : 'that reads'
+  const cause = isLoopbackPort ? NOT_DIRECT : OPEN_PORT
+  return new ApiError(403, `${cause}, or set admin.auth and send a token ${need}`)
+}
+
+/** The caller as the audit log names it. */
+function callerFields({ grant, tenantId }: Identity): Readonly<Record<string, string>> {
+  if (grant === undefined) return { caller: 'local' }
+  const { subject, tokenId } = grant
+  return {
+    caller: subject ?? 'token without sub',
+    ...(tokenId !== undefined && { 'token-id': tokenId }),
+    ...(tenantId !== '' && { 'tenant-id': tenantId }),
+  }
+}
+
+type Values = Readonly<Record<string, unknown>>
+
+/**
+ * Parameters of a path or a query as values of their schemas, with defaults. Lists are separated by
+ * commas.
+ */
+export function readParameters(
+  members: Members,
+  texts: Iterable<readonly [name: string, text: string]>,
+  at: string,
+): Values | ApiError {
+  const values: Record<string, unknown> = {}
+  for (const [name, { json }] of Object.entries(members)) {
+    if (json.default !== undefined) values[name] = json.default
+  }
+  for (const [name, text] of texts) {
+    const schema = Object.hasOwn(members, name) ? members[name] : undefined
+    // A name that is unknown stays text, and is refused below.
+    Object.defineProperty(values, name, {
+      value: schema === undefined ? text : valueOf(schema.json, text),
+      enumerable: true,
+      configurable: true,
+    })
+  }
+  const error = valueError(membersJson(members), values, at)
+  return error === undefined ? values : new ApiError(400, error)
+}
+
+function valueOf({ type, items = {} }: JsonSchema, text: string): unknown {
+  switch (type) {
+    case 'integer':
+    case 'number':
+      return text.trim() === '' ? Number.NaN : Number(text)
+    case 'boolean':
+      // `?flag` alone means true.
+      return text === '' || text === 'true' ? true : text === 'false' ? false : text
+    case 'array':
+      return text === '' ? [] : text.split(',').map((part) => valueOf(items, part))
+    default:
+      return text
+  }
 }

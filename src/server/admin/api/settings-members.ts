@@ -8,8 +8,12 @@ import {
 } from '../../../config/schema/section.ts'
 import { flag, integer, list, type Optional, optional, type Schema, text, word } from './schema.ts'
 
-type SettingsMembers<Fields> = {
-  readonly [Key in keyof Fields as YamlName<Key>]: Optional<ConfigOf<Fields[Key]>>
+type SettingsMembers<Fields, LeftOut> = {
+  readonly [
+    Key in keyof Fields as Fields[Key] extends { readonly node: 'field' | 'list' }
+      ? Exclude<YamlName<Key>, LeftOut>
+      : never
+  ]: Optional<ConfigOf<Fields[Key]>>
 }
 
 /**
@@ -19,12 +23,12 @@ type SettingsMembers<Fields> = {
  * A new setting is thus a part of the API, unless `leftOut` has its name or it is the path of a
  * file: callers must not make a node read its own files. Sections within it are left to the caller.
  */
-export function settingsMembers<Fields extends Shape>(
-  section: Section<Fields>,
-  leftOut: readonly YamlName<keyof Fields>[] = [],
-): SettingsMembers<Fields> {
+export function settingsMembers<
+  Fields extends Shape,
+  LeftOut extends YamlName<keyof Fields> = never,
+>(section: Section<Fields>, leftOut: readonly LeftOut[] = []): SettingsMembers<Fields, LeftOut> {
   const members: Record<string, Schema> = {}
-  for (const { name, setting } of childrenOf(section as Section)) {
+  for (const { name, setting } of childrenOf(section)) {
     if (setting.node === 'section' || setting.node === 'items') continue
     const field = setting.node === 'list' ? setting.of : setting
     if (field.file === true || leftOut.some((other) => other === name)) continue
@@ -32,7 +36,7 @@ export function settingsMembers<Fields extends Shape>(
     const schema = field === setting ? valueSchema(field, help) : list(help, valueSchema(field, ''))
     members[name] = required ? schema : optional(schema)
   }
-  return members as SettingsMembers<Fields>
+  return members as SettingsMembers<Fields, LeftOut>
 }
 
 function valueSchema(field: Field<unknown>, help: string): Schema {

@@ -1,6 +1,8 @@
+import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { fieldValue, type Fields } from '../../../http/fields.ts'
+import { fieldValue, type Fields, withoutField } from '../../../http/fields.ts'
 import { isGrpc } from '../../../http/grpc.ts'
+import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
 import { type Cause, type CauseKind, passedCode } from '../../../http2/cause.ts'
 import { ErrorCode } from '../../../http2/frame/frame.ts'
 import type { RequestHead } from '../../../http2/message.ts'
@@ -10,6 +12,7 @@ import type {
   ReceivedHead,
   Expectation,
   InFlight,
+  RequestBody,
 } from '../../../net/edge/client-request.ts'
 import { violationResponse } from '../../../net/edge/violation-response.ts'
 import {
@@ -20,8 +23,6 @@ import {
 } from '../../../net/http/local-reply.ts'
 import type { Flushable } from '../../../net/loop/turn-flush.ts'
 import { GrpcResponseWriter } from './grpc-response-writer.ts'
-import { readHttp2Head } from './http2-head.ts'
-import { Http2RequestBody } from './http2-request-body.ts'
 import { Http2ResponseWriter } from './http2-response-writer.ts'
 
 /** The connection that a request arrived on. */
@@ -140,4 +141,141 @@ export class Http2Request implements ClientRequest, Flushable {
     if (ending !== undefined) this.ending = { ...ending, detail: cause?.detail }
     this.connection.later(this)
   }
+}
+
+/**
+ * Gives the head of an HTTP/2 request the form of an HTTP/1.1 request (RFC 9113 §8.3). The core has
+ * checked its syntax.
+ */
+function readHttp2Head(received: RequestHead, hasBody: boolean): ReceivedHead {
+  const { method, path: target = '', authority, protocol: upgrade } = received
+  const host = fieldValue(received.fields, 'host')
+  const fields = withOneCookie(
+    host === undefined && authority !== undefined ? ['host', authority] : [],
+    received.fields,
+  )
+  const error = errorOfHead(received, host)
+  const head = { protocol: 'HTTP/2.0', method, target, fields, hasBody, error } as const
+  return upgrade === undefined || error !== undefined ? head : webSocketHead(head, upgrade)
+}
+
+/**
+ * The request as a WebSocket handshake of HTTP/1.1 (RFC 8441 §5). The core refuses `:protocol`
+ * unless the node has announced that it takes it.
+ */
+function webSocketHead(head: ReceivedHead, upgrade: string): ReceivedHead {
+  const key = randomBytes(16).toString('base64')
+  const fields = [...withoutField(head.fields, 'sec-websocket-key'), 'sec-websocket-key', key]
+  const error = errorOfWebSocket(head, upgrade)
+  return { ...head, method: 'GET', fields, hasBody: false, error, upgrade }
+}
+
+/** The stream carries the other protocol, so the request has no body of its own. */
+function errorOfWebSocket({ fields }: ReceivedHead, upgrade: string): string | undefined {
+  if (upgrade !== 'websocket') return 'unsupported protocol'
+  return fieldValue(fields, 'content-length') === undefined ? undefined : 'invalid content-length'
+}
+
+/** One Cookie may come as several fields, and is one again in HTTP/1.1 (RFC 9113 §8.2.3). */
+function withOneCookie(fields: Fields, received: Readonly<Fields>): Fields {
+  let cookie: string | undefined
+  for (let i = 0; i < received.length; i += 2) {
+    const name = received[i] as string
+    const value = received[i + 1] as string
+    if (name !== 'cookie') fields.push(name, value)
+    else if (cookie === undefined) cookie = value
+    else cookie += `; ${value}`
+  }
+  // An empty last part leaves a blank, with which no value may end.
+  if (cookie !== undefined)
+    fields.push('cookie', cookie.endsWith(' ') ? cookie.slice(0, -1) : cookie)
+  return fields
+}
+
+function errorOfHead(head: RequestHead, host: string | undefined): string | undefined {
+  const { scheme, authority } = head
+  if (scheme !== 'http' && scheme !== 'https') return 'unsupported scheme'
+  if (host === undefined || authority === undefined) return undefined
+  return host.toLowerCase() === authority.toLowerCase() ? undefined : 'host and :authority differ'
+}
+
+/** Pieces that are a smaller share of their read are copied. */
+const VIEW_SHARE_MIN = 1 / 8
+
+/** The body of a request on an HTTP/2 stream. The client gets credit for bytes that are read. */
+class Http2RequestBody implements RequestBody {
+  private readonly stream: Stream
+  private handler: BodyHandler | undefined
+  /** Bytes that arrived while nothing read them. */
+  private held: Uint8Array[] = []
+  /** Set from the end of the body until the handler has heard of it. */
+  private trailers: Fields | undefined
+  private isPassing = false
+  private isDiscarded = false
+  isComplete: boolean
+  isPaused = false
+
+  constructor(stream: Stream, hasBody: boolean) {
+    this.stream = stream
+    this.isComplete = !hasBody
+    if (!hasBody) this.trailers = []
+  }
+
+  read(handler: BodyHandler): void {
+    this.handler = handler
+    this.resume()
+  }
+
+  pause(): void {
+    this.isPaused = true
+  }
+
+  resume(): void {
+    this.isPaused = false
+    this.pass()
+  }
+
+  /** Asks the client to stop, when it has the whole response (RFC 9113 §8.1). */
+  discard(): void {
+    if (this.isDiscarded) return
+    this.isDiscarded = true
+    this.held = []
+    this.trailers = undefined
+    this.stream.finish()
+  }
+
+  // Called by the request.
+
+  data(bytes: Uint8Array): void {
+    this.held.push(bytes)
+    this.pass()
+  }
+
+  end(trailers: Readonly<Fields>): void {
+    this.isComplete = true
+    this.trailers = [...trailers]
+    this.pass()
+  }
+
+  /** The handler and the stream may call back, so only the outermost call passes bytes on. */
+  private pass(): void {
+    const { handler } = this
+    if (handler === undefined || this.isPassing) return
+    this.isPassing = true
+    while (!this.isPaused && this.held.length > 0) {
+      const bytes = this.held.shift() as Uint8Array
+      handler.data(compacted(bytes))
+      this.stream.consumed(bytes.length)
+    }
+    this.isPassing = false
+    const { trailers } = this
+    if (trailers === undefined || this.held.length > 0) return
+    this.trailers = undefined
+    handler.end(trailers)
+  }
+}
+
+/** A piece of a body is a view of its whole read, which stays in memory as long as the piece. */
+function compacted(bytes: Uint8Array): Uint8Array {
+  return bytes.length < VIEW_SHARE_MIN * bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
 }

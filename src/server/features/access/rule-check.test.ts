@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { RevokedTokens } from '../../../auth/revoked-tokens.ts'
-import { requestError } from '../../../net/http/local-reply.ts'
-import { RuleCheck } from './rule-check.ts'
+import { requestError, localReply } from '../../../net/http/local-reply.ts'
+import { RuleCheck, joinChallenges } from './rule-check.ts'
 
 /** The status for a request whose password is that of `caller`; 200 if the rule admits it. */
 async function statusOf({ rule = {}, request = {}, caller, revoked = new RevokedTokens() }) {
@@ -44,4 +44,28 @@ test.each([
   const fields = ['Origin', 'https://a.test', 'Access-Control-Request-Method', 'PUT', ...more]
   const request = { method: 'OPTIONS', body, fields }
   expect(await statusOf({ rule: { preflight: true }, request })).toBe(status)
+})
+
+const asking = (challenge?: string) => ({
+  ...requestError(401, 'no'),
+  ...(challenge !== undefined && { fields: { 'www-authenticate': challenge } }),
+})
+
+test('joinChallenges: a redirect goes before any 401', () => {
+  const redirect = localReply(302, { location: 'https://id.example.com' })
+  expect(joinChallenges([asking(), redirect])).toBe(redirect)
+})
+
+test.each([
+  [
+    ['Basic realm="a"', undefined],
+    ['Basic realm="a"', 'Bearer'],
+  ],
+  [
+    [undefined, 'Basic realm="a"', 'Bearer scope="b"'],
+    ['Bearer scope="b"', 'Basic realm="a"'],
+  ],
+])('joinChallenges: %j become %j', (challenges, joined) => {
+  const { fields } = joinChallenges(challenges.map((challenge) => asking(challenge)))
+  expect(fields).toEqual({ 'WWW-Authenticate': joined })
 })

@@ -2,12 +2,12 @@ import { whenKnown } from '../../../auth/port-gate.ts'
 import { type Fields, fieldValue, withoutField } from '../../../http/fields.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
-import type { AccessMethod, Identified } from '../../policy/access-method.ts'
+import { isSpellingOf } from '../../edge/identity-fields.ts'
+import type { AccessMethod, Identified, RequestCaller } from '../../policy/access-method.ts'
 import type { AccessRule } from '../../policy/access-settings.ts'
 import type { EndpointGuard, ExaminedToken, Guarded } from '../../policy/endpoint-guard.ts'
 import type { FilteredRequest } from '../../policy/request-filter.ts'
 import { chooseRules, hasPath, type RuleChoice } from '../../policy/rule-choice.ts'
-import { CALLER_FIELDS, callerFields, withoutSpellings } from './caller-fields.ts'
 import { mayBeOwn } from './piko-token.ts'
 import { ANONYMOUS, type RuleCheck, tokenRefusal } from './rule-check.ts'
 import type { RuleRates } from './rule-rates.ts'
@@ -168,4 +168,53 @@ function both(earlier: Identified, later: Identified): Identified {
 function tooMany(waitMs: number): LocalReply {
   const fields = { 'Retry-After': String(Math.ceil(waitMs / 1_000)) }
   return { ...requestError(429, 'too many requests'), fields }
+}
+
+/** In lower case. At an endpoint with rules only Piko sets them. */
+const CALLER_FIELDS = ['x-forwarded-user', 'x-forwarded-email', 'x-forwarded-groups']
+
+/** Servers commonly refuse a longer field. */
+const VALUE_BYTES_MAX = 8_000
+
+const NONE: Readonly<Fields> = []
+
+/** The fields that name a caller. A value that is too long is left out: a part is another name. */
+function callerFields(caller: RequestCaller | undefined): Readonly<Fields> {
+  if (caller === undefined) return NONE
+  const { subject, email = '', groups = [] } = caller
+  const fields: Fields = []
+  const add = (name: string, value: string): void => {
+    if (value !== '' && value.length <= VALUE_BYTES_MAX) fields.push(name, value)
+  }
+  add('X-Forwarded-User', escaped(subject))
+  add('X-Forwarded-Email', escaped(email))
+  add('X-Forwarded-Groups', wholeMembers(groups.map((group) => escaped(group)).join(',')))
+  return fields
+}
+
+/** The fields without those of these names, however they are spelled. */
+function withoutSpellings(
+  fields: Readonly<Fields>,
+  lowerNames: readonly string[],
+): Readonly<Fields> {
+  let kept: Fields | undefined
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = fields[i] as string
+    if (lowerNames.some((lowerName) => isSpellingOf(name, lowerName))) kept ??= fields.slice(0, i)
+    else kept?.push(name, fields[i + 1] as string)
+  }
+  return kept ?? fields
+}
+
+/** Percent-encodes what would end a field or a member of a list, or be trimmed or misread. */
+function escaped(text: string): string {
+  if (/^[\w.@:/+=|-]*$/.test(text)) return text
+  return text.replaceAll(/[^ -~]+|[%,"]|^ | $/g, (found) =>
+    Buffer.from(found).toString('hex').toUpperCase().replaceAll(/../g, '%$&'),
+  )
+}
+
+function wholeMembers(list: string): string {
+  if (list.length <= VALUE_BYTES_MAX) return list
+  return list.slice(0, Math.max(0, list.lastIndexOf(',', VALUE_BYTES_MAX)))
 }

@@ -12,10 +12,10 @@ import {
   type ValueOf,
   timeText,
 } from '../../admin/api/schema.ts'
+import type { RequestFilter } from '../../policy/request-filter.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
-import { blockFilter } from './block-filter.ts'
 
 /** An endpoint that operators took out of service, under its route key. */
 const BLOCK = defineRecordKind({
@@ -131,3 +131,16 @@ export const blocks = defineFeature({
     },
   }),
 })
+
+const BLOCKED = { status: 403, error: 'endpoint is blocked', kind: 'request' } as const
+
+/** Agents go on trying after a 503, so that they are back soon after the block ends. */
+const BLOCKED_LISTENER = { ...BLOCKED, status: 503 } as const
+
+/** Refuses requests and listeners until `endMs`, in milliseconds since 1970. */
+export function blockFilter(endMs: number): RequestFilter {
+  return {
+    request: () => (Date.now() < endMs ? BLOCKED : undefined),
+    listener: () => (Date.now() < endMs ? BLOCKED_LISTENER : undefined),
+  }
+}

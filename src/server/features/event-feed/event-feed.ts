@@ -1,14 +1,16 @@
 import { randomUUID } from 'node:crypto'
+import { shaped } from '../../../std/shape.ts'
 import { PeerMeetings } from '../../calls/peer-meetings.ts'
 import { CertificateWatch } from '../../certificates/certificate-watch.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
-import { definePrimaryFeature } from '../feature.ts'
+import { definePrimaryFeature, type NodeServices } from '../feature.ts'
+import { SavedState } from '../saved-state.ts'
+import type { Report } from './cluster-changes.ts'
 import { ClusterEvents } from './cluster-events.ts'
 import { EventLog } from './event-log.ts'
 import { EVENT_OPERATIONS } from './event-operations.ts'
 import { EventSharing } from './event-sharing.ts'
 import { EventView } from './event-view.ts'
-import { SavedReports } from './saved-reports.ts'
 
 /** How often the node looks for peers that it has not caught up with. */
 const TICK_MS = 500
@@ -69,3 +71,35 @@ export const eventFeed = definePrimaryFeature({
     }
   },
 })
+
+const parseSaved = shaped({ name: 'text', id: 'text' })
+
+/** The endpoints that were reported as online, in `state_dir`: a restart does not repeat that. */
+class SavedReports {
+  /** What the file had at the start. */
+  loaded: readonly Report[] = []
+  readonly state: SavedState
+
+  /** `online` is undefined while the node does not report yet. */
+  constructor(
+    { config, events, logger }: Pick<NodeServices, 'config' | 'events' | 'logger'>,
+    online: () => readonly Report[] | undefined,
+  ) {
+    this.state = new SavedState({
+      stateDir: config.stateDir,
+      name: 'online-endpoints.json',
+      logger: logger.child('events'),
+      content: () => ({ online: (online() ?? this.loaded).map(({ name, id }) => ({ name, id })) }),
+    })
+    events.subscribe(({ type }) => {
+      if (type.startsWith('endpoint.')) this.state.changed()
+    })
+  }
+
+  async load(): Promise<void> {
+    const { online } = await this.state.load()
+    this.loaded = (Array.isArray(online) ? online : [])
+      .flatMap((saved) => parseSaved(saved) ?? [])
+      .map(({ name, id }) => ({ kind: 'endpoint', name, type: 'endpoint.online', id }))
+  }
+}

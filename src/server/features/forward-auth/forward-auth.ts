@@ -1,16 +1,19 @@
 import type { IncomingMessage } from 'node:http'
+import { ENDPOINT_FIELD, TENANT_FIELD } from '../../../announcement/header-fields.ts'
 import { DENIALS } from '../../../auth/denial.ts'
+import { type Fields, fieldValue, fieldValues } from '../../../http/fields.ts'
+import { withoutHopByHop } from '../../../http/hop-by-hop.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { keptConnections, readBytes, sendRequest } from '../../../net/outbound/http-request.ts'
 import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
 import { describeError, errorCode } from '../../../std/errors.ts'
 import { FairShares } from '../../../std/fair-shares.ts'
-import type { AccessMethod, Identification } from '../../policy/access-method.ts'
+import { fieldKind } from '../../edge/identity-fields.ts'
+import type { AccessMethod, Identification, Identified } from '../../policy/access-method.ts'
 import type { AccessRule } from '../../policy/access-settings.ts'
 import type { FilteredRequest } from '../../policy/request-filter.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
-import { decisionOf, type ForwardResponse, questionFields } from './forward-exchange.ts'
 
 const TIMEOUT_MS = 5_000
 /** For each server, so that one that hangs does not close the endpoints of others. */
@@ -89,3 +92,84 @@ class ForwardAuth implements AccessMethod {
 export const forwardAuth = defineFeature({
   build: (node) => ({ accessMethod: new ForwardAuth(node) }),
 })
+
+/** What the forward server responded. */
+interface ForwardResponse {
+  readonly status: number
+  readonly fields: Readonly<Fields>
+  readonly body: Uint8Array
+}
+
+/** Fields about a body, and those by which a client could pose as Piko. */
+const NOT_ASKED = /^(content-length|expect|accept-encoding|x.original.*|x.auth.request.*)$/i
+
+/** The names of Traefik's convention, oauth2-proxy, Authelia and authentik. */
+const USER = ['x-forwarded-user', 'x-auth-request-user', 'remote-user', 'x-authentik-username']
+const EMAIL = ['x-forwarded-email', 'x-auth-request-email', 'remote-email', 'x-authentik-email']
+const GROUPS = ['x-forwarded-groups', 'x-auth-request-groups', 'remote-groups']
+
+/**
+ * The fields of the question about a request: the client's, and the request in those of Traefik
+ * (X-Forwarded-*) and nginx (X-Original-*). `host` must be the endpoint's own, since the server
+ * chooses its policy by it.
+ */
+function questionFields(asked: FilteredRequest, host: string): Record<string, string[]> {
+  const { request, tenantId, clientAddress, isSecure } = asked
+  const { method, target, endpointId = '' } = request
+  const scheme = isSecure ? 'https' : 'http'
+  const isAsked = (name: string): boolean =>
+    ['ordinary', 'authorization'].includes(fieldKind(name)) && !NOT_ASKED.test(name)
+  return {
+    ...byName(withoutHopByHop(request.fields), isAsked),
+    'x-forwarded-method': [method],
+    'x-forwarded-proto': [scheme],
+    'x-forwarded-host': [host],
+    'x-forwarded-uri': [target],
+    'x-forwarded-for': [clientAddress],
+    'x-original-method': [method],
+    'x-original-uri': [target],
+    'x-original-url': [`${scheme}://${host}${target}`],
+    [ENDPOINT_FIELD]: [encodeURIComponent(endpointId)],
+    ...(tenantId !== '' && { [TENANT_FIELD]: [tenantId] }),
+  }
+}
+
+/** 2xx admits. The client gets a redirect or a refusal as it is. Undefined: the server failed. */
+function decisionOf(response: ForwardResponse): Identified | LocalReply | undefined {
+  const { status, fields, body } = response
+  if (status >= 200 && status < 300) return identified(fields)
+  if (![301, 302, 303, 307, 308, 401, 403, 429].includes(status)) return undefined
+  const passed = byName(withoutHopByHop(fields), (name) => !/^(content-length|date)$/i.test(name))
+  return { status, error: 'refused by the forward server', kind: 'empty', fields: passed, body }
+}
+
+function identified(fields: Readonly<Fields>): Identified {
+  const first = (names: readonly string[]): string | undefined =>
+    names.map((name) => utf8Of(fieldValue(fields, name))).find(Boolean)
+  const email = first(EMAIL)
+  const subject = first(USER) ?? email
+  const listed = first(GROUPS)?.split(',') ?? first(['x-authentik-groups'])?.split('|') ?? []
+  const groups = listed.map((group) => group.trim()).filter(Boolean)
+  // oauth2-proxy renews its session by a cookie, which no shared cache may keep.
+  const cookies = fieldValues(fields, 'set-cookie').flatMap((cookie) => ['Set-Cookie', cookie])
+  return {
+    caller: subject === undefined ? undefined : { subject, email, groups },
+    responseFields: cookies.length === 0 ? undefined : [...cookies, 'Cache-Control', 'private'],
+  }
+}
+
+function byName(
+  fields: Readonly<Fields>,
+  isKept: (name: string) => boolean,
+): Record<string, string[]> {
+  const values = new Map<string, string[]>()
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = (fields[i] as string).toLowerCase()
+    if (isKept(name)) values.set(name, [...(values.get(name) ?? []), fields[i + 1] as string])
+  }
+  return Object.fromEntries(values)
+}
+
+function utf8Of(latin1: string | undefined): string | undefined {
+  return latin1 && Buffer.from(latin1, 'latin1').toString()
+}

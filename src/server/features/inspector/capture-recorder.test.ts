@@ -1,10 +1,11 @@
+import { brotliCompressSync, gzipSync } from 'node:zlib'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 import { routeKeyOf } from '../../tenants/route-key.ts'
 import { TenantDirectory } from '../../tenants/tenant-directory.ts'
-import { CaptureRecorder } from './capture-recorder.ts'
+import { CaptureRecorder, BODY_BYTES_MAX, BodyExcerpt } from './capture-recorder.ts'
 
 const NOW = 1_000_000
 const SHOP = asRouteKey('shop')
@@ -109,4 +110,64 @@ test('CaptureRecorder: records bodies only where the setting allows it', () => {
   expect(recorded()).toMatchObject([
     { request_body: { text: 'question' }, response_body: { text: 'answer' } },
   ])
+})
+
+function shown(pieces: readonly (string | Uint8Array)[], coding = '') {
+  const excerpt = new BodyExcerpt()
+  for (const piece of pieces) excerpt.add(Buffer.from(piece))
+  return excerpt.shown(['Content-Encoding', coding])
+}
+
+test('BodyExcerpt: a body is shown as text, a missing one not at all', () => {
+  expect(shown(['{"a":', '"ä"}'])).toEqual({ text: '{"a":"ä"}', truncated: false })
+  expect(shown([])).toBeUndefined()
+  expect(shown([''])).toBeUndefined()
+})
+
+test('BodyExcerpt: keeps 4 KiB, and says that there was more', () => {
+  const whole = 'x'.repeat(BODY_BYTES_MAX)
+  expect(shown([whole])).toEqual({ text: whole, truncated: false })
+  expect(shown([whole, 'y'])).toEqual({ text: whole, truncated: true })
+  expect(shown(['y', whole])).toEqual({ text: `y${whole.slice(1)}`, truncated: true })
+})
+
+test('BodyExcerpt: a character that is cut does not make a text binary', () => {
+  const text = 'x'.repeat(BODY_BYTES_MAX - 1)
+  expect(shown([`${text}ä`])).toEqual({ text, truncated: true })
+})
+
+test('BodyExcerpt: bytes that are no text are shown as base64', () => {
+  expect(shown([Buffer.of(0, 1, 2)])).toEqual({ base64: 'AAEC', truncated: false })
+  expect(shown([Buffer.of(0xff)])).toEqual({ base64: '/w==', truncated: false })
+})
+
+test('BodyExcerpt: keeps a copy, since buffers are used again', () => {
+  const buffer = Buffer.from('first')
+  const excerpt = new BodyExcerpt()
+  excerpt.add(buffer)
+  buffer.fill('x')
+  expect(excerpt.shown([])).toMatchObject({ text: 'first' })
+})
+
+test('BodyExcerpt: removes the content coding, also of a part', () => {
+  const long = Array.from({ length: 3_000 }, (_, i) => `line ${i * 7919}`).join('\n')
+  for (const [coding, encode] of [
+    ['gzip', gzipSync],
+    ['br', brotliCompressSync],
+  ] as const) {
+    expect(shown([encode('short')], coding)).toEqual({ text: 'short', truncated: false })
+    const coded = encode(long)
+    expect(coded.length).toBeGreaterThan(BODY_BYTES_MAX)
+    expect(shown([coded], coding)).toEqual({
+      text: long.slice(0, BODY_BYTES_MAX),
+      truncated: true,
+    })
+  }
+})
+
+test('BodyExcerpt: a small body that would become a huge one stays as it is', () => {
+  const bomb = gzipSync(Buffer.alloc(3_000_000))
+  expect(bomb.length).toBeLessThan(BODY_BYTES_MAX)
+  expect(shown([bomb], 'gzip')).toEqual({ base64: bomb.toString('base64'), truncated: false })
+  expect(shown(['not gzip'], 'gzip')).toEqual({ text: 'not gzip', truncated: false })
 })

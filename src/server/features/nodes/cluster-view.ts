@@ -1,6 +1,10 @@
+import { performance } from 'node:perf_hooks'
+import { getHeapStatistics } from 'node:v8'
+import { buildInfo } from '../../../build-info.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import { VERSION } from '../../../std/version.ts'
 import { defineCall, noBody, handler } from '../../calls/call.ts'
+import { gather, reachableIds } from '../../calls/gather.ts'
 import { statusWordOf } from '../../peers/cluster-status.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
@@ -10,8 +14,6 @@ import {
   type ClusterSource,
   CLUSTER_OPERATIONS,
 } from './cluster-operations.ts'
-import { gather, reachableIds } from '../../calls/gather.ts'
-import { NodeVitals } from './node-vitals.ts'
 
 const REPORT_CALL = defineCall({ name: 'node-report', parse: noBody, merge: mergeReports })
 
@@ -134,4 +136,36 @@ function sum<Item>(items: Iterable<Item>, valueOf: (item: Item) => number): numb
   let total = 0
   for (const item of items) total += valueOf(item)
   return total
+}
+
+/** The load of the event loop is that of the last complete window and of the time since. */
+const LOAD_WINDOW_MS = 5_000
+
+/** The build of the process, its age, its load and its memory. */
+class NodeVitals {
+  private previous = performance.eventLoopUtilization()
+  private last = this.previous
+
+  constructor() {
+    setInterval(() => {
+      this.previous = this.last
+      this.last = performance.eventLoopUtilization()
+    }, LOAD_WINDOW_MS).unref()
+  }
+
+  read() {
+    const { version, commit } = buildInfo()
+    const { rss, heapUsed } = process.memoryUsage()
+    const { utilization } = performance.eventLoopUtilization(this.previous)
+    return {
+      version,
+      ...(commit !== undefined && { commit }),
+      node_version: process.version,
+      started_at: new Date(performance.timeOrigin).toISOString(),
+      event_loop_busy: Math.round(utilization * 1_000) / 1_000,
+      memory_bytes: rss,
+      heap_bytes: heapUsed,
+      heap_limit_bytes: getHeapStatistics().heap_size_limit,
+    }
+  }
 }

@@ -3,7 +3,7 @@ import { HTPASSWD } from '../../../../test/support/htpasswd.ts'
 import { parseUsers } from '../../../auth/users-file.ts'
 import { BcryptThread, WAITING_MAX } from './bcrypt-thread.ts'
 import { SAVED_MS } from './guess-budget.ts'
-import { MISSES_MAX, USER_CLIENTS_MAX, UserList } from './user-list.ts'
+import { MISSES_MAX, USER_CLIENTS_MAX, UserList } from './passwords.ts'
 
 const thread = new BcryptThread((error) => expect.fail(error.message))
 const hashes = parseUsers(`${HTPASSWD.bob}\n${HTPASSWD.ann}`).hashes ?? new Map()

@@ -4,7 +4,7 @@ import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'n
 import { expect, onTestFinished, test } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
 import { ServerTls, type ServerTlsFiles, type CertificateSource } from '../../net/tls/server-tls.ts'
-import { CertificateStore } from './certificate-store.ts'
+import { CertificateStore } from './port-tls.ts'
 
 const authority = new TestAuthority()
 const ca = authority.pem

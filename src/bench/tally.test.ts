@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { LatencyHistogram } from './latency-histogram.ts'
+import { LatencyHistogram } from './tally.ts'
 
 const durations = fc.array(fc.double({ min: 0.001, max: 60_000, noNaN: true }), { minLength: 1 })
 const share = fc.double({ min: 0, max: 1, noNaN: true })

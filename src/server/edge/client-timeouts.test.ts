@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { expect, test } from 'vitest'
-import { HalfClosedClients } from './half-closed-clients.ts'
+import { HalfClosedClients } from './client-timeouts.ts'
 
 const TIMEOUT_MS = 10_000
 

@@ -3,7 +3,7 @@ import { deserialize, serialize } from 'node:v8'
 import { loadConfig } from '../../config/read/load-config.ts'
 import { serverConfig } from '../settings.ts'
 import { receivedSettings, sendableSettings } from '../../workers/sent-settings.ts'
-import { workerSettings } from './worker-settings.ts'
+import { workerSettings } from './pool-traffic.ts'
 
 const ARGV = [
   '--cluster.secret=a secret of the cluster, long enough',

@@ -1,5 +1,19 @@
 import { expect, test } from 'vitest'
-import { PING_MS, WorkerSilence } from './worker-silence.ts'
+import { WholeLines, PING_MS, WorkerSilence } from './worker-process.ts'
+
+test('WholeLines: lines stay whole wherever the stream is cut', () => {
+  const text = '{"a":1}\n{"b":"ü"}\n\nlast'
+  const bytes = Buffer.from(text)
+  for (let cut = 0; cut <= bytes.length; cut++) {
+    const written: string[] = []
+    const lines = new WholeLines((chunk) => written.push(Buffer.from(chunk).toString()))
+    lines.data(bytes.subarray(0, cut))
+    lines.data(bytes.subarray(cut))
+    lines.end()
+    expect(written.every((chunk) => chunk.endsWith('\n'))).toBe(true)
+    expect(written.join('')).toBe(`${text}\n`)
+  }
+})
 
 /** When a worker that was last heard at 0 counts as frozen; undefined: not within two minutes. */
 function frozenAtMs({ queuedShare = 0, isHeard = (nowMs) => nowMs === 0, stepMs = PING_MS }) {

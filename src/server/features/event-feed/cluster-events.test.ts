@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { listHandler } from '../../calls/peer-pages.ts'
 import type { Report } from './cluster-changes.ts'
-import { knownReports, REPORTS_CALL } from './known-reports.ts'
+import { knownReports, REPORTS_CALL } from './cluster-events.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())

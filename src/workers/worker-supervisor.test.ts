@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { WorkerDeaths } from './worker-deaths.ts'
+import { WorkerDeaths } from './worker-supervisor.ts'
 
 test('WorkerDeaths: each replacement waits longer, and the fifth death is final', () => {
   const deaths = new WorkerDeaths()

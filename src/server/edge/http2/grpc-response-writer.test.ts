@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { GrpcMessages, HELD_MESSAGE_BYTES_MAX } from './grpc-messages.ts'
+import { GrpcMessages, HELD_MESSAGE_BYTES_MAX } from './grpc-response-writer.ts'
 
 const LONGEST = HELD_MESSAGE_BYTES_MAX - 5
 

@@ -4,8 +4,7 @@ import { createServer } from 'node:tls'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
 import { visitTls } from '../../../test/support/tls-visit.ts'
-import { ServerTls } from './server-tls.ts'
-import { TICKET_PERIOD_MS } from './ticket-keys.ts'
+import { ServerTls, TICKET_PERIOD_MS } from './server-tls.ts'
 
 const authority = new TestAuthority()
 const stranger = new TestAuthority('Another CA')
