@@ -44,7 +44,7 @@ export interface AdminServerOptions {
   /** Whether the port is bound to a loopback address. */
   readonly isLoopbackPort: boolean
   /** Whether the node hears no other node although they live: then it is not ready. */
-  readonly isDeaf: () => boolean
+  readonly isIsolated: () => boolean
   /** Whether /metrics needs no token. */
   readonly openMetrics: boolean
   /** The files of the dashboard; undefined where the port has none. */
@@ -136,7 +136,7 @@ export class AdminServer {
   }
 
   private get isReady(): boolean {
-    return this.state === 'ready' && !this.options.isDeaf()
+    return this.state === 'ready' && !this.options.isIsolated()
   }
 
   private async respond(request: LocalRequest): Promise<Reply | undefined> {

@@ -92,9 +92,9 @@ export interface PrimaryServices {
   /** Undefined without `state_url`. */
   readonly database: Database | undefined
   /** Whether the node hears no other node although they live: its routing table is wrong. */
-  readonly isDeaf: () => boolean
+  readonly isIsolated: () => boolean
   /** Whether the node serves although it has not received the records of the cluster. */
-  readonly isUninformed: () => boolean
+  readonly isUnsynced: () => boolean
   /** The tunnels of all workers. */
   readonly tunnels: NodeTunnels
   /** The values with which the node works, and each setting with its source. */

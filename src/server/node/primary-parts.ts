@@ -44,8 +44,8 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly admin: AdminServer
   /** Undefined without `proxy.redirect_addr`. Its responses cost too little for workers. */
   readonly redirect: LocalServer | undefined
-  readonly isDeaf = (): boolean => this.membership.isIsolated
-  readonly isUninformed = (): boolean => this.membership.isUnsynced
+  readonly isIsolated = (): boolean => this.membership.isIsolated
+  readonly isUnsynced = (): boolean => this.membership.isUnsynced
 
   constructor(
     config: ServerConfig,
@@ -157,7 +157,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       login: this.features.adminLogin,
       isOwnHost: webPages.isAdminHost,
       isLoopbackPort: isLoopback(config.admin.bindAddr.host),
-      isDeaf: this.isDeaf,
+      isIsolated: this.isIsolated,
       openMetrics: config.admin.openMetrics,
       dashboard: config.admin.ui ? new StaticPages(builtPages().dashboard) : undefined,
     })

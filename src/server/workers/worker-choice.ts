@@ -35,8 +35,8 @@ export class WorkerChoice {
     const { connectionId } = pinning ?? {}
     if (connectionId !== undefined) {
       const local = registry.has(routeKey) ? [table.localNode] : []
-      const keeper = keeperOf(connectionId, [...others, ...local])
-      return keeper === table.localNode ? undefined : keeper
+      const chosen = workerOf(connectionId, [...others, ...local])
+      return chosen === table.localNode ? undefined : chosen
     }
     if (upstreams.some((one) => one.canOpen && !registry.isEjected(routeKey, one.listenerId))) {
       return undefined
@@ -58,7 +58,7 @@ export class WorkerChoice {
 }
 
 /** The same worker for all requests of a login, whose connection only one agent has. */
-function keeperOf(connectionId: string, workers: readonly ClusterNode[]): ClusterNode | undefined {
+function workerOf(connectionId: string, workers: readonly ClusterNode[]): ClusterNode | undefined {
   const hash = hashText(connectionId)
   const scored = workers.map((worker) => {
     return { worker, score: scoreOf(unitOf(hash, hashText(worker.id)), 1) }

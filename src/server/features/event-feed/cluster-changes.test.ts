@@ -40,7 +40,7 @@ class World {
   }
 }
 
-test('ClusterChanges: a deaf node reports nothing, and that time does not count', () => {
+test('ClusterChanges: an isolated node reports nothing, and that time does not count', () => {
   const world = new World([])
   world.is(SHOP, 'online')
   world.is(N2, 'up')

@@ -17,7 +17,7 @@ export interface ClusterEventsOptions {
   readonly bus: EventBus
   readonly calls: Caller
   readonly order: NodeOrder
-  readonly isDeaf: () => boolean
+  readonly isIsolated: () => boolean
   /** Whether there is a peer that `catchUp` has not read yet. */
   readonly isBehind: () => boolean
   /** How long an endpoint must be without upstreams before it is reported as offline. */
@@ -37,10 +37,10 @@ export class ClusterEvents implements ClusterTableWatcher {
 
   constructor(options: ClusterEventsOptions) {
     this.options = options
-    const { table, bus, order, isDeaf, settleMs } = options
+    const { table, bus, order, isIsolated, settleMs } = options
     this.changes = new ClusterChanges({
       settleMs,
-      rank: () => (isDeaf() ? undefined : order.rank),
+      rank: () => (isIsolated() ? undefined : order.rank),
       isBehind: options.isBehind,
       report: ({ kind, name, type, last }) => {
         const id = last === '' ? {} : { id: eventId(type, kind, name, last) }

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { shaped } from '../../../std/shape.ts'
-import { PeerMeetings } from '../../calls/peer-meetings.ts'
+import { PeerCatchUps } from '../../calls/peer-catch-ups.ts'
 import { CertificateWatch } from '../../certificates/certificate-watch.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
@@ -24,7 +24,7 @@ const TICK_MS = 500
  */
 export const eventFeed = definePrimaryFeature({
   operations: EVENT_OPERATIONS,
-  build: ({ config, events: bus, table, calls, tls, logger }, { order, isDeaf }) => {
+  build: ({ config, events: bus, table, calls, tls, logger }, { order, isIsolated }) => {
     const log = new EventLog(randomUUID().slice(0, 8))
     const sharing = new EventSharing({ calls, order, bus, log })
     const cluster = new ClusterEvents({
@@ -32,13 +32,13 @@ export const eventFeed = definePrimaryFeature({
       bus,
       calls,
       order,
-      isDeaf,
-      isBehind: () => meetings.isBehind,
+      isIsolated,
+      isBehind: () => catchUps.isBehind,
       settleMs: config.events.settleMs,
     })
     const certificates = new CertificateWatch(bus, () => tls.expiries())
     const saved = new SavedReports({ config, events: bus, logger }, () => cluster.online())
-    const meetings: PeerMeetings = new PeerMeetings(order, async (nodeId) => {
+    const catchUps: PeerCatchUps = new PeerCatchUps(order, async (nodeId) => {
       await cluster.catchUp(nodeId)
       saved.state.changed()
       await sharing.catchUp(nodeId)
@@ -50,14 +50,14 @@ export const eventFeed = definePrimaryFeature({
       load: async () => saved.load(),
       start: async () => {
         timer = setInterval(() => {
-          void meetings.tick(performance.now())
+          void catchUps.tick(performance.now())
           void sharing.comparison.tick(performance.now())
         }, TICK_MS).unref()
         await cluster.begin(saved.loaded)
         saved.state.changed()
         sharing.start()
         certificates.start()
-        void meetings.tick(performance.now())
+        void catchUps.tick(performance.now())
       },
       flush: async () => {
         await lastEventsSent(() => !sharing.isBusy)

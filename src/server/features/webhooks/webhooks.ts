@@ -9,7 +9,7 @@ import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { NodeOrder } from '../../calls/node-order.ts'
 import { PeerComparison } from '../../calls/peer-comparison.ts'
 import { PeerFeed } from '../../calls/peer-feed.ts'
-import { PeerMeetings } from '../../calls/peer-meetings.ts'
+import { PeerCatchUps } from '../../calls/peer-catch-ups.ts'
 import { defineListCall, listHandler, readList } from '../../calls/peer-pages.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
 import type { ServerConfig } from '../../settings.ts'
@@ -56,7 +56,7 @@ export class Webhooks {
   private readonly options: WebhooksOptions
   private readonly feed: PeerFeed<Settled>
   private readonly webhooks = new Map<string, Webhook>()
-  private readonly meetings: PeerMeetings
+  private readonly catchUps: PeerCatchUps
   private readonly comparison: PeerComparison
   private readonly saved: SavedState
   private readonly counters
@@ -79,7 +79,7 @@ export class Webhooks {
       catchUp: async (nodeId) => this.catchUp(nodeId),
     })
     this.handlers = [this.feed.handler, pending, settled, this.comparison.handler]
-    this.meetings = new PeerMeetings(options.order, async (nodeId) => this.catchUp(nodeId))
+    this.catchUps = new PeerCatchUps(options.order, async (nodeId) => this.catchUp(nodeId))
     this.saved = new SavedState({
       ...options,
       name: 'webhooks.json',
@@ -129,7 +129,7 @@ export class Webhooks {
   }
 
   async restore(): Promise<void> {
-    if (this.webhooks.size > 0) await this.meetings.tick(this.options.timers.nowMs())
+    if (this.webhooks.size > 0) await this.catchUps.tick(this.options.timers.nowMs())
   }
 
   close(): void {
@@ -210,7 +210,7 @@ export class Webhooks {
   private tick(): void {
     if (this.webhooks.size === 0) return
     const nowMs = this.options.timers.nowMs()
-    void this.meetings.tick(nowMs)
+    void this.catchUps.tick(nowMs)
     void this.comparison.tick(nowMs)
     const isOldest = this.options.order.rank === 0
     for (const { queue } of this.webhooks.values()) {

@@ -5,7 +5,7 @@ import { RecordingLogger } from '../../../support/recording-logger.ts'
 import { Metrics } from '../../../../src/metrics/metrics.ts'
 import type { Caller, CallHandler } from '../../../../src/server/calls/call.ts'
 import { NodeOrder } from '../../../../src/server/calls/node-order.ts'
-import { PeerMeetings } from '../../../../src/server/calls/peer-meetings.ts'
+import { PeerCatchUps } from '../../../../src/server/calls/peer-catch-ups.ts'
 import { EventBus } from '../../../../src/server/events/event-bus.ts'
 import { lastEventsSent } from '../../../../src/server/events/last-events.ts'
 import { EventLog } from '../../../../src/server/features/event-feed/event-log.ts'
@@ -30,7 +30,7 @@ export const KINDS = ['revocation', 'later'].map((name) =>
 
 export const JOIN_TIMEOUT_MS = 8_000
 const RESTORE_MS = 5_000
-const MEETINGS_TICK_MS = 500
+const CATCH_UP_TICK_MS = 500
 
 const SECRET = new SecretText(`whsec_${'A'.repeat(32)}`)
 const WEBHOOK = { url: 'http://receiver.test', secret: SECRET, events: [], tenants: [] }
@@ -72,7 +72,7 @@ export class SimNode {
   private readonly machine: Machine
   private readonly watch: NodeWatch
   private readonly sharing: EventSharing
-  private readonly meetings: PeerMeetings
+  private readonly catchUps: PeerCatchUps
   private readonly webhooks: Webhooks
   private readonly handlers: readonly CallHandler[]
   private started: { readonly process: SimProcess; readonly join: ClusterJoin } | undefined
@@ -114,7 +114,7 @@ export class SimNode {
     this.log = new EventLog(id)
     const shared = { calls, order, timers, bus: this.bus }
     this.sharing = new EventSharing({ ...shared, log: this.log })
-    this.meetings = new PeerMeetings(order, async (nodeId) => this.sharing.catchUp(nodeId))
+    this.catchUps = new PeerCatchUps(order, async (nodeId) => this.sharing.catchUp(nodeId))
     const post = async (body: string) => ({ status: await watch.posts(this, body) })
     this.webhooks = new Webhooks({
       ...shared,
@@ -156,8 +156,8 @@ export class SimNode {
       return this.end()
     }
     await Promise.race([this.webhooks.restore(), timers.wait(RESTORE_MS)])
-    timers.every(MEETINGS_TICK_MS, () => {
-      void this.meetings.tick(timers.nowMs())
+    timers.every(CATCH_UP_TICK_MS, () => {
+      void this.catchUps.tick(timers.nowMs())
       void this.sharing.comparison.tick(timers.nowMs())
     })
     this.sharing.start()

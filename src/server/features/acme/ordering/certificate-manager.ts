@@ -111,7 +111,7 @@ export class CertificateManager {
    * in the last sixth of its lifetime, because the other nodes may never return.
    */
   private isSafe({ planned: { isRenewal, certificate } }: Job): boolean {
-    if (!this.primary.isUninformed() && !this.primary.isDeaf()) return true
+    if (!this.primary.isUnsynced() && !this.primary.isIsolated()) return true
     if (isRenewal && certificate && latestRenewalMs(certificate) <= Date.now()) return true
     this.warn('orders of certificates wait for the other nodes', {})
     return false

@@ -169,7 +169,7 @@ class AgentDirectory implements AgentSource {
    * newer ones.
    */
   private async save(goneMs?: number): Promise<boolean> {
-    if (this.primary?.isUninformed() !== false) return false
+    if (this.primary?.isUnsynced() !== false) return false
     try {
       const hasMore = await this.saver.save(Date.now(), goneMs)
       this.isFailing = false

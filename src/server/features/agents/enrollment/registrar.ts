@@ -148,7 +148,7 @@ export class Registrar {
     if (!this.isThisNode) return 'another node takes over the enrollments'
     if (primary.database !== undefined) return undefined
     const isCutOff =
-      primary.isDeaf() || primary.isUninformed() || !hasMajority([...node.table.nodes()])
+      primary.isIsolated() || primary.isUnsynced() || !hasMajority([...node.table.nodes()])
     return isCutOff ? 'this node is cut off from its cluster' : undefined
   }
 }

@@ -1,22 +1,22 @@
 import { expect, test } from 'vitest'
-import { PeerMeetings } from './peer-meetings.ts'
+import { PeerCatchUps } from './peer-catch-ups.ts'
 
 /** `peers` has the start of each; `pass` returns the reads as `id@second`. */
 function meetingsOf(peers: Map<string, number>, failing = new Set<string>()) {
   let second = 0
   const reads: string[] = []
   const order = { peers: () => [...peers.keys()], startedMs: (id: string) => peers.get(id) }
-  const meetings = new PeerMeetings(order, async (id) => {
+  const catchUps = new PeerCatchUps(order, async (id) => {
     reads.push(`${id}@${second}`)
     if (failing.has(id)) throw new Error('no response')
   })
   return async (seconds: number) => {
-    for (const end = second + seconds; second < end; second++) await meetings.tick(second * 1_000)
+    for (const end = second + seconds; second < end; second++) await catchUps.tick(second * 1_000)
     return reads.splice(0)
   }
 }
 
-test('PeerMeetings: a peer is read when it is new, has restarted or is back', async () => {
+test('PeerCatchUps: a peer is read when it is new, has restarted or is back', async () => {
   const peers = new Map<string, number>()
   const pass = meetingsOf(peers)
   expect(await pass(10)).toEqual([])
@@ -28,7 +28,7 @@ test('PeerMeetings: a peer is read when it is new, has restarted or is back', as
   expect(await pass(10)).toEqual(['b@40', 'b@45'])
 })
 
-test('PeerMeetings: a read that fails is repeated, but not without end', async () => {
+test('PeerCatchUps: a read that fails is repeated, but not without end', async () => {
   const failing = new Set(['a', 'b'])
   const pass = meetingsOf(new Map(Object.entries({ a: 1, b: 1 })), failing)
   await pass(2)
