@@ -187,7 +187,6 @@ export type AgentConfig = Omit<AgentFile, 'listeners' | 'tracing'> & {
 export type AgentHttpConfig = ConfigOf<typeof agentHttpConfig>
 export type AgentTcpConfig = ConfigOf<typeof agentTcpConfig>
 export type AgentNetworkConfig = ConfigOf<typeof agentNetworkConfig>
-export type ConnectConfig = AgentConfig['connect']
 
 /** An endpoint and the address of its service. */
 export interface Service {

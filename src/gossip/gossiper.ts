@@ -173,11 +173,6 @@ export class Gossiper {
     this.host.event({ type: 'rival', id, address: holder, outcome: 'waits' })
   }
 
-  /** The opening message of a reconciliation over a stream, as `requestSync` also gets it. */
-  syncMessage(): Uint8Array {
-    return this.exchange.syncAsk()
-  }
-
   tick(hostMs: number): void {
     const latenessMs = hostMs - this.deadline
     if (!this.observeTime(hostMs)) this.health.ticked(latenessMs)

@@ -2,7 +2,7 @@ import { path } from '../../config/schema/file-fields.ts'
 import { spokenName } from '../../config/schema/names.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import type { Reload } from '../../config/schema/reload.ts'
-import { type ConfigOf, type Diagnostic, items, section } from '../../config/schema/section.ts'
+import { type Diagnostic, items, section } from '../../config/schema/section.ts'
 import { choice, text } from '../../config/schema/text-fields.ts'
 import { describeError } from '../../std/errors.ts'
 import {
@@ -186,5 +186,3 @@ export function* unusableAuthorities(file: string, at: string): Iterable<Diagnos
     yield { at, text: describeError(error) }
   }
 }
-
-export type ClientTlsConfig = ConfigOf<ReturnType<typeof clientTlsSection>>
