@@ -14,14 +14,23 @@ const INSTALL_TOOLS = [
   '--include=dev --include=optional --ignore-scripts',
 ].join(' ')
 
+const isFromGit = env['_PACOTE_NO_PREPARE_'] !== undefined
+
 /**
  * Whether npm is about to install a link to its temporary clone of a git URL. It would delete the
  * clone afterwards, and report success.
  */
 function linksTemporaryClone() {
   const isGlobal = env['npm_config_global'] === 'true' || env['npm_config_location'] === 'global'
-  const isFromGit = env['_PACOTE_NO_PREPARE_'] !== undefined
   return isGlobal && isFromGit && env['npm_config_install_links'] !== 'true'
+}
+
+/**
+ * Whether this is the `npm install` that npm starts in its clone of a git URL. npm packs the clone
+ * afterwards, which runs this script again, and one build is enough.
+ */
+function isBeforePacking() {
+  return isFromGit && env['INIT_CWD'] === process.cwd()
 }
 
 /** Keeps standard output free, because `npm pack` prints the name of the tarball there. */
@@ -35,7 +44,7 @@ if (linksTemporaryClone()) {
       '  npm install --global --install-links <git URL>\n',
   )
   process.exitCode = 1
-} else if (env['npm_config_ignore_scripts'] !== 'true') {
+} else if (env['npm_config_ignore_scripts'] !== 'true' && !isBeforePacking()) {
   // npm 10 runs this script for `npm pack --ignore-scripts` too.
   if (!existsSync('node_modules/tsx')) run(INSTALL_TOOLS)
   run('npm run --silent build')
