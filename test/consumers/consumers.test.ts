@@ -9,38 +9,38 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { startPostgres, startRedis, whyNoPostgres, whyNoRedis } from '../support/database-server.ts'
 import { startNode } from '../support/sdk.ts'
+import { addTarballUrls } from './tarball-urls.ts'
 
 /**
  * Programs that use the packed `piko-client` as application developers do: with frameworks and
  * clients, on each installed runtime, from each kind of TypeScript project, and bundled. The
- * first run installs their packages into build/consumers.
+ * first run installs their packages into build/consumers. They find those of the checkout too.
  */
 const SOURCE = 'test/consumers'
 const FOLDER = resolve('build/consumers')
 const MODULES = join(FOLDER, 'node_modules')
+const INSTALLED_LOCK = join(MODULES, '.installed-lock.json')
 
 const run = promisify(execFile)
 
 beforeAll(async () => {
   mkdirSync(FOLDER, { recursive: true })
-  const isCurrent =
-    existsSync(MODULES) &&
-    readFileSync(join(FOLDER, 'package.json'), 'utf8') ===
-      readFileSync(join(SOURCE, 'package.json'), 'utf8')
-  if (!isCurrent) {
-    copyFileSync(join(SOURCE, 'package.json'), join(FOLDER, 'package.json'))
+  const lock = readFileSync(join(SOURCE, 'package-lock.json'), 'utf8')
+  cpSync(SOURCE, FOLDER, { recursive: true })
+  if (!existsSync(INSTALLED_LOCK) || readFileSync(INSTALLED_LOCK, 'utf8') !== lock) {
+    addTarballUrls(join(FOLDER, 'package-lock.json'))
     // `npm run` hands down this project's engine-strict, which is not a setting of consumers.
-    const flags = ['--no-audit', '--no-fund', '--no-package-lock', '--no-engine-strict']
-    await run('npm', ['install', ...flags], { cwd: FOLDER })
+    await run('npm', ['ci', '--no-audit', '--no-fund', '--no-engine-strict'], { cwd: FOLDER })
+    writeFileSync(INSTALLED_LOCK, lock)
   }
   await installPacked()
-  cpSync(SOURCE, FOLDER, { recursive: true })
 }, 900_000)
 
 /** Installs the package as npm would publish it. */
@@ -129,6 +129,7 @@ const STRICT = {
   exactOptionalPropertyTypes: true,
   esModuleInterop: true,
   skipLibCheck: false,
+  skipDefaultLibCheck: true,
   target: 'es2022',
   types: ['node'],
 }
@@ -147,10 +148,38 @@ test.each(
   for (const file of files) copyFileSync(join(SOURCE, 'program.ts'), join(FOLDER, file))
   const tsconfig = { compilerOptions: { ...STRICT, ...options }, files }
   writeFileSync(join(FOLDER, 'tsconfig.json'), JSON.stringify(tsconfig))
-  const tsc = [join(MODULES, compiler, 'bin/tsc'), '-p', '.']
-  const { stdout } = await run(process.execPath, tsc, { cwd: FOLDER })
-  expect(stdout).toBe('')
+  // TypeScript 7 is a native program: it is quick, and has no such API.
+  const errors = compiler === 'typescript' ? await runCompiler() : errorsByApi(compiler, tsconfig)
+  expect(errors).toBe('')
 })
+
+async function runCompiler(): Promise<string> {
+  const tsc = [join(MODULES, 'typescript/bin/tsc'), '-p', '.']
+  return (await run(process.execPath, tsc, { cwd: FOLDER })).stdout
+}
+
+/** The errors in the program and in the SDK's types. Checking other packages' types is slow. */
+function errorsByApi(compiler: string, tsconfig: object): string {
+  const ts = createRequire(join(FOLDER, 'package.json'))(compiler)
+  const file = join(FOLDER, 'tsconfig.json')
+  const { fileNames, options, errors } = ts.parseJsonConfigFileContent(
+    tsconfig,
+    ts.sys,
+    FOLDER,
+    {},
+    file,
+  )
+  const host = ts.createCompilerHost(options)
+  host.jsDocParsingMode = ts.JSDocParsingMode.ParseForTypeErrors
+  const program = ts.createProgram(fileNames, options, host)
+  const own = program
+    .getSourceFiles()
+    .filter(({ fileName }) => fileNames.includes(fileName) || fileName.includes('/piko-client/'))
+  // Each program loads the types of both entries.
+  expect(own).toHaveLength(3 * fileNames.length)
+  const found = own.flatMap((source) => ts.getPreEmitDiagnostics(program, source))
+  return ts.formatDiagnostics([...errors, ...found], host)
+}
 
 test.each(['esbuild', 'rollup', 'webpack', 'vite'])(
   'a bundle of %s runs in a folder without packages',

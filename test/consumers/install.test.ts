@@ -1,6 +1,14 @@
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -10,11 +18,22 @@ import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { RunningProgram } from '../support/running-program.ts'
+import { addTarballUrls } from './tarball-urls.ts'
 
 /** The package as its users get it: from sources without node_modules, outside the checkout. */
 
 /** Each install downloads the build tools and builds. */
 const INSTALL = { timeout: 600_000 }
+
+/** What the build needs beside the packages that it bundles. */
+const BUILD_TOOLS = new Set([
+  '@types/node',
+  'esbuild',
+  'rollup',
+  'rollup-plugin-dts',
+  'tsx',
+  'typescript',
+])
 
 let scratch = ''
 let repository = ''
@@ -29,10 +48,15 @@ beforeAll(async () => {
   for (const file of files.split('\0').filter((name) => existsSync(name))) {
     cpSync(file, join(repository, file))
   }
+  dropToolsOfTests(join(repository, 'package.json'))
+  addTarballUrls(join(repository, 'package-lock.json'))
   const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.com']
   await run(repository, 'git', 'init', '--quiet')
+  await run(repository, 'git', 'config', 'core.compression', '0')
   await run(repository, 'git', 'add', '--all')
   await run(repository, 'git', ...author, 'commit', '--quiet', '--no-gpg-sign', '--message=all')
+  // npm clones it twice for each install. Git would pack loose objects anew each time.
+  await run(repository, 'git', 'repack', '-adq', '--window=0')
   return async () => rm(scratch, { recursive: true })
 }, 120_000)
 
@@ -64,6 +88,16 @@ test('without --install-links a global install fails and names the flag', INSTAL
   const left = readdirSync(prefix, { recursive: true, encoding: 'utf8' })
   expect(left.filter((path) => path.includes('piko'))).toEqual([])
 })
+
+/** The packages of tests and linters are three quarters of an install, and no build reads them. */
+function dropToolsOfTests(file: string): void {
+  const manifest = JSON.parse(readFileSync(file, 'utf8'))
+  const bundled = readFileSync('build/piko.inputs.json', 'utf8')
+  const needed = Object.entries(manifest.devDependencies).filter(
+    ([name]) => BUILD_TOOLS.has(name) || bundled.includes(`node_modules/${name}/`),
+  )
+  writeFileSync(file, JSON.stringify({ ...manifest, devDependencies: Object.fromEntries(needed) }))
+}
 
 const SERVE = `
   const about = { url: process.env.LISTEN_URL, logger: console }
