@@ -6,11 +6,14 @@ import { chromium } from 'playwright-core'
 import type { Browser, Page } from 'playwright-core'
 import { onTestFinished } from 'vitest'
 
-const CHROMIUM = '/usr/bin/chromium'
+/** The headless shell is Chromium without its windows, which cost more than most tests. */
+const CHROMIUM = ['/usr/bin/chromium-headless-shell', '/usr/bin/chromium'].find(existsSync)
 
 /** The reason why this machine cannot run tests in a browser; undefined when it can. */
 export function whyNoChromium(): string | undefined {
-  return existsSync(CHROMIUM) ? undefined : 'Chromium is not installed (apt-get install chromium)'
+  return CHROMIUM === undefined
+    ? 'Chromium is not installed (apt-get install chromium-headless-shell)'
+    : undefined
 }
 
 /** A name that the browser resolves to 127.0.0.1. */

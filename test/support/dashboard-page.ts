@@ -10,6 +10,10 @@ const REPORT_VIOLATIONS = `document.addEventListener('securitypolicyviolation', 
   reportViolation(violation.violatedDirective + ': ' + violation.blockedURI)
 })`
 
+/** By default axe also describes each element that passes, which takes most of its time. */
+const RUN_AXE = `axe.run({ resultTypes: ['violations'] })
+  .then(({ violations }) => ({ violations }))`
+
 const SEVERE = new Set(['serious', 'critical'])
 
 interface AxeResult {
@@ -44,8 +48,8 @@ export async function openDashboard(url: string): Promise<DashboardPage> {
     page,
     faults,
     async findAccessibilityFaults() {
-      await page.evaluate(AXE)
-      const { violations } = await page.evaluate<AxeResult>('axe.run()')
+      if (await page.evaluate('globalThis.axe === undefined')) await page.evaluate(AXE)
+      const { violations } = await page.evaluate<AxeResult>(RUN_AXE)
       return violations
         .filter(({ impact }) => SEVERE.has(impact))
         .map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`)
