@@ -10,6 +10,11 @@ import { skipTestsIf } from '../support/skip-tests-if.ts'
 const obstacle = whyNoServices()
 skipTestsIf(obstacle)
 
+/** At full strength. A node that a flood blocks fails the quiet clients, however short this is. */
+const FLOOD_MS = 500
+/** A node that keeps what a flood sends grows by more than this in each second of it. */
+const GROWTH_MAX_BYTES = 128 * 1024 * 1024
+
 let services: Services | undefined
 let stage: Stage | undefined
 
@@ -29,8 +34,9 @@ const floods = FLOODS.filter(({ name }) => !name.startsWith('http2-'))
 
 // How quick they are is for a quiet machine to say.
 test.each(floods)('while it withstands $name, quiet clients are answered', async (row) => {
-  const report = await runCell(stage as Stage, row, 2_000)
+  const report = await runCell(stage as Stage, row, FLOOD_MS)
   expect(report.requests).toBeGreaterThan(0)
   expect(report.failures).toEqual([])
-  expect(report.rssGrowthBytes).toBeLessThan(256 * 1024 * 1024)
+  const seconds = Math.min(2, (row.minMs ?? FLOOD_MS) / 1_000)
+  expect(report.rssGrowthBytes).toBeLessThan(seconds * GROWTH_MAX_BYTES)
 })

@@ -2,7 +2,6 @@ import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { constants, setPriority } from 'node:os'
-import { fileURLToPath } from 'node:url'
 import { peakRssBytes, resetPeak } from '../../../lab/process-usage.ts'
 import { Ticker } from '../soak/ticker.ts'
 import { basic, Client } from './client.ts'
@@ -12,8 +11,6 @@ import type { Orders, PartyReport } from './party.ts'
 import { inTime, QuietClient } from './quiet-client.ts'
 import type { Row } from './rows.ts'
 import type { Stage } from './stage.ts'
-
-const PARTY = fileURLToPath(new URL('party-process.ts', import.meta.url))
 
 /** The longest wait for an answer of the noisy party, and for the first route to an endpoint. */
 const STEP_MAX_MS = 30_000
@@ -48,7 +45,7 @@ export async function runCell(stage: Stage, row: Row, ms: number): Promise<CellR
   const quietMs = [await quietMedian(stage, quiet.same), await quietMedian(stage, quiet.other)]
   const [same, other] = [new QuietClient(quiet.same), new QuietClient(quiet.other)]
   const rssGrowthBytes = watchMemory(stage.pids())
-  const party = fork(PARTY, { execArgv: ['--import', 'tsx'] })
+  const party = fork(stage.services.partyProgram, { execArgv: [] })
   const ticker = new Ticker()
   let failures: readonly string[]
   try {

@@ -6,6 +6,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { build } from 'esbuild'
 import { freePorts } from '../../../lab/free-ports.ts'
 import { readCertificate, TestAuthority } from '../../support/certificates.ts'
 import type { CertificateFiles } from '../../support/certificates.ts'
@@ -15,6 +16,7 @@ import { NameServer } from './name-server.ts'
 import type { Tally } from './party.ts'
 
 const SERVICE = fileURLToPath(new URL('service.go', import.meta.url))
+const PARTY = fileURLToPath(new URL('party-process.ts', import.meta.url))
 
 /** The programs that are needed, each with the argument that prints its version. */
 const PROGRAMS = { go: 'version', nginx: '-v', haproxy: '-v' }
@@ -30,6 +32,8 @@ export class Services {
   readonly folder = mkdtempSync(join(tmpdir(), 'piko-attack-'))
   readonly authority = new TestAuthority('Attack CA', this.folder)
   readonly names = new NameServer(this.folder)
+  /** The program of noisy parties. It is bundled once, because each cell starts it. */
+  readonly partyProgram = join(this.folder, 'party.mjs')
   readonly ports: Ports
   private readonly children: ChildProcess[] = []
 
@@ -40,7 +44,7 @@ export class Services {
 
   static async start(): Promise<Services> {
     const services = new Services(await freePorts(...PORT_NAMES))
-    await Promise.all([services.startPrograms(), services.names.listen()])
+    await Promise.all([services.startPrograms(), services.names.listen(), services.bundleParty()])
     return services
   }
 
@@ -65,6 +69,11 @@ export class Services {
     for (const child of this.children) child.kill('SIGKILL')
     this.names.close()
     rmSync(this.folder, { recursive: true, force: true })
+  }
+
+  private async bundleParty(): Promise<void> {
+    const form = { bundle: true, platform: 'node', format: 'esm' } as const
+    await build({ entryPoints: [PARTY], outfile: this.partyProgram, ...form })
   }
 
   private async startPrograms(): Promise<void> {

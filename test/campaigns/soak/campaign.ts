@@ -53,8 +53,8 @@ export interface CampaignReport {
 const PAIR = 'pair'
 const SOLO = 'solo'
 
-/** The time in which load balancers repeat all checks. */
-const SETTLE_MS = 1_000
+/** The time in which load balancers repeat all checks, three times. */
+const SETTLE_MS = 300
 
 /**
  * Restarts everything under load: each node in turn, `rounds` times, then each agent of a pair. No

@@ -14,6 +14,7 @@ const PACKETS = 256
 /** Random datagrams, and streams that announce a message without sending it. */
 export const GOSSIP_FLOOD: Row = {
   name: 'hostile-gossip',
+  minMs: 1_200,
   proof: { connections: 200, datagrams: 1_000 },
   begin: async (party) => {
     const { ports, address } = party.orders

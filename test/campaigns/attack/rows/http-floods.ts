@@ -14,6 +14,7 @@ const SLOW = { ...CROWD, pauseMs: 1_000 }
 export const HTTP_FLOODS: readonly Row[] = [
   {
     name: 'slow-heads',
+    minMs: 1_200,
     proof: { connections: 2_000 },
     begin: async (party) =>
       sendStrangers(party, { ...SLOW, count: 2_000, opening: HEAD, chunk: 'X: y\r\n' }),
@@ -27,6 +28,7 @@ export const HTTP_FLOODS: readonly Row[] = [
   },
   {
     name: 'endless-heads',
+    minMs: 1_000,
     proof: { answers: 1, chunks: 32 },
     begin: async (party) =>
       sendStrangers(party, {
@@ -39,6 +41,7 @@ export const HTTP_FLOODS: readonly Row[] = [
   },
   {
     name: 'idle-connections',
+    minMs: 1_000,
     proof: { connections: 10_000 },
     begin: async (party) => {
       const { proxy, upstream } = party.orders.ports
