@@ -1,13 +1,14 @@
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
-import type { TLSSocket } from 'node:tls'
+import { createSecureContext, type SecureContext, type TLSSocket } from 'node:tls'
 import { assert, expect, onTestFinished, test, vi } from 'vitest'
 import { TcpBalancer } from '../../src/cli/test-cluster/tcp-balancer.ts'
 import { describeError } from '../../src/std/errors.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
+import { Ticker } from '../campaigns/soak/ticker.ts'
 import { startNodeProcess, type NodeProcess } from '../support/cluster.ts'
-import { eventually, PATIENCE_MS } from '../support/eventually.ts'
+import { PATIENCE_MS } from '../support/eventually.ts'
 import { HttpService } from '../support/http-service.ts'
 import { Pebble, PEBBLE_OBSTACLE, reservedPort } from '../support/pebble.ts'
 import { startAgent } from '../support/piko.ts'
@@ -29,10 +30,12 @@ class AcmeCluster {
   private readonly folders = [stateFolder(), stateFolder(), stateFolder()]
   private readonly pebble: Pebble
   private readonly challenge: string
+  private readonly secureContext: SecureContext
 
   private constructor(pebble: Pebble, challenge: string) {
     this.pebble = pebble
     this.challenge = challenge
+    this.secureContext = createSecureContext({ ca: pebble.rootPem })
   }
 
   static async start(pebble: Pebble, challenge: string): Promise<AcmeCluster> {
@@ -59,7 +62,7 @@ class AcmeCluster {
 
   /** A request on a new connection, with full verification. Resolves with the serial number. */
   async visit(address: HostPort, host = HOST): Promise<string> {
-    const tls = { servername: host, ca: this.pebble.rootPem, agent: false }
+    const tls = { servername: host, secureContext: this.secureContext, agent: false }
     const request = get({ ...address, ...tls, headers: { host } })
     const [response] = (await once(request, 'response')) as [IncomingMessage]
     const { serialNumber } = (response.socket as TLSSocket).getPeerCertificate()
@@ -69,12 +72,16 @@ class AcmeCluster {
 
   /** Waits until all nodes serve one certificate, and resolves with its serial number. */
   async serial(host = HOST): Promise<string> {
-    return eventually(async () => {
-      const ports = [...this.nodes, ...this.nodes].map(({ proxy }) => proxy)
-      const serials = await Promise.all(ports.map((port) => this.visit(port, host)))
-      assert.equal(new Set(serials).size, 1)
-      return serials[0]!
-    })
+    // An order takes seconds, and each attempt costs a handshake.
+    const slowly = { timeout: PATIENCE_MS, interval: 250 }
+    return vi.waitFor(async () => {
+      const serials = new Set<string>()
+      for (const { proxy } of [...this.nodes, ...this.nodes]) {
+        serials.add(await this.visit(proxy, host))
+      }
+      assert.equal(serials.size, 1)
+      return [...serials][0]!
+    }, slowly)
   }
 
   private async startNode(index: number, flags: string[]): Promise<NodeProcess> {
@@ -145,8 +152,8 @@ test('another node finishes the order of a killed one, and a restart orders noth
   expect(pebble.orders.map(({ names }) => names)).toEqual([[HOST], ['later.piko.test']])
 })
 
-test('certificates of 60 s renew twice under load without a failure', async ({ annotate }) => {
-  const pebble = await Pebble.start({ lifetimeSeconds: 60 })
+test('certificates of 30 s renew twice under load without a failure', async ({ annotate }) => {
+  const pebble = await Pebble.start({ lifetimeSeconds: 30 })
   // Pebble's window is the whole lifetime. One in the past gives renewals after a third of it.
   pebble.intercept = async (_, pass) => {
     const response = await pass()
@@ -158,15 +165,22 @@ test('certificates of 60 s renew twice under load without a failure', async ({ a
   await cluster.connect('shop')
   const serials = new Set([await cluster.serial()])
   const failures: string[] = []
-  const load = { isOn: true, requests: 0 }
+  const load = { isOn: true, requests: 0, sinceRenewal: Infinity }
+  const visit = async () => {
+    const serial = await cluster.visit(loopback(pebble.tlsPort))
+    load.sinceRenewal = serials.has(serial) ? load.sinceRenewal + 1 : 0
+    serials.add(serial)
+  }
+  // Clients do not pause from the order of a certificate until it has served some of them.
+  const isRenewing = () => pebble.orders.length > serials.size || load.sinceRenewal < 50
+  const ticker = new Ticker()
   const clients = Array.from({ length: 2 }, async () => {
     for (; load.isOn && failures.length < 10; load.requests++) {
-      await cluster.visit(loopback(pebble.tlsPort)).then(
-        (serial) => serials.add(serial),
-        (error: unknown) => failures.push(describeError(error)),
-      )
+      await visit().catch((error: unknown) => failures.push(describeError(error)))
+      if (!isRenewing()) await ticker.after(250)
     }
   })
+  onTestFinished(() => ticker.stop())
   onTestFinished(() => void (load.isOn = false))
   await vi.waitUntil(() => serials.size >= 3 || failures.length > 0, 3 * PATIENCE_MS)
   expect(failures).toEqual([])

@@ -3,15 +3,16 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { connect } from 'node:tls'
-import { expect, onTestFinished, test } from 'vitest'
+import { connect, createSecureContext } from 'node:tls'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { adminPage, metricOf, startMember } from '../support/cluster.ts'
-import { eventually } from '../support/eventually.ts'
+import { eventually, PATIENCE_MS } from '../support/eventually.ts'
 import { HttpService } from '../support/http-service.ts'
 import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/pebble.ts'
 import { startAgent, startAgentOf, type RunningServer } from '../support/piko.ts'
+import { repetitions } from '../support/repetitions.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { stateFolder } from '../support/state-folder.ts'
@@ -45,11 +46,13 @@ async function certificates(node: RunningServer) {
 }
 
 async function shows(node: RunningServer, name: string, facts: object) {
-  return eventually(async () => {
+  // An order takes seconds.
+  const slowly = { timeout: PATIENCE_MS, interval: 250 }
+  return vi.waitFor(async () => {
     const found = (await certificates(node)).find((one) => one.name === name)
     expect(found).toMatchObject(facts)
     return found
-  })
+  }, slowly)
 }
 
 /** The status of a request on a new connection, with full verification of the certificate. */
@@ -115,10 +118,11 @@ test('only endpoints that are online get orders, within a budget that lasts', as
   const flags = [...flagsOf(pebble, folder), atTlsPort(pebble), '--acme.weekly-budget=2']
   const hosts = 'proxy: {hosts: [{host: a.blocked.test, endpoint: shop}]}'
   const node = await startMember('n1', flags, hosts)
-  for (let round = 0; round < 20; round++) {
+  const secureContext = createSecureContext({ ca: pebble.rootPem })
+  for (let round = 0; round < repetitions(4); round++) {
     const hellos = Array.from({ length: 50 }, async (_, i) => {
       const to = { ...node.addresses.proxy, servername: `x${round}-${i}.piko.test` }
-      const socket = connect({ ...to, ca: pebble.rootPem })
+      const socket = connect({ ...to, secureContext })
       await expect(once(socket, 'secureConnect')).rejects.toHaveProperty('code')
       socket.destroy()
     })

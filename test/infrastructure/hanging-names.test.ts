@@ -44,7 +44,7 @@ async function startSite() {
   const piko = (line) => start(BUNDLE, ...line.split(' '))
   const run = async (...command) =>
     new Promise((done) => execFile(ip, [...inside, ...command], { env }, (_, out) => done(out)))
-  const names = start('--import', 'tsx', 'test/support/site-host.ts', JSON.stringify(NAMES))
+  const names = start('test/support/site-host.js', JSON.stringify(NAMES))
   const node = piko('server --admin.bind-addr=127.0.0.1:8002')
   await Promise.all([names.line(/ready/), node.line(/"node started"/)])
   const file = join(mkdtempSync(join(tmpdir(), 'piko-names-')), 'agent.yaml')

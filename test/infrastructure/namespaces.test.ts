@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { Host } from '../support/network-namespaces.ts'
-import { TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
+import { curlOn, TwoSwitchNetwork, whyNoNamespaces } from '../support/network-namespaces.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
@@ -44,12 +44,13 @@ class HostedNode {
     await this.started()
   }
 
-  /** What `piko status cluster nodes` says on this host. */
+  /** The status of each node, as this one sees it. */
   async nodes(): Promise<Record<string, string>> {
-    const url = `http://${this.host.address}:8002`
-    const status = this.run(['status', 'cluster', 'nodes', '--server.url', url, '--output', 'json'])
-    const { stdout } = await status.ended
-    const { nodes } = JSON.parse(stdout) as { nodes: { id: string; status: string }[] }
+    const { body } = await curlOn(
+      this.host,
+      `http://${this.host.address}:8002/status/cluster/nodes`,
+    )
+    const nodes = JSON.parse(body) as { id: string; status: string }[]
     return Object.fromEntries(nodes.map(({ id, status: word }) => [id, word]))
   }
 
@@ -98,13 +99,10 @@ async function forPairs(
 const activeOf = (nodes: readonly HostedNode[]) =>
   Object.fromEntries(nodes.map(({ id }) => [id, 'active']))
 
-test('hosts find each other through a name that resolves to all', async () => {
-  const { nodes } = await startNodes(2, 1, NAME)
+test('hosts find each other by one name, and a killed node is back when it restarts', async () => {
+  const { nodes, join } = await startNodes(2, 1, NAME)
   for (const node of nodes) expect(await node.nodes()).toEqual(activeOf(nodes))
-})
 
-test('a killed node becomes unreachable, and is back when it restarts', async () => {
-  const { nodes, join } = await startNodes(2, 1)
   const [survivor, other, victim] = nodes as [HostedNode, HostedNode, HostedNode]
   const survivors = [survivor, other]
   await victim.kill()

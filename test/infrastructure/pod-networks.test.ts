@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
-import { HostPair, whyNoNamespaces } from '../support/network-namespaces.ts'
+import { eventually } from '../support/eventually.ts'
+import { curlOn, HostPair, whyNoNamespaces } from '../support/network-namespaces.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
@@ -40,17 +41,6 @@ const READ_ONLY = [
   'mount --bind /tmp /tmp; mount -o remount,bind,ro /tmp; unset TMPDIR; exec "$@"',
   'sh',
 ]
-
-/** Asks until the other node has learned of the endpoint, and prints what both paths give. */
-const CLIENT = `
-  const get = (url) => fetch(url, { headers: { 'x-piko-endpoint': 'e' } })
-  let relayed
-  do relayed = await get('http://127.0.0.1:8000/health')
-  while ((await relayed.text()).includes('no available upstreams'))
-  const forwarded = await get('http://127.0.0.1:8002/health?forward=n0')
-  const owner = await (await get('http://127.0.0.1:8002/status/cluster/nodes/n0')).json()
-  console.log(relayed.status, forwarded.status, owner.proxy_addr)
-`
 
 test.each([
   ['10/8', ['10.9.0.#/24'], '10.9.0.1', {}],
@@ -93,6 +83,13 @@ test.each([
   // The service is the admin port of the owner.
   const agent = run(owner, [BUNDLE, 'agent', 'http', 'e', '127.0.0.1:8002'])
   await agent.line(/"msg":"connected"/)
-  const { stdout, stderr } = await run(edge, ['--input-type=module', '-e', CLIENT]).ended
-  expect(stdout + stderr).toBe(`200 200 ${advertised}:8000\n`)
+  const get = async (target) => curlOn(edge, '-Hx-piko-endpoint: e', `http://127.0.0.1:${target}`)
+  const relayed = await eventually(async () => {
+    const response = await get('8000/health')
+    expect(response.body).not.toContain('no available upstreams')
+    return response
+  })
+  const forwarded = await get('8002/health?forward=n0')
+  const { proxy_addr: address } = JSON.parse((await get('8002/status/cluster/nodes/n0')).body)
+  expect([relayed.status, forwarded.status, address]).toEqual([200, 200, `${advertised}:8000`])
 })

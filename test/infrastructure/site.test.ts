@@ -65,7 +65,7 @@ async function startSite() {
     )
   }
   const hosts = [gateway, web].map((host) =>
-    start(host, ['--import', 'tsx', 'test/support/site-host.ts', JSON.stringify(NAMES)]),
+    start(host, ['test/support/site-host.js', JSON.stringify(NAMES)]),
   )
   const server = 'server --cluster.secret=a-secret-of-at-least-thirty-two-bytes --cluster.node-id'
   const local = '--admin.bind-addr=127.0.0.1:8002 --cluster.gossip.bind-addr=127.0.0.1:8003'

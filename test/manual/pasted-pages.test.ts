@@ -12,15 +12,13 @@ import { ReaderShell } from './reader-shell.ts'
 skipTestsIf(whyNoNamespaces())
 
 const [, jobs = ''] = /^## Jobs\n([^]*?)^## /m.exec(readFileSync('docs/README.md', 'utf8')) ?? []
-const PAGES = [
-  'getting-started.md',
-  ...Array.from(jobs.matchAll(/\]\(([^)#]+)\)/g), ([, to]) => to),
-]
+const linked = Array.from(jobs.matchAll(/\]\(([^)#]+)\)/g), ([, to]) => to)
+const PAGES = [...new Set(['getting-started.md', ...linked])]
 
 /** A reader is slower than the programs that they start; the test repeats a command instead. */
 const AS_A_READER = {
   timeout: Number(process.env['PIKO_PATIENCE_MS'] ?? PATIENCE_MS),
-  interval: 500,
+  interval: 200,
 }
 
 test('the index has job guides', () => {
@@ -41,6 +39,8 @@ test.each(PAGES)(
       const { command, shown = '' } = step
       const inBackground = /^([^]*) &(?: +#.*)?$/.exec(command)?.[1]
       const printed = inBackground === undefined ? undefined : await shell.begin(inBackground)
+      // The next command would fail, or wait before its next dial, while this program starts.
+      if (printed && command.startsWith('piko ')) await vi.waitUntil(printed, AS_A_READER)
       await vi.waitFor(async () => {
         const { code, output } = printed ? { code: 0, output: printed() } : await shell.run(command)
         if (shown === '' ? code === 0 : outputPattern(shown).test(output)) return

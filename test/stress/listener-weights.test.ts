@@ -7,6 +7,7 @@ import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { agentOfConfig, ENDPOINT, startAgent, startAgentOf } from '../support/piko.ts'
 import { repetitions } from '../support/repetitions.ts'
+import { repeatDuring } from '../support/rolling.ts'
 
 /** The part of the requests that each of several services gets. */
 
@@ -15,10 +16,15 @@ const REQUESTS = repetitions(1_000)
 /** Five standard deviations of a share of 10 %: a test in two million fails by chance. */
 const MARGIN = 5 * Math.sqrt((0.1 * 0.9) / REQUESTS)
 
+const NO_LOG = '--access-log.disable=true'
+
 type Nodes = readonly [ClusterMember, ClusterMember, ClusterMember]
 
 async function threeNodes(yaml = '', flags: readonly string[] = []): Promise<Nodes> {
-  return (await startCluster(3, { yaml, flags })) as unknown as Nodes
+  return (await startCluster(3, {
+    yaml,
+    flags: [...flags, '--proxy.access-log.disable=true'],
+  })) as unknown as Nodes
 }
 
 async function namedService(name: string): Promise<HttpService> {
@@ -57,9 +63,9 @@ async function responsesBy(
 test('weight: each service gets its part of the requests to every node', async () => {
   const nodes = await threeNodes()
   const [first, second, third] = nodes
-  const stable = { flags: ['--weight', '90'] }
+  const stable = { flags: ['--weight', '90', NO_LOG] }
   await startAgent(first.addresses.upstream, await namedService('stable'), stable)
-  const canary = { flags: ['--weight', '10'] }
+  const canary = { flags: ['--weight', '10', NO_LOG] }
   await startAgent(second.addresses.upstream, await namedService('canary'), canary)
   await knowsListener(first, second, 'weight=10')
   await knowsListener(second, first, 'weight=90')
@@ -87,10 +93,11 @@ test('weight 0: a service gets no new sessions, keeps its own, and no request fa
   await knowsListener(third, second, 'weight=100&affinity=cookie%3Ar')
 
   const drained = { ...options, settings: { ...options.settings, weight: 0 } }
-  const during = responsesBy(third, REQUESTS)
+  const succeed = async () => expect((await send(third.addresses.proxy)).status).toBe(200)
+  const isDrained = knowsListener(third, first, 'weight=0&affinity=cookie%3Ar')
+  const during = repeatDuring(Array.from({ length: 8 }), succeed, isDrained)
   agent.reload(agentOfConfig(first.addresses.upstream, old, drained))
-  await knowsListener(third, first, 'weight=0&affinity=cookie%3Ar')
-  expect([...(await during).keys()].every((response) => response.startsWith('200'))).toBe(true)
+  await during
   expect([...(await responsesBy(third, 100)).keys()]).toEqual(['200 new'])
   const cookie = session.headers['set-cookie']?.[0]?.split(';')[0]
   const { body } = await send(third.addresses.proxy, { headers: { cookie } })

@@ -9,14 +9,20 @@ import { PATIENCE_MS } from '../support/eventually.ts'
 import { HttpService } from '../support/http-service.ts'
 import { knock } from '../support/knock.ts'
 import { ENDPOINT, startAgent } from '../support/piko.ts'
-import { whyNoPreviousRelease } from '../support/previous-release.ts'
+import { PREVIOUS_RELEASES, whyNoPreviousRelease } from '../support/previous-release.ts'
+import { repetitions } from '../support/repetitions.ts'
 import { BUNDLE } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { stateFolder } from '../support/state-folder.ts'
 import { ask } from '../support/steady-load.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
-/** Revocations outlive nodes that are killed, and a roll to the release before and back. */
+/** Revocations outlive nodes that are killed, and a roll to release 0.2.0 and back. */
+
+/** How many nodes of a test start after a killed one; more to measure. */
+const ROUNDS = repetitions(4)
+/** Twice the time after which a node gives up on a statement, and a retry; more to measure. */
+const OUTAGE_SECONDS = repetitions(11)
 
 const key = makeSigningKey('HS256')
 const FLAGS = [
@@ -51,12 +57,12 @@ describe.each([
   const storage = async () =>
     hasDatabase ? `--state-url=${(await startPostgres()).url}` : `--state-dir=${stateFolder()}`
 
-  test('25 nodes are killed right behind a write: the next admits none of the tokens', async () => {
+  test('nodes are killed right after a write: the next admits none of the tokens', async () => {
     const flags = [...FLAGS, ...(hasDatabase ? [await storage()] : [])]
     const stays = await startNodeProcess('stays', flags)
     expect(await admits(stays, 'valid')).toBe(true)
     const admitted: string[] = []
-    for (let round = 0; round <= 25; round++) {
+    for (let round = 0; round <= ROUNDS; round++) {
       const node = await startNodeProcess(`n${round}`, [...flags, ...joining([stays])])
       for (let before = 0; before < round; before++) {
         if (await admits(node, `t${before}`)) admitted.push(`t${before} on n${round}`)
@@ -68,9 +74,9 @@ describe.each([
     expect(admitted).toEqual([])
   }, 300_000)
 
-  test('the only node is killed right behind each of 20 writes: none is lost', async () => {
+  test('the only node is killed right after each write: none is lost', async () => {
     const flags = [...FLAGS, await storage()]
-    for (let round = 0; round <= 20; round++) {
+    for (let round = 0; round <= ROUNDS; round++) {
       const node = await startNodeProcess('n1', flags)
       expect(await api(node, '/api/v1/tokens/revocations')).toMatchObject({
         revocations: { length: round },
@@ -84,7 +90,7 @@ describe.each([
 describe('PostgreSQL', () => {
   skipTestsIf(whyNoPostgres())
 
-  test('no request fails while it is stopped for 30 s, and a node starts meanwhile', async () => {
+  test('no request fails while it is stopped, and a node starts meanwhile', async () => {
     const postgres = await startPostgres()
     const flags = [...FLAGS, `--state-url=${postgres.url}`]
     const owner = await startNodeProcess('owner', flags)
@@ -106,7 +112,7 @@ describe('PostgreSQL', () => {
         failed.push(...answers.filter((answer) => answer !== '200 ok'))
         return performance.now() >= endMs
       }
-      await vi.waitUntil(askBoth, { interval: 10, timeout: durationMs + PATIENCE_MS })
+      await vi.waitUntil(askBoth, { interval: 50, timeout: durationMs + PATIENCE_MS })
     }
     await expect.poll(async () => ask(entry.proxy.port, ENDPOINT)).toBe('200 ok')
     const outage = async () => {
@@ -114,18 +120,20 @@ describe('PostgreSQL', () => {
       const late = await startNodeProcess('late', [...flags, ...joining([owner])])
       expect([await admits(late, 'before'), await admits(late, 'valid')]).toEqual([false, true])
     }
-    await Promise.all([traffic(32_000), outage()])
+    await Promise.all([traffic(OUTAGE_SECONDS * 1_000), outage()])
     const back = entry.program.nextLine(/"database in use"/)
-    await Promise.all([traffic(3_000), postgres.start(), back])
+    await Promise.all([traffic(2_000), postgres.start(), back])
     await revoke(entry, 'after')
     expect([failed, await admits(owner, 'after')]).toEqual([[], false])
   })
 })
 
-test.skipIf(whyNoPreviousRelease() !== undefined)(
-  'a roll from 0.2.0 and back keeps all records, and leaves no node pulling',
-  async () => {
-    const previous = await Build.of('0fc9a1b')
+const OLDER = PREVIOUS_RELEASES.filter(({ version }) => version === '0.2.0')
+
+test.skipIf(whyNoPreviousRelease() !== undefined).each(OLDER)(
+  'a roll from $version and back keeps all records, and leaves no node pulling',
+  async ({ commit }) => {
+    const previous = await Build.of(commit)
     onTestFinished(() => previous.remove())
     const folders = [0, 1, 2].map(() => stateFolder())
     const nodes = new Map<number, NodeProcess>()

@@ -1,4 +1,4 @@
-import { spawn, spawnSync } from 'node:child_process'
+import { execFile, spawn, spawnSync } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -14,6 +14,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import pg from 'pg'
 import { onTestFinished } from 'vitest'
 import { freePorts } from '../../lab/free-ports.ts'
@@ -74,11 +75,7 @@ export async function startPostgres(
   const folder = openFolder()
   const data = join(folder, 'data')
   const bin = postgresFolder() as string
-  const wanted = `-D ${data} -U postgres -A trust -E UTF8 -N`
-  const maker = unprivileged(join(bin, 'initdb'), wanted.split(' '))
-  const initdb = spawn(...maker, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] })
-  const [code] = (await once(initdb, 'exit')) as [number]
-  if (code !== 0) throw new Error(`initdb ended with ${code}`)
+  await promisify(execFile)('cp', ['-a', await (emptyData ??= initializeData()), data])
   const { port } = await freePorts('port')
   const flags = ['-D', data, '-p', `${port}`, '-h', '127.0.0.1', '-k', folder, '-F']
   if (tls !== undefined) {
@@ -118,6 +115,20 @@ export async function startPostgres(
     stop: async () => stop(),
     start: async () => void (stop = await run()),
   }
+}
+
+/** Servers start from copies of one data directory, because `initdb` takes a second. */
+let emptyData: Promise<string> | undefined
+
+/** The directory is removed at the end of the run. */
+async function initializeData(): Promise<string> {
+  const folder = mkdtempSync(join(tmpdir(), 'piko-db-'))
+  chmodSync(folder, 0o777)
+  const data = join(folder, 'data')
+  const flags = `-D ${data} -U postgres -A trust -E UTF8 -N --wal-segsize=1`.split(' ')
+  const initdb = unprivileged(join(postgresFolder() as string, 'initdb'), flags)
+  await promisify(execFile)(...initdb, { cwd: folder })
+  return data
 }
 
 /** Starts a PgBouncer that gives each transaction to any of its sessions. Resolves with its URL. */

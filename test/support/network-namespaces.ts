@@ -1,5 +1,6 @@
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { promisify } from 'node:util'
 
 /** A network namespace with one address, which acts as a separate machine. */
 export interface Host {
@@ -167,6 +168,16 @@ export class HostPair {
   remove(): void {
     this.hosts.forEach(removeHost)
   }
+}
+
+/** Sends a request from a host. Rejects when no response comes. */
+export async function curlOn(
+  { namespace }: Host,
+  ...args: readonly string[]
+): Promise<{ status: number; body: string }> {
+  const curl = ['curl', '-sS', '--noproxy', '*', '-w', '%{http_code}', ...args]
+  const { stdout } = await promisify(execFile)('ip', ['netns', 'exec', namespace, ...curl])
+  return { status: Number(stdout.slice(-3)), body: stdout.slice(0, -3) }
 }
 
 function removeHost({ namespace }: Host): void {

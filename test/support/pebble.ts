@@ -1,9 +1,9 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { createServer as createHttpsServer, request } from 'node:https'
+import { Agent, createServer as createHttpsServer, request } from 'node:https'
 import { createServer, type AddressInfo } from 'node:net'
 import { homedir, tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
@@ -87,6 +87,7 @@ export class Pebble {
   private readonly folder = mkdtempSync(join(tmpdir(), 'piko-pebble-'))
   private readonly authority = new TestAuthority('Directory CA')
   private readonly files = this.authority.issue()
+  private readonly agent = new Agent({ ca: this.authority.pem, keepAlive: true })
   private port = 0
   private managementPort = 0
 
@@ -208,7 +209,7 @@ export class Pebble {
     { method, url: path, headers }: Pick<IncomingMessage, 'method' | 'url' | 'headers'>,
     body = '',
   ): Promise<AuthorityResponse> {
-    const trust = { ca: readFileSync(this.directoryCa), servername: 'localhost', agent: false }
+    const trust = { servername: 'localhost', agent: this.agent }
     const sent = request({ host: '127.0.0.1', port, method, path, headers, ...trust }).end(body)
     const [reply] = (await once(sent, 'response')) as [IncomingMessage]
     return { status: reply.statusCode!, headers: reply.headers, body: await buffer(reply) }

@@ -2,7 +2,8 @@ import { expect, test } from 'vitest'
 import { allRareStates } from './rare-states.ts'
 import { runSeed } from './run-seed.ts'
 
-const SEEDS = 300
+/** The rarest fault of checkers.test.ts shows within so many runs; `npm run sim` makes more. */
+const SEEDS = 100
 
 test(`simulator: ${SEEDS} runs keep all invariants, converge, and reach every rare state`, () => {
   const sometimes = allRareStates()

@@ -17,7 +17,7 @@ for (const port of [80, 81]) {
   await once(server.listen(port, '0.0.0.0'), 'listening')
 }
 
-const answers: Record<string, string[][]> = JSON.parse(process.argv[2] ?? '{}')
+const answers = JSON.parse(process.argv[2] ?? '{}')
 const names = createSocket('udp4')
 // RFC 1035 §4.1. Only questions for IPv4 addresses get any.
 names.on('message', (query, { port, address }) => {
