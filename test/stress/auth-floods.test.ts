@@ -84,8 +84,8 @@ class Flood {
     const { connections = 300 } = more
     const flood = new Flood()
     onTestFinished(() => flood.end())
-    const come = async (): Promise<void> => {
-      const socket = await connectFrom(port, more.from)
+    const come = async () => connectFrom(port, more.from)
+    const pour = (socket: Socket): void => {
       const ask = () => socket.write(requestWith(badToken(more.kid), path, more.fields))
       socket.on('data', (chunk: Buffer) => {
         flood.note(chunk.toString('latin1'))
@@ -93,12 +93,16 @@ class Flood {
       })
       // The upstream port closes behind each answer.
       socket.once('close', () => {
-        if (!flood.isOver) come().catch(() => {})
+        if (!flood.isOver) come().then(pour, () => {})
       })
       flood.sockets.add(socket)
       ask()
     }
-    await Promise.all(Array.from({ length: connections }, come))
+    const sockets = await Promise.all(Array.from({ length: connections }, come))
+    // A node accepts one connection in each turn, and a flood makes its turns long. So the flood
+    // begins when the node has answered a later connection, and therefore has accepted these.
+    await knock(port, {})
+    sockets.forEach(pour)
     return flood
   }
 

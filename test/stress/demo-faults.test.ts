@@ -5,7 +5,7 @@ import { isAlive } from '../support/running-program.ts'
 
 /** The processes of the demo are stopped and killed, and none stays behind. */
 
-test('when a node is killed, the others answer', async () => {
+test('when a node is killed, the others answer; SIGTERM then ends the demo', async () => {
   const demo = startDemo()
   const [, port] = await demo.line(/^ {2}curl http:\/\/localhost:(\d+) /)
   await demo.line(/Ctrl-C ends the demo/)
@@ -14,13 +14,16 @@ test('when a node is killed, the others answer', async () => {
   for (let i = 0; i < 6; i++) {
     expect(await get(Number(port), { 'x-piko-endpoint': 'my-demo' })).toContain('Hello')
   }
+  const pids = await pidsOf(demo)
+  expect(await demo.stop('SIGTERM')).toMatchObject({ code: 0 })
+  expect(pids.map(isAlive)).toEqual(all(false))
 })
 
-test.each(['SIGTERM', 'SIGHUP'] as const)('%s ends the demo like Ctrl-C', async (signal) => {
+test('SIGHUP ends the demo like Ctrl-C', async () => {
   const demo = startDemo()
   await demo.line(/Ctrl-C ends the demo/)
   const pids = await pidsOf(demo)
-  expect(await demo.stop(signal)).toMatchObject({ code: 0 })
+  expect(await demo.stop('SIGHUP')).toMatchObject({ code: 0 })
   expect(pids.map(isAlive)).toEqual(all(false))
 })
 
