@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { Metrics } from './metrics.ts'
 
 test('counters, families and gauges appear in the text format', async () => {
@@ -45,6 +45,14 @@ test('a process tells how busy its event loop is, and the limit of its heap', as
     Number(lines.find((line) => line.startsWith(`${name} `))?.split(' ')[1])
   expect(valueOf('piko_event_loop_busy_seconds_total')).toBeGreaterThan(0)
   expect(valueOf('piko_heap_limit_bytes')).toBeGreaterThan(valueOf('nodejs_heap_size_used_bytes'))
+})
+
+test('programs in one process share the observers of the process', () => {
+  new Metrics().withProcessMetrics()
+  const observe = vi.spyOn(PerformanceObserver.prototype, 'observe')
+  onTestFinished(() => observe.mockRestore())
+  new Metrics().withProcessMetrics()
+  expect(observe).not.toHaveBeenCalled()
 })
 
 test('a scraper that accepts OpenMetrics gets a trace with each latency', async () => {

@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
-import { collectDefaultMetrics, type Metric, Registry } from 'prom-client'
+import { collectDefaultMetrics, type Metric, register, Registry } from 'prom-client'
 import { buildInfo } from '../build-info.ts'
 import { Counter } from './counter.ts'
 import { Family } from './family.ts'
@@ -50,7 +50,7 @@ export class Metrics {
 
   /** Adds the metrics of the process: build, memory, CPU, event loop, garbage collection. */
   withProcessMetrics(): this {
-    collectDefaultMetrics({ register: this.registry })
+    for (const metric of processCollectors()) this.registry.registerMetric(metric)
     const { version, commit = '' } = buildInfo()
     const labels = { version, commit, node_version: process.version }
     this.gauge(
@@ -211,6 +211,16 @@ export class Metrics {
     // The registry uses `name` and `get` only, but its type demands the library's classes.
     this.registry.registerMetric(metric as unknown as Metric)
   }
+}
+
+/**
+ * The library's metrics of this process. They start a timer of 10 ms and an observer of the garbage
+ * collector, and nothing can stop those. So all nodes and agents in one process share one set,
+ * which lives in the library's own registry.
+ */
+function processCollectors(): Metric[] {
+  if (register.getMetricsAsArray().length === 0) collectDefaultMetrics()
+  return register.getMetricsAsArray() as unknown as Metric[]
 }
 
 /** The cumulative series that Prometheus expects of a histogram. */

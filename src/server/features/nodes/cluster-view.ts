@@ -1,6 +1,7 @@
 import { performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { buildInfo } from '../../../build-info.ts'
+import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import { VERSION } from '../../../std/version.ts'
 import { defineCall, noBody, handler } from '../../calls/call.ts'
@@ -27,6 +28,10 @@ class ClusterView implements ClusterSource {
 
   constructor(services: NodeServices) {
     this.services = services
+  }
+
+  close(): void {
+    this.vitals.stop()
   }
 
   async nodes(): Promise<NodeDocument[]> {
@@ -145,13 +150,10 @@ const LOAD_WINDOW_MS = 5_000
 class NodeVitals {
   private previous = performance.eventLoopUtilization()
   private last = this.previous
-
-  constructor() {
-    setInterval(() => {
-      this.previous = this.last
-      this.last = performance.eventLoopUtilization()
-    }, LOAD_WINDOW_MS).unref()
-  }
+  readonly stop = SYSTEM_TIMERS.every(LOAD_WINDOW_MS, () => {
+    this.previous = this.last
+    this.last = performance.eventLoopUtilization()
+  })
 
   read() {
     const { version, commit } = buildInfo()

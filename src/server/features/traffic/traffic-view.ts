@@ -70,11 +70,16 @@ export class TrafficView implements TrafficSource {
   private readonly options: TrafficViewOptions
   private readonly node: TrafficHistory
   private readonly endpoints = new Map<RouteKey, TrafficHistory>()
+  private timer: NodeJS.Timeout | undefined
 
   constructor(options: TrafficViewOptions) {
     this.options = options
     this.node = new TrafficHistory(this.nodeTotals())
     this.sampleLater()
+  }
+
+  close(): void {
+    clearTimeout(this.timer)
   }
 
   async read({ endpoint, tenant, node }: TrafficSearch): Promise<TrafficDocument> {
@@ -123,7 +128,7 @@ export class TrafficView implements TrafficSource {
 
   private sampleLater(): void {
     const untilMs = STEP_MS - (Date.now() % STEP_MS) + SAMPLE_DELAY_MS
-    setTimeout(() => {
+    this.timer = setTimeout(() => {
       this.sample(lastStep(0))
       this.sampleLater()
     }, untilMs).unref()
