@@ -33,7 +33,7 @@ test: bin/piko ## Unit tests, and tests with real nodes and sockets
 test-rest: test-programs test-load test-shipped ## The other tests of continuous integration
 
 test-programs: bin/piko
-	$(VITEST) $(addprefix --project ,browser consumers infrastructure manual packaging sim stress)
+	$(VITEST) --project programs
 
 test-load: bin/piko
 	$(VITEST) --project load
@@ -46,7 +46,7 @@ test-all: export PIKO_ALL_RELEASES := 1
 test-all: check test test-rest ## Every test; CONTRIBUTING.md lists the programs that they need
 	nodes=$$($(SHIPPED_NODES)) && for node in $$nodes; do \
 		"$$node" --version && "$$node" $(VITEST_ARGS) $(MAIN_JOB) --project unit src/ \
-			--project packaging test/packaging/bundle || exit 1; \
+			--project programs test/packaging/bundle || exit 1; \
 	done
 	@# 3: this machine cannot run a container engine, which the script has said.
 	@scripts/test-deploy.sh || [ $$? = 3 ]

@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import type { TestProjectInlineConfiguration } from 'vitest/config'
+import { LongFilesFirst } from './test/support/long-files-first.ts'
 import { ReplayHint } from './test/support/replay-hint.ts'
 import { SEED } from './test/support/seed.ts'
 import { SkippedTests } from './test/support/skipped-tests.ts'
@@ -18,7 +19,6 @@ function project(
     test: {
       name,
       include,
-      env: { PIKO_SEED: String(SEED) },
       setupFiles: ['test/support/seed-randomness.ts', 'test/support/processor-time.ts'],
       // Modules have no state, so files can share them: a third of the processor time.
       isolate: false,
@@ -28,9 +28,13 @@ function project(
       hookTimeout: TIMEOUT_MS,
       expect: { poll: { timeout: TIMEOUT_MS / 2 } },
       ...options,
+      env: { PIKO_SEED: String(SEED), ...options.env },
     },
   }
 }
+
+/** The machine's own authorities would cost each program 60 ms, and no test asks their hosts. */
+const ON_LOOPBACK = { NODE_EXTRA_CA_CERTS: '' }
 
 /** Each file runs alone, after those of lower groups. */
 const alone = (groupOrder: number) => ({
@@ -43,6 +47,7 @@ const alone = (groupOrder: number) => ({
 export default defineConfig({
   test: {
     reporters: ['default', new SlowestFiles(), new SkippedTests(), new ReplayHint()],
+    sequence: { sequencer: LongFilesFirst },
     globalSetup: 'test/support/temporary-folder.ts',
     // System tests wait for programs most of the time.
     maxWorkers: 2 * availableParallelism() + 1,
@@ -53,15 +58,13 @@ export default defineConfig({
         'test/*.test.ts',
         'test/campaigns/*.test.ts',
       ]),
-      project('system', ['test/{conformance,system}/*.test.ts']),
+      project('system', ['test/{conformance,system}/*.test.ts'], { env: ON_LOOPBACK }),
       // make test-rest
-      project('packaging', ['test/packaging/*.test.ts']),
-      project('stress', ['test/{campaigns/chaos,stress}/*.test.ts']),
-      project('sim', ['test/campaigns/sim/*.test.ts']),
-      project('browser', ['test/browser/*.test.ts']),
-      project('infrastructure', ['test/infrastructure/*.test.ts']),
-      project('manual', ['test/manual/*.test.ts']),
-      project('consumers', ['test/consumers/*.test.ts']),
+      // One project, because each project starts workers of its own, which load all modules again.
+      project('programs', [
+        'test/{browser,consumers,infrastructure,manual,packaging,stress}/*.test.ts',
+        'test/campaigns/{chaos,sim}/*.test.ts',
+      ]),
       // Their clients send at a fixed rate and allow no failure: a service without processor time
       // accepts connections more slowly than they arrive.
       project('load', ['test/load/*.test.ts'], alone(1)),

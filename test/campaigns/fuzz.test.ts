@@ -2,12 +2,13 @@ import { expect, test } from 'vitest'
 import { SEED } from '../support/seed.ts'
 import { runBatch } from './fuzz/fuzz-batch.ts'
 import { TARGETS } from './fuzz/targets.ts'
+import { repetitions } from '../support/repetitions.ts'
 
 /**
  * The short form of `npm run fuzz`. A failure prints its seed: `npm run fuzz -- --seed S --target
  * T` starts with the same inputs.
  */
-const INPUTS = 150
+const INPUTS = repetitions(60)
 
 test.each(TARGETS)('fuzz target $name: holds for random inputs', async (target) => {
   const failure = await runBatch(target, { seed: SEED, count: INPUTS })

@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts'
 
-const SIM = 'test/campaigns/record-sim.test.ts'
+const SIM = 'test/campaigns/sim/records.test.ts'
 
 /** Faults in the events that nodes share and send to webhooks. */
 export const EVENT_FAULTS: readonly Fault[] = [

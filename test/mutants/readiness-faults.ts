@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts'
 
-const SIM = 'test/campaigns/record-sim.test.ts'
+const SIM = 'test/campaigns/sim/records.test.ts'
 
 /** Faults in the decision when a starting node serves. */
 export const READINESS_FAULTS: readonly Fault[] = [

@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts'
 
-const SIM = 'test/campaigns/record-sim.test.ts'
+const SIM = 'test/campaigns/sim/records.test.ts'
 const BACKEND = 'test/infrastructure/record-backend.test.ts'
 const STORE = 'src/server/records/record-store.test.ts'
 

@@ -34,6 +34,13 @@ function recordOf(kind: string, key: string, more: object = {}) {
   return { kind, key, counter: 1, nodeId: 'n0', value: { sinceMs: 1 }, ...more }
 }
 
+/** The few records of a node, by its API: a file costs two runs of scrypt. */
+async function recordsOf(node: RunningServer): Promise<object[]> {
+  const { records, next } = await new ApiClient(node).get('exportRecords', { body: {} })
+  expect(next).toBeUndefined()
+  return records
+}
+
 async function exported(node: RunningServer): Promise<object[]> {
   const file = newFile()
   expect(await piko(node, `admin export ${file}`)).toMatchObject({ code: 0, stderr: '' })
@@ -61,14 +68,14 @@ test('a backup brings the records to every node of a new cluster', async () => {
   const api = new ApiClient(n2)
   expect(await api.get('getTenant', { params: { id: 'acme' } })).toMatchObject({ keys: ['hmac'] })
   expect(await api.get('listRevocations')).toMatchObject({ revocations: [{ id: 'sub:a' }] })
-  expect(await exported(n2)).toEqual(await exported(old))
+  expect(await recordsOf(n2)).toEqual(await recordsOf(old))
 })
 
 test('an import keeps later changes and deletions, unless it overwrites', async () => {
   const flags = ['--state-dir', stateFolder()]
   const node = await startServer(flags)
   for (const id of ['same', 'changed', 'deleted']) await piko(node, `admin block ${id}`)
-  const before = await exported(node)
+  const before = await recordsOf(node)
   const file = await backupOf([
     ...before,
     recordOf('block', 'over', { expiresAtMs: 2, keptUntilMs: 2 }),
@@ -76,12 +83,12 @@ test('an import keeps later changes and deletions, unless it overwrites', async 
   for (const line of ['block changed --reason later', 'unblock deleted', 'block new']) {
     await piko(node, `admin ${line}`)
   }
-  const after = await exported(node)
+  const after = await recordsOf(node)
   expect(await piko(node, `admin import ${file}`)).toMatchObject({
     stderr: expect.stringContaining('--overwrite restores them'),
     result: { restored: 0, unchanged: 1, changed_since: 1, deleted_since: 1, expired: 1 },
   })
-  expect(await exported(node)).toEqual(after)
+  expect(await recordsOf(node)).toEqual(after)
 
   expect(await piko(node, `admin import ${file} --overwrite`)).toEqual({
     code: 0,
@@ -89,7 +96,7 @@ test('an import keeps later changes and deletions, unless it overwrites', async 
     result: { ...NOTHING, restored: 2, unchanged: 1, expired: 1, durable: true },
   })
   await node.stop()
-  const restored = await exported(await startServer(flags))
+  const restored = await recordsOf(await startServer(flags))
   const keys = ['changed', 'deleted', 'new', 'same']
   expect(restored).toMatchObject(keys.map((key) => ({ key })))
   expect(JSON.stringify(restored)).not.toContain('later')
@@ -120,7 +127,7 @@ test('a wrong passphrase or a damaged file changes nothing', async () => {
   expect(await piko(node, line, 'wrong')).toEqual(failure('the passphrase is wrong'))
   writeFileSync(file, readFileSync(file).subarray(0, -1))
   expect(await piko(node, line)).toEqual(failure('the file is damaged or incomplete'))
-  expect(await exported(node)).toEqual([])
+  expect(await recordsOf(node)).toEqual([])
 })
 
 test('an export needs a passphrase that is no flag, and replaces no file', async () => {
@@ -161,7 +168,7 @@ test.each([
   const node = await startServer()
   const body = { records: [recordOf('block', 'a'), recordOf('block', 'b', wrong)] }
   expect(await new ApiClient(node).call('importRecords', { body })).toMatchObject({ status })
-  expect(await exported(node)).toEqual([])
+  expect(await recordsOf(node)).toEqual([])
 })
 
 test('an import ends at the budget of a kind', async () => {
@@ -180,7 +187,7 @@ test('a version from the future does not block later writes', async () => {
   expect(await piko(node, `admin import ${file}`)).toMatchObject({ result: { restored: 1 } })
   await piko(node, 'admin unblock shop')
   await node.stop()
-  expect(await exported(await startServer(flags))).toEqual([])
+  expect(await recordsOf(await startServer(flags))).toEqual([])
 })
 
 test('a node of a cluster without a secret imports nothing', async () => {

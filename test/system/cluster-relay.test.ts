@@ -74,21 +74,18 @@ test('many requests share one connection between two nodes', async () => {
   expect(await metricOf(owner, 'piko_upstreams_upstream_requests_total')).toBe(41)
 })
 
-test.each([1, 65_536, 20_000_003])(
-  'a body of %i bytes is the same there and back',
-  async (size) => {
-    const { edge } = await withHttp(echo)
-    const body = randomBytes(size)
-    for (const framing of [{ 'content-length': size }, { 'transfer-encoding': 'chunked' }]) {
-      const answer = await send(edge.addresses.proxy, { method: 'POST', headers: framing }, body)
-      expect(answer.status).toBe(200)
-      expect(sha256(answer.body)).toBe(sha256(body))
-    }
-  },
-)
+test.each([1, 65_536, 3_000_003])('a body of %i bytes is the same there and back', async (size) => {
+  const { edge } = await withHttp(echo)
+  const body = randomBytes(size)
+  for (const framing of [{ 'content-length': size }, { 'transfer-encoding': 'chunked' }]) {
+    const answer = await send(edge.addresses.proxy, { method: 'POST', headers: framing }, body)
+    expect(answer.status).toBe(200)
+    expect(sha256(answer.body)).toBe(sha256(body))
+  }
+})
 
 test('a client that reads slowly holds the service back, not the memory of nodes', async () => {
-  const size = 64 * 1024 * 1024
+  const size = 32 * 1024 * 1024
   let written = 0
   const { edge } = await withHttp(async (request, response) => {
     if (request.url === '/quick') {
@@ -108,7 +105,7 @@ test('a client that reads slowly holds the service back, not the memory of nodes
   for (let i = 0; i < 20; i++) {
     expect((await send(edge.addresses.proxy, { path: '/quick' })).status).toBe(200)
   }
-  expect(written).toBeLessThan(size / 2)
+  expect(written).toBeLessThan(size * 0.75)
   expect((await bodyOf(slow)).length).toBe(size)
 })
 

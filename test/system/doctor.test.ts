@@ -34,10 +34,10 @@ interface Failure {
 }
 
 /** The only check that fails with these flags, and the text for the operator. */
-async function failureOf(flags: readonly string[]): Promise<unknown> {
+async function failureOf(flags: readonly string[], timeout = '1m'): Promise<unknown> {
   const { code, results } = await doctor(await startService(), [
     '--connect.timeout',
-    '2s',
+    timeout,
     ...flags,
   ])
   const failed = Object.values(results).filter(({ status }) => status === 'error')
@@ -107,7 +107,7 @@ test('piko doctor finds a closed port', async () => {
 test('piko doctor finds a port that accepts connections and never responds', async () => {
   const { port } = await startService()
   const check = { check: 'http', detail: /no response within 2s/, advice: /not an HTTP port/ }
-  expect(await failureOf(['--connect.url', urlOf(port)])).toEqual(failure(check))
+  expect(await failureOf(['--connect.url', urlOf(port)], '2s')).toEqual(failure(check))
 })
 
 test('piko doctor finds an HTTP proxy that refuses to connect', async () => {
@@ -204,7 +204,7 @@ test('piko doctor finds a network that drops full packets', async () => {
     }
   })
   const check = { check: 'tunnel', detail: /large messages get no response/, advice: /MTU/ }
-  expect(await failureOf(['--connect.url', await listening(relay)])).toEqual(failure(check))
+  expect(await failureOf(['--connect.url', await listening(relay)], '2s')).toEqual(failure(check))
 })
 
 test('piko doctor finds a service that does not run', async () => {

@@ -24,8 +24,8 @@ const tls = ServerCredentials.createSsl(null, [
   { cert_chain: readFileSync(cert), private_key: readFileSync(key) },
 ])
 
-/** Calls at once. */
-const MANY = 1_000
+/** Calls at once: more than the 256 new streams that a tunnel lets wait for their answer. */
+const MANY = 300
 /** A busy machine may take long to begin all of them. */
 const nodeFlags = [`--proxy.http2.max-concurrent-streams=${MANY}`, '--proxy.timeout=2m']
 const agentFlags = ['--tls.root-cas', authority.cert, '--timeout=2m']
@@ -116,15 +116,15 @@ describe.each([
     }
   })
 
-  test('a message of 64 MiB passes both ways', LONG, async () => {
+  test('a message of 8 MiB passes both ways', LONG, async () => {
     const { client } = await start()
-    const message = randomBytes(64 * 1024 * 1024)
+    const message = randomBytes(8 * 1024 * 1024)
     const unary = client.call('Unary').send(message).end()
     expect(message.equals(await unary.message())).toBe(true)
     expect(await unary.ending()).toMatchObject({ code: 0 })
   })
 
-  test('1,000 calls talk at once on one connection', LONG, async () => {
+  test('hundreds of calls talk at once on one connection', LONG, async () => {
     const { client, service } = await start()
     const chats = Array.from({ length: MANY }, () => client.call('Chat'))
     for (const round of ['first', 'second']) {

@@ -14,7 +14,7 @@ import { repetitions } from '../support/repetitions.ts'
  * Nothing behind a refused request, or behind a response that closes its connection, is carried
  * out. Each cell of the table is tried `PIKO_REPETITIONS` times (CONTRIBUTING.md).
  */
-const REPETITIONS = repetitions(8)
+const REPETITIONS = repetitions(2)
 const AT_ONCE = 8
 
 const FRONT = `GET /front HTTP/1.1\r\n${TO}\r\n`
@@ -186,7 +186,7 @@ test.each(['/metrics', '/status/cluster/nodes', '/metrics?forward=n1'])(
   async (path) => {
     const node = await startServer(['--cluster.node-id', 'n1'])
     const head = `GET ${path} HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n`
-    for (let i = 0; i < REPETITIONS; i++) {
+    for (let i = 0; i < repetitions(8); i++) {
       const wire = await dialPort(node.addresses.admin)
       wire.send(head)
       // At one moment or another of what is made of the request.

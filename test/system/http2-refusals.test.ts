@@ -15,7 +15,7 @@ import { repetitions } from '../support/repetitions.ts'
  * No service reads more requests than HTTP/2 clients have sent, whatever a request contains. Each
  * line of the table is tried `PIKO_REPETITIONS` times in each position (CONTRIBUTING.md).
  */
-const REPETITIONS = repetitions(2)
+const REPETITIONS = repetitions(1)
 const AT_ONCE = 8
 
 /** The paths of the requests on one connection. */

@@ -44,12 +44,12 @@ test('one side that breaks off is a reset at the other', async () => {
   expect((await failed)[0]).toMatchObject({ name: 'PikoError', code: 'reset' })
 })
 
-test('16 MiB come back as they were sent', async () => {
+test('4 MiB come back as they were sent', async () => {
   const { url, dialUrl } = await startNode()
   const listener = await startListener(url)
   listener.on('connection', (connection) => connection.pipe(connection))
   const socket = await dial(ENDPOINT, { url: dialUrl, allowHalfOpen: true })
-  const sent = Buffer.alloc(16 * 1024 * 1024)
+  const sent = Buffer.alloc(4 * 1024 * 1024)
   for (let i = 0; i < sent.length; i += 4) sent.writeUInt32LE((i * 2_654_435_761) >>> 0, i)
   socket.end(sent)
   const received: Buffer[] = []

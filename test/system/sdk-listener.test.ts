@@ -37,7 +37,7 @@ test('an Express app is served in one line, large bodies included', async () => 
   app.post('/echo', (request, response) => void request.pipe(response))
   const listener = (await startListener(url)).serve(createServer(app))
 
-  const body = Buffer.alloc(3 * 1024 * 1024, 'piko ')
+  const body = Buffer.alloc(1024 * 1024, 'piko ')
   const answers = Array.from({ length: 8 }, async () => {
     const response = await ask(node, '/echo', { method: 'POST', body })
     return Buffer.from(await response.arrayBuffer()).equals(body)

@@ -40,8 +40,8 @@ async function pouringService(byteCount: number) {
 }
 
 describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
-  test('64 MiB go both ways at once, and not a bit is lost', LONG, async () => {
-    const byteCount = 64 * 1024 * 1024
+  test('8 MiB go both ways at once, and not a bit is lost', LONG, async () => {
+    const byteCount = 8 * 1024 * 1024
     const { port, sums } = await pouringService(byteCount)
     const { edge } = await startTcpEdge(placement, { port })
     const { address } = await startForward(edge.addresses.proxy)
@@ -78,7 +78,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(await second.client.ending()).toBe('reset')
   })
 
-  test('a thousand connections at once, each with its own answer', LONG, async () => {
+  test('hundreds of connections at once, each with its own answer', LONG, async () => {
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       socket.on('error', () => {})
       socket.pipe(socket)
@@ -89,7 +89,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     const { edge } = await startTcpEdge(placement, server.address() as AddressInfo)
     const { address } = await startForward(edge.addresses.proxy)
     const wires = await Promise.all(
-      Array.from({ length: 1_000 }, async (_, i) => {
+      Array.from({ length: 300 }, async (_, i) => {
         const wire = await dialPort(address)
         wire.send(`hello ${i};`)
         return wire

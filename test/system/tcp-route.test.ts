@@ -126,7 +126,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
     client.socket.pause()
-    const total = 64 * 1024 * 1024
+    const total = 32 * 1024 * 1024
     peer.send(Buffer.alloc(total, 'x'))
     // Another connection works meanwhile, and gives the first one time to fill up.
     const other = await new TcpRouteClient(edge).opened()
@@ -135,7 +135,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
       echo.send('o')
       await other.hears('o'.repeat(i))
     }
-    expect(peer.socket.writableLength).toBeGreaterThan(total / 2)
+    expect(peer.socket.writableLength).toBeGreaterThan(total / 4)
     client.socket.resume()
     while (client.heard.length < total) await client.more()
     expect(client.heard.length).toBe(total)

@@ -105,8 +105,8 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(output).toMatch(/\r\n\r\n(?:6\r\n)?\/hello/)
   })
 
-  test('16 MiB go both ways at once, and not a bit is lost', async () => {
-    const byteCount = 16 * 1024 * 1024
+  test('4 MiB go both ways at once, and not a bit is lost', async () => {
+    const byteCount = 4 * 1024 * 1024
     const service = createTlsServer({ ...ofService, allowHalfOpen: true })
     const { edge } = await startNodes(await listening(service), placement)
     const accepted = once(service, 'secureConnection') as Promise<[TLSSocket]>

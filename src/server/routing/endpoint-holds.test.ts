@@ -47,6 +47,6 @@ test.each([
   expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([1, 0])
   holds.appeared(SHOP)
   expect(other).toHaveBeenCalledOnce()
-  vi.runAllTimers()
+  for (let i = 0; i < 20; i++) holds.appeared(endpointOf(i))
   expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([max, 1])
 })

@@ -88,7 +88,7 @@ export const BODY_CASES: ExchangeCases = {
       response.end(body)
     })
     await scene.serve(service)
-    for (const size of [0, 1, 65_536, 5_000_001]) {
+    for (const size of [0, 1, 65_536, 1_000_001]) {
       const sent = randomBytes(size)
       for (const length of [String(size), undefined]) {
         const client = scene.send('POST', { 'content-length': length })

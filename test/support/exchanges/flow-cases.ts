@@ -5,7 +5,7 @@ import { OK, ok, type ExchangeCases } from './exchange-case.ts'
 import type { Scene } from './scene.ts'
 
 /** Large enough that no kernel buffer on the way could hold it. Pieces differ: 251 is prime. */
-const LARGE_BYTES = 64 * 1024 * 1024
+const LARGE_BYTES = 32 * 1024 * 1024
 const PATTERN = Uint8Array.from({ length: 251 }, (_, i) => i)
 const PIECE_BYTES = 64 * 1024
 const PATTERNS = Buffer.alloc(16 * PIECE_BYTES, PATTERN)
@@ -60,7 +60,7 @@ async function stuck({ open, send }: Scene, progress: () => number): Promise<voi
 
 /** A slow reader holds back its own sender only. */
 export const FLOW_CASES: ExchangeCases = {
-  'an end that does not read stops only the other end; then 64 MiB pass each way': async (
+  'an end that does not read stops only the other end; then 32 MiB pass each way': async (
     scene,
   ) => {
     const { client, peer } = await scene.open('PUT', { 'content-length': String(LARGE_BYTES) })

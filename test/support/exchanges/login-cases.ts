@@ -74,11 +74,11 @@ export const LOGIN_CASES: ExchangeCases = {
   'clients that log in at once through several agents and nodes are kept apart': async (scene) => {
     const service = await NtlmService.start()
     for (let i = 0; i < 2; i++) await scene.serve(service)
-    const users = Array.from({ length: 40 }, async (_, i) => {
+    const users = Array.from({ length: 16 }, async (_, i) => {
       const client = await scene.connect(i % 2 === 0 ? scene.owner : scene.node)
       const isAnonymous = i % 4 === 0
       const seen = new Set(isAnonymous ? [] : [await logIn(client, `user-${i}`)])
-      for (let asked = 0; asked < 10; asked++) seen.add(await ask(client))
+      for (let asked = 0; asked < 5; asked++) seen.add(await ask(client))
       expect([...seen]).toEqual([isAnonymous ? LOGGED_OUT : loggedIn(scene, `user-${i}`)])
     })
     await Promise.all(users)

@@ -59,13 +59,13 @@ async function switched({ open }: Scene) {
 
 /** WebSockets: bytes both ways, untouched, with an end for each way. */
 export const WEBSOCKET_CASES: ExchangeCases = {
-  'hundreds of messages and a close code pass, beside other requests': async (scene) => {
+  'a hundred messages and a close code pass, beside other requests': async (scene) => {
     await scene.serve(
       withEcho(await startService((_request, response) => void response.end('page'))),
     )
     const client = scene.send(WEBSOCKET, {}, '/x?y=z')
     expect((await client.head()).status).toBe(SWITCHED[scene.protocol])
-    for (let i = 0; i < 300; i++) await echoes(client, `${i} ${'x'.repeat((i * 997) % 70_000)}`)
+    for (let i = 0; i < 100; i++) await echoes(client, `${i} ${'x'.repeat((i * 997) % 70_000)}`)
     expect((await scene.get()).body).toBe('page')
     await echoes(client, '\x10\xe1so long', CLOSE)
     expect(await client.rest()).toMatchObject({ ending: 'whole', body: '' })

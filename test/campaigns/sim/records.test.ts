@@ -1,19 +1,17 @@
 import { test, expect } from 'vitest'
-import { RecordRun, runRecordSeed } from './sim/records/record-run.ts'
-import { SimDisk } from './sim/records/sim-disk.ts'
+import { RecordRun, runRecordSeed } from './records/record-run.ts'
+import { SimDisk } from './records/sim-disk.ts'
 
 const SEEDS = 36
 
 test(`${SEEDS} runs of records, readiness, events and webhooks keep all invariants`, async () => {
-  const violations: string[] = []
   const reached = new Set<string>()
   for (let seed = 1; seed <= SEEDS; seed++) {
     const result = await runRecordSeed(seed)
     for (const situation of result.reached.keys()) reached.add(situation)
-    if (result.violation === undefined) continue
-    violations.push(`npm run campaign -- sim:records --runs 1 --seed ${seed}: ${result.violation}`)
+    const again = `npm run campaign -- sim:records --runs 1 --seed ${seed}`
+    expect(result.violation && `${again}: ${result.violation}`).toBeUndefined()
   }
-  expect(violations).toEqual([])
   const situations = [
     'all holders down',
     'event left on a disk',

@@ -1,0 +1,23 @@
+import { BaseSequencer, type TestSpecification } from 'vitest/node'
+
+/** The head of the list of slowest files. */
+const LONG = [
+  'consumers/install',
+  'consumers/consumers',
+  'infrastructure/acme-cluster',
+  'infrastructure/acme-orders',
+  'manual/pasted-pages',
+  'stress/record-crashes',
+  'system/http-exchanges',
+  'system/cluster-failover',
+  'system/webhooks',
+]
+
+/** Starts the longest files first, so that none of them runs alone at the end. */
+export class LongFilesFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const isLong = ({ moduleId }: TestSpecification) =>
+      Number(LONG.some((name) => moduleId.endsWith(`/test/${name}.test.ts`)))
+    return (await super.sort(files)).sort((a, b) => isLong(b) - isLong(a))
+  }
+}
