@@ -3,7 +3,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { Worker } from 'node:worker_threads'
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer, createWebSocketStream } from 'ws'
 import { dial } from '../../src/client/dial.ts'
 import { listen } from '../../src/client/listen.ts'
@@ -17,6 +18,11 @@ import { dialPort, ENDPOINT, startAgent, startTcpAgent } from '../support/piko.t
 import { startForward } from '../support/tcp.ts'
 import { CLUSTER_SECRET_FLAG, TlsSetup } from '../support/tls-setup.ts'
 import { runPiko } from '../support/run-piko.ts'
+import { cleanUp, startShared } from '../support/clean-up.ts'
+import { beginRequest, directConnection } from '../../src/net/outbound/http-connection.ts'
+import { SocketDialer } from '../../src/net/socket/socket-dialer.ts'
+import { readCertificate } from '../support/certificates.ts'
+import { PATIENCE_MS } from '../support/eventually.ts'
 
 const sha256 = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
 
@@ -31,7 +37,7 @@ async function echoService(): Promise<HttpService> {
   new WebSocketServer({ server: service.server }).on('connection', (client) => {
     client.on('message', (message, isBinary) => client.send(message, { binary: isBinary }))
   })
-  onTestFinished(async () => service.close())
+  cleanUp(async () => service.close())
   return service
 }
 
@@ -123,10 +129,12 @@ async function status(node: ClusterMember, setup: TlsSetup, words: string) {
 
 describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode) => {
   const setup = new TlsSetup(mode)
+  let nodes: readonly ClusterMember[]
+  beforeAll(async () => startShared(async () => void (nodes = await start(setup))))
 
   test('requests go through whole, on the node of the upstream and relayed', async () => {
     const body = randomBytes(1_000_000)
-    for (const { addresses } of await start(setup)) {
+    for (const { addresses } of nodes) {
       const options = { method: 'POST', tls: setup.connectOptions }
       const answer = await send(addresses.proxy, options, body)
       expect(answer.status).toBe(200)
@@ -136,7 +144,7 @@ describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode)
   })
 
   test('WebSockets echo, on the node of the upstream and relayed', async () => {
-    for (const { addresses } of await start(setup)) {
+    for (const { addresses } of nodes) {
       const socket = openWebSocket(addresses.proxy, setup, '/')
       await once(socket, 'open')
       const message = randomBytes(200_000)
@@ -160,7 +168,7 @@ describe.each(['plain', 'TLS', 'mTLS'] as const)('with %s on every port', (mode)
   })
 
   test('the status commands ask a node, and another one by way of it', async () => {
-    const [owner, other] = (await start(setup)) as [ClusterMember, ClusterMember]
+    const [owner, other] = nodes as [ClusterMember, ClusterMember]
     const asked = { code: 0, stdout: 'my-endpoint: 1\n', stderr: '' }
     expect(await status(owner, setup, 'upstream endpoints')).toEqual(asked)
     expect(await status(other, setup, 'upstream endpoints --forward n1')).toEqual(asked)
@@ -188,4 +196,39 @@ test('a cluster that is moved to TLS node by node serves on meanwhile', async ()
     const { stdout } = await status(node, setup, `cluster node local --forward ${to}`)
     expect(stdout).toContain(`id: ${to}`)
   }
+})
+
+/** An HTTPS server that sets `answered` when its first bytes are on their way to the client. */
+const QUICK_SERVER = `
+  const { parentPort, workerData: { answered, ...pair } } = require('node:worker_threads')
+  const { connect, createServer } = require('node:net')
+  const tell = () => Atomics.notify(answered, Atomics.store(answered, 0, 1) - 1)
+  const https = require('node:https').createServer(pair, (_request, response) => response.end())
+  const front = createServer((client) => {
+    const back = client.on('error', () => {}).pipe(connect(https.address().port, '127.0.0.1'))
+    back.on('data', (chunk) => client.write(chunk, tell))
+  })
+  https.listen(0, '127.0.0.1', () =>
+    front.listen(0, '127.0.0.1', () => parentPort.postMessage(front.address().port)))`
+
+test('a server may answer the handshake before node:http has the connection', async () => {
+  const { server, authority } = new TlsSetup('TLS')
+  const answered = new Int32Array(new SharedArrayBuffer(4))
+  const workerData = { answered, ...readCertificate(server) }
+  const thread = new Worker(QUICK_SERVER, { eval: true, workerData })
+  onTestFinished(async () => void (await thread.terminate()))
+  const [port] = await once(thread, 'message')
+  const url = new URL(`https://127.0.0.1:${port}`)
+  const tls = { connectOptions: () => ({ ca: authority.pem, host: url.hostname }) }
+  const { signal } = new AbortController()
+  const direct = directConnection({ url, tls, dialer: new SocketDialer(), signal })
+  const request = beginRequest(url, {
+    createConnection: (options, created) =>
+      direct.createConnection(options, (error, socket) => {
+        Atomics.wait(answered, 0, 0, PATIENCE_MS)
+        created(error, socket)
+      }),
+  })
+  const [response] = await once(request.end(), 'response')
+  expect(response.resume().statusCode).toBe(200)
 })

@@ -5,6 +5,7 @@ import { urlToHttpOptions } from 'node:url'
 import { toError } from '../../std/errors.ts'
 import { VERSION } from '../../std/version.ts'
 import { ClientTls } from '../tls/client-tls.ts'
+import { newTlsConnection } from '../tls/new-tls-connection.ts'
 import type { SocketDialer } from '../socket/socket-dialer.ts'
 
 /** A connection to the host of a URL. */
@@ -83,7 +84,7 @@ function hostOf({ hostname }: URL): string {
 function secured(socket: Socket, { url, tls }: Pick<ConnectionTarget, 'url' | 'tls'>): Socket {
   if (!isSecure(url.protocol)) return socket
   const options = (tls ?? new ClientTls()).connectOptions(hostOf(url))
-  return connectTls({ ...options, socket })
+  return newTlsConnection(connectTls({ ...options, socket }))
 }
 
 function isSecure(protocol: string): boolean {

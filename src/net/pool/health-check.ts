@@ -5,6 +5,7 @@ import type { Fields } from '../../http/fields.ts'
 import { describeError } from '../../std/errors.ts'
 import { describeServiceFailure } from '../socket/dial-failure.ts'
 import type { ServiceDialer, SocketAddress } from '../socket/socket-dialer.ts'
+import { newTlsConnection } from '../tls/new-tls-connection.ts'
 
 /** How often a service is checked. */
 export const CHECK_INTERVAL_MS = 10_000
@@ -98,7 +99,8 @@ export class HealthCheck {
 
 async function askOverHttp1(socket: Socket, path: string, fields: Fields): Promise<number> {
   return new Promise((resolve, reject) => {
-    request({ createConnection: () => socket, path, headers: [...fields, 'Connection', 'close'] })
+    const createConnection = (): Socket => newTlsConnection(socket)
+    request({ createConnection, path, headers: [...fields, 'Connection', 'close'] })
       .on('response', (response) => resolve(response.on('error', reject).statusCode ?? 0))
       .on('error', reject)
       .end()
