@@ -53,23 +53,23 @@ export default defineConfig({
     maxWorkers: 2 * availableParallelism() + 1,
     projects: [
       // make test
-      project('unit', [
-        '{dashboard,src}/**/*.test.ts',
-        'test/*.test.ts',
-        'test/campaigns/*.test.ts',
-      ]),
+      project('unit', ['{dashboard,src}/**/*.test.ts', 'test/*.test.ts'], {
+        // These seldom wait, and each further worker would load all modules again.
+        maxWorkers: availableParallelism() + 1,
+        sequence: { groupOrder: 1 },
+      }),
       project('system', ['test/{conformance,system}/*.test.ts'], { env: ON_LOOPBACK }),
       // make test-rest
       // One project, because each project starts workers of its own, which load all modules again.
       project('programs', [
         'test/{browser,consumers,infrastructure,manual,packaging,stress}/*.test.ts',
-        'test/campaigns/{chaos,sim}/*.test.ts',
+        'test/campaigns/**/*.test.ts',
       ]),
       // Their clients send at a fixed rate and allow no failure: a service without processor time
       // accepts connections more slowly than they arrive.
-      project('load', ['test/load/*.test.ts'], alone(1)),
+      project('load', ['test/load/*.test.ts'], alone(2)),
       // make test-all. They share the ports of one network namespace.
-      project('deploy', ['test/deploy/**/*.test.ts'], alone(2)),
+      project('deploy', ['test/deploy/**/*.test.ts'], alone(3)),
     ],
   },
 })

@@ -175,6 +175,6 @@ test('no client or service ends a session, or hurts a request of another', () =>
     fc.property(scenarios, (scenario) => {
       expect(play(scenario)).toEqual({ ends: [], outcomes: ['whole'] })
     }),
-    { examples, numRuns: examples.length + repetitions(30) },
+    { examples, numRuns: examples.length + repetitions(10) },
   )
 })

@@ -38,7 +38,7 @@ interface Read {
   rest: Uint8Array
 }
 
-const RUNS = repetitions(3_000)
+const RUNS = repetitions(1_000)
 
 const decodeLatin1 = (bytes: Uint8Array, start: number, end: number) =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1', start, end)

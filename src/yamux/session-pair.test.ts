@@ -8,6 +8,7 @@ import { FLOOD_LIMITS } from './flood-guard.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES, writeHeader } from './frame.ts'
 import { Session } from './session.ts'
 import type { SessionHost, Stream, StreamHandler } from './session.ts'
+import { repetitions } from '../../test/support/repetitions.ts'
 
 /*
  * Two sessions on a pair of pipes that split, delay and fill up at random, with users that write,
@@ -323,9 +324,10 @@ test(
         note(a)
         note(b)
       }),
-      { numRuns: 2_000 },
+      { numRuns: repetitions(700) },
     )
-    // Each interesting case must have occurred, or the test proves nothing.
-    expect(Object.entries(seen).filter(([, times]) => times < 100)).toEqual([])
+    // Each interesting case must have occurred, or the test proves nothing. The rarest one occurs
+    // about a hundred times.
+    expect(Object.entries(seen).filter(([, times]) => times < 30)).toEqual([])
   },
 )

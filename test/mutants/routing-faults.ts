@@ -258,7 +258,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
     search: 'this.nodeWait.found(this.clusterNodes)\n    if (this.isDuplicate(',
     replace: 'if (this.isDuplicate(',
     why: 'Behind a balancer by least connections second tunnels come back after 18 s.',
-    tests: ['test/system/cluster-tunnels.test.ts'],
+    tests: ['test/stress/cluster-tunnels.test.ts'],
   },
   {
     name: 'renewed-token-cannot-be-revoked',
@@ -322,7 +322,7 @@ export const ROUTING_FAULTS: readonly Fault[] = [
     search: 'await this.parts.relays.drain()',
     replace: '',
     why: 'Requests on their way to a node that stops are lost instead of sent back.',
-    tests: ['test/system/cluster-drain.test.ts'],
+    tests: ['test/stress/cluster-drain.test.ts'],
   },
   {
     name: 'session-sent-to-any-listener',

@@ -54,6 +54,11 @@ export class LogWatch implements Logger {
     return true
   }
 
+  /** The texts of all messages, in order. */
+  get messages(): string[] {
+    return this.root.messages.map(({ message }) => message)
+  }
+
   /** All logged messages. */
   everything(): readonly unknown[] {
     return this.root.messages
@@ -77,22 +82,26 @@ export class LogWatch implements Logger {
 
   /** Resolves when the message has been logged `times` times since the program started. */
   async logged(message: string, times = 1): Promise<void> {
-    while (this.count(message) < times) await this.news()
+    await this.until(() => this.count(message) >= times || undefined)
   }
 
   /** Resolves with the fields of the first entry with this message that `fits`. */
   async entry(message: string, fits: (fields: LogFields) => boolean): Promise<LogFields> {
-    for (;;) {
-      const found = this.fieldsOf(message).find(fits)
-      if (found !== undefined) return found
-      await this.news()
-    }
+    return this.until(() => this.fieldsOf(message).find(fits))
   }
 
-  private async news(): Promise<void> {
-    await new Promise<void>((resolve) => {
-      this.root.wake.push(resolve)
-    })
+  /** Resolves when a message or one of its fields contains the text. */
+  async mentions(text: string): Promise<void> {
+    await this.until(() => this.root.messages.find((entry) => JSON.stringify(entry).includes(text)))
+  }
+
+  /** Looks now and after each new entry, and resolves with the first thing that it finds. */
+  private async until<Found>(look: () => Found | undefined): Promise<Found> {
+    for (;;) {
+      const found = look()
+      if (found !== undefined) return found
+      await new Promise<void>((resolve) => void this.root.wake.push(resolve))
+    }
   }
 
   private note(level: LogLevel, message: string, fields: LogFields = {}): void {

@@ -9,8 +9,8 @@ const LONG = [
   'manual/pasted-pages',
   'stress/record-crashes',
   'system/http-exchanges',
-  'system/cluster-failover',
-  'system/webhooks',
+  'stress/cluster-failover',
+  'stress/webhooks',
 ]
 
 /** Starts the longest files first, so that none of them runs alone at the end. */

@@ -1,4 +1,4 @@
-import { generateKeyPairSync, randomUUID } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { Provider } from 'oidc-provider'
 import { cleanUp } from './clean-up.ts'
+import { makeSigningKey, type SigningKey } from './token-keys.ts'
 
 /** The claims of each user, by the name that is their `sub`. */
 export type Users = Record<string, Record<string, unknown>>
@@ -17,6 +18,10 @@ export const USERS: Users = {
 
 const FORM = `<!doctype html><html lang="en"><title>Provider</title><h1>Provider</h1>
 <form method="post"><label>User <input name="user"></label> <button>Continue</button></form>`
+
+/** An RSA key costs more than most tests. Providers take turns, so that two of one test differ. */
+const KEYS: SigningKey[] = []
+let providerCount = 0
 
 const HOUR_S = 3_600
 
@@ -86,7 +91,7 @@ export class OpenIdProvider {
   }
 
   private configured({ features = {}, ...configuration }) {
-    const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 })
+    const { privateKey } = (KEYS[providerCount++ % 2] ??= makeSigningKey('RS256'))
     const lifetimes = ['AccessToken', 'Grant', 'IdToken', 'Interaction', 'Session']
     return {
       jwks: { keys: [{ ...privateKey.export({ format: 'jwk' }), kid: randomUUID() }] },

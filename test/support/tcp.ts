@@ -13,6 +13,7 @@ import { dialPort, ENDPOINT, lastWins, startServer, startTcpAgent } from './piko
 import type { AgentOptions, RunningAgent, RunningServer } from './piko.ts'
 import { RawService } from './raw-service.ts'
 import type { WireEnd } from './wire.ts'
+import { cleanUp } from './clean-up.ts'
 
 /** A TCP service with an agent, and the node that clients connect to. */
 export interface TcpPiko {
@@ -58,7 +59,7 @@ export async function tcpPiko(
   serverFlags: readonly string[] = [],
 ): Promise<TcpPiko> {
   const service = await RawService.start()
-  onTestFinished(async () => service.close())
+  cleanUp(async () => service.close())
   return { service, ...(await startTcpEdge(placement, service, agentFlags, serverFlags)) }
 }
 

@@ -95,9 +95,8 @@ test('an agent at the shared port says what it waits for, and then connects', as
   ].flat()
   const service = await HttpService.start((_request, response) => void response.end())
   const agent = await startAgent(addresses.proxy, service, { flags })
-  await eventually(() =>
-    expect(JSON.stringify(agent.log.everything())).toContain('no certificate for this name yet'),
-  )
+  await agent.log.mentions('no certificate for this name yet')
+  expect(log.count('upstream connected')).toBe(0)
   await store(NAME)
   await log.logged('upstream connected')
 })

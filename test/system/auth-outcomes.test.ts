@@ -243,6 +243,8 @@ const KINDS: readonly (readonly [string, string, FlagsOf])[] = [
   ['ES256', 'a server of key sets', keyServerFlags],
 ]
 
+const OF_SIGNATURES = /stranger|changed|unsigned|service|good/
+
 test.each(KINDS)('with %s and %s every outcome is the same everywhere', async (...kind) => {
   const [algorithm, , flagsOf] = kind
   const key = makeSigningKey(algorithm)
@@ -255,7 +257,8 @@ test.each(KINDS)('with %s and %s every outcome is the same everywhere', async (.
   await startAgent(owner.addresses.upstream, service, { flags: ['--connect.token', token] })
   await knowsEndpoint(other, owner.id)
 
-  const rows = [...OUTCOMES]
+  // The size of the hash matters to signatures only.
+  const rows = OUTCOMES.filter(([name]) => algorithm.endsWith('256') || OF_SIGNATURES.test(name))
   // With a secret there is no public key to be confused with.
   if (!algorithm.startsWith('HS')) {
     rows.push(['a token signed with the public key', confused, everywhere('invalid token')])

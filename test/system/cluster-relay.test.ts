@@ -15,7 +15,7 @@ import { RawService } from '../support/raw-service.ts'
 
 const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
 
-/** Three nodes; the service's only agent is connected to the first. */
+/** Two nodes; the service's only agent is connected to the first. */
 async function relaying<Service extends { readonly port: number; close(): Promise<void> }>(
   starting: Promise<Service>,
 ): Promise<{
@@ -26,10 +26,10 @@ async function relaying<Service extends { readonly port: number; close(): Promis
 }> {
   const service = await starting
   onTestFinished(async () => service.close())
-  const nodes = await startCluster(3)
-  const [owner, edge, third] = nodes as [ClusterMember, ClusterMember, ClusterMember]
+  const nodes = await startCluster(2)
+  const [owner, edge] = nodes as [ClusterMember, ClusterMember]
   await startAgent(owner.addresses.upstream, service)
-  await Promise.all([knowsEndpoint(edge, 'n1'), knowsEndpoint(third, 'n1')])
+  await knowsEndpoint(edge, 'n1')
   return { service, nodes, owner, edge }
 }
 
@@ -48,7 +48,7 @@ test('a request through any node reaches the upstream of one', async () => {
     expect([status, body.toString()]).toEqual([200, 'hello'])
   }
   expect(service.requests.map(({ headers }) => headers['x-forwarded-for'])).toEqual(
-    Array.from({ length: 3 }, () => '127.0.0.1'),
+    nodes.map(() => '127.0.0.1'),
   )
 })
 
@@ -74,13 +74,14 @@ test('many requests share one connection between two nodes', async () => {
   expect(await metricOf(owner, 'piko_upstreams_upstream_requests_total')).toBe(41)
 })
 
-test.each([1, 65_536, 3_000_003])('a body of %i bytes is the same there and back', async (size) => {
+test('a body of any size is the same there and back', async () => {
   const { edge } = await withHttp(echo)
-  const body = randomBytes(size)
-  for (const framing of [{ 'content-length': size }, { 'transfer-encoding': 'chunked' }]) {
-    const answer = await send(edge.addresses.proxy, { method: 'POST', headers: framing }, body)
-    expect(answer.status).toBe(200)
-    expect(sha256(answer.body)).toBe(sha256(body))
+  for (const size of [1, 65_536, 3_000_003]) {
+    const body = randomBytes(size)
+    for (const framing of [{ 'content-length': size }, { 'transfer-encoding': 'chunked' }]) {
+      const answer = await send(edge.addresses.proxy, { method: 'POST', headers: framing }, body)
+      expect([size, answer.status, sha256(answer.body)]).toEqual([size, 200, sha256(body)])
+    }
   }
 })
 

@@ -14,7 +14,7 @@ import { startWay, WAYS } from '../support/ways.ts'
 import { lineValue, Wire } from '../support/wire.ts'
 
 /**
- * A client may end its side of the connection behind its requests (`printf … | nc -N`): it gets
+ * A client may end its side of the connection after its requests (`printf … | nc -N`): it gets
  * their responses, and then the connection closes.
  */
 

@@ -39,7 +39,7 @@ async function passage(piko: Piko, service: RawService, bytes: string) {
   return { seen, answer, client, peer }
 }
 
-test.each([
+const WRONG_HOSTS_AND_TARGETS = [
   ['no Host', `GET / HTTP/1.1\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`, 'missing host'],
   ['two Hosts', `GET / HTTP/1.1\r\n${TO}Host: b.example\r\n\r\n`, 'more than one host'],
   ['the same Host twice', `GET / HTTP/1.1\r\n${TO}${HOST}\r\n`, 'more than one host'],
@@ -51,9 +51,14 @@ test.each([
   ['GET *', `GET * HTTP/1.1\r\n${TO}\r\n`, 'invalid target'],
   ['userinfo in the target', `GET http://u@a.b/ HTTP/1.1\r\n${TO}\r\n`, 'invalid target'],
   ['another scheme', `GET ftp://a.b/ HTTP/1.1\r\n${TO}\r\n`, 'invalid target'],
-])('%s: 400, and the connection closes', async (_name, bytes, error) => {
+] as const
+
+test('a wrong host or target gets a 400 that says so, and the connection closes', async () => {
   const { piko, service } = await pikoWithRawService()
-  expect(await refusal(piko, service, bytes)).toEqual({ status: 400, error, end: 'end' })
+  for (const [name, bytes, error] of WRONG_HOSTS_AND_TARGETS) {
+    const seen = await refusal(piko, service, bytes)
+    expect({ name, ...seen }).toEqual({ name, status: 400, error, end: 'end' })
+  }
 })
 
 test('a malformed chunk is refused, and the service sees the body cut off', async () => {

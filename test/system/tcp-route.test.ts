@@ -1,9 +1,10 @@
-import { describe, expect, test } from 'vitest'
+import { afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { metricOf } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { ENDPOINT, startServer, startTcpAgent } from '../support/piko.ts'
 import { GoListener } from '../support/go-listener.ts'
-import { PLACEMENTS, TcpRouteClient, tcpPiko } from '../support/tcp.ts'
+import { PLACEMENTS, TcpRouteClient, tcpPiko, type TcpPiko } from '../support/tcp.ts'
+import { startShared } from '../support/clean-up.ts'
 
 /** The proxy port's route for TCP connections, as a client that is not Piko's own sees it. */
 
@@ -12,8 +13,12 @@ const OPEN_STREAMS = 'piko_upstreams_open_streams'
 const ROUTE = `/_piko/v1/tcp/${ENDPOINT}`
 
 describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
+  let shared: TcpPiko
+  beforeAll(async () => startShared(async () => void (shared = await tcpPiko(placement))))
+  afterEach(async () => shared.service.clear())
+
   test('binary messages are the bytes, whether client or service sends first', async () => {
-    const { edge, service } = await tcpPiko(placement)
+    const { edge, service } = shared
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
     peer.send('hello')
@@ -23,7 +28,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 
   test('without half-close the end of one direction is the end of both', async () => {
-    const { edge, service } = await tcpPiko(placement)
+    const { edge, service } = shared
     const first = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
     first.socket.send(Buffer.from('last words'))
@@ -39,7 +44,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 
   test('a client that drops its connection without a Close has ended it', async () => {
-    const { edge, service } = await tcpPiko(placement)
+    const { edge, service } = shared
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
     client.socket.send(Buffer.from('last words'))
@@ -68,7 +73,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 
   test('with half-close an empty message is the end of its direction', async () => {
-    const { edge, service } = await tcpPiko(placement)
+    const { edge, service } = shared
     const client = await new TcpRouteClient(edge, HALF_CLOSE).opened()
     const peer = await service.connection()
     client.socket.send(Buffer.from('last words'))
@@ -82,7 +87,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 
   test('a reset is a Close with a code of its own, and what is no end is a reset', async () => {
-    const { edge, service } = await tcpPiko(placement)
+    const { edge, service } = shared
     const first = await new TcpRouteClient(edge, HALF_CLOSE).opened()
     const peer = await service.connection()
     peer.reset()
@@ -101,7 +106,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 
   test('a text message ends the connection', async () => {
-    const { edge, service } = await tcpPiko(placement)
+    const { edge, service } = shared
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
     client.socket.send('text')
@@ -122,7 +127,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   })
 
   test('a client that reads nothing holds the service up', async () => {
-    const { edge, service } = await tcpPiko(placement)
+    const { edge, service } = shared
     const client = await new TcpRouteClient(edge).opened()
     const peer = await service.connection()
     client.socket.pause()

@@ -68,6 +68,8 @@ test('head parsers: never throw, and an accepted head survives a round trip', ()
     ),
     fc.string({ unit: latin1(range(0, 0x101)), maxLength: 5 }),
   )
+  // The received text differs where the last line had no end.
+  const meaningOf = (head) => ({ ...head, lines: undefined })
   fc.assert(
     fc.property(
       fc.array(piece).map((pieces) => pieces.join('')),
@@ -75,10 +77,12 @@ test('head parsers: never throw, and an accepted head survives a round trip', ()
         const request = parseRequestHead(text)
         const response = parseResponseHead(text)
         if (!(request instanceof HttpViolation)) {
-          expect(parseRequestHead(formatRequestHead(request).slice(0, -2))).toEqual(request)
+          const again = parseRequestHead(formatRequestHead(request).slice(0, -2))
+          expect(meaningOf(again)).toEqual(meaningOf(request))
         }
         if (!(response instanceof HttpViolation)) {
-          expect(parseResponseHead(formatResponseHead(response).slice(0, -2))).toEqual(response)
+          const again = parseResponseHead(formatResponseHead(response).slice(0, -2))
+          expect(meaningOf(again)).toEqual(meaningOf(response))
         }
       },
     ),

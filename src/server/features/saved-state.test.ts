@@ -2,14 +2,13 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { eventually } from '../../../test/support/eventually.ts'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { LogWatch } from '../../../test/support/log-watch.ts'
 import { SavedState } from './saved-state.ts'
 
 test('SavedState: failures are logged, and a failed save is repeated', async () => {
   const stateDir = await mkdtemp(join(tmpdir(), 'piko-state-'))
   onTestFinished(async () => rm(stateDir, { recursive: true }))
-  const logger = new RecordingLogger()
+  const logger = new LogWatch()
   const options = { stateDir, name: 'a.json', content: () => ({ count: 1 }), logger }
   await writeFile(join(stateDir, 'a.json'), '{')
   // A folder in the place of the next version refuses the write, also to root.
@@ -17,7 +16,7 @@ test('SavedState: failures are logged, and a failed save is repeated', async () 
   const [state, next] = [new SavedState(options), new SavedState(options)]
   expect(await state.load()).toEqual({})
   state.changed()
-  await eventually(() => expect(logger.messages).toContain('state not saved; retrying'), 10_000)
+  await logger.logged('state not saved; retrying')
   await rm(join(stateDir, 'a.json.new'), { recursive: true })
   await state.close()
   expect(await next.load()).toEqual({ count: 1 })

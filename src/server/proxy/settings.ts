@@ -159,7 +159,7 @@ export const proxySection = section(
         default: '10s',
         reload: true,
         help:
-          'How long a client that ended its side of the connection behind its request waits for ' +
+          'How long a client that ended its side of the connection after its request waits for ' +
           'bytes of the response; it then counts as gone, since a client that closed the ' +
           'connection may look the same. 0 turns it off.',
       }),

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { RevokedTokens } from '../../auth/revoked-tokens.ts'
 import { PortGate } from '../../auth/port-gate.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
-import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { LogWatch } from '../../../test/support/log-watch.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import { TurnShare } from '../../net/loop/turn-share.ts'
 import { MuxConnection, MuxShared } from '../../mux/mux-connection.ts'
@@ -52,7 +52,7 @@ const SILENT = { data() {}, end() {}, drain() {}, reset() {} }
 /** An upstream port that is open, with fakes for the guard of its connections. */
 class World {
   readonly metrics = new Metrics()
-  readonly logger = new RecordingLogger()
+  readonly logger = new LogWatch()
   readonly registry = EndpointRegistry.measured(this.metrics)
   /** Streams that listeners have taken. */
   readonly taken: Stream[] = []
@@ -190,7 +190,7 @@ test('UpstreamPort: a listener is an upstream for as long as its tunnel lives', 
   ).toBe('1')
   listener.close(GoAwayCode.normal, new YamuxError('closed'))
   await eventually(() => expect(world.registry.upstreamCount).toBe(0))
-  await eventually(() => expect(world.logger.messages).toContain('upstream disconnected'))
+  await world.logger.logged('upstream disconnected')
   expect(world.logger.messages[0]).toBe('upstream connected')
 })
 

@@ -27,7 +27,11 @@ export const AGENTS: CampaignCommand = {
   name: 'agents',
   summary: 'Measures searches, the dashboard and memory with many enrolled agents in the store.',
   flags: {
-    enrolled: { value: 'n', help: 'enrolled agents, each with a sighting', default: '100000' },
+    enrolled: {
+      value: 'n',
+      help: 'enrolled agents, each with the time it was last seen',
+      default: '100000',
+    },
     online: { value: 'n', help: 'further agents with a tunnel to the other node', default: '1000' },
   },
   run,
@@ -83,7 +87,7 @@ function stock(folder: string, count: number): void {
       joinKeyId: '0123456789abcdef',
       enrolledAtMs: nowMs - 2 * count * 1_000,
     }
-    const sighting = {
+    const lastSeen = {
       atMs: nowMs - i * 1_000,
       version: '0.3.0',
       platform: 'linux-arm64',
@@ -93,7 +97,7 @@ function stock(folder: string, count: number): void {
     const version = { key, counter: nowMs, nodeId: 'n1' }
     return [
       { kind: AGENT.name, value: agent, ...version },
-      { kind: LAST_SEEN.name, value: sighting, ...version },
+      { kind: LAST_SEEN.name, value: lastSeen, ...version },
     ]
   })
   mkdirSync(folder, { mode: 0o700 })

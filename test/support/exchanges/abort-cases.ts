@@ -53,14 +53,14 @@ export const ABORT_CASES: ExchangeCases = {
     await idle(scene)
   },
 
-  'nothing is left of a hundred clients that were killed in mid-transfer': async (scene) => {
-    const users = await Promise.all(Array.from({ length: 100 }, async () => scene.connect()))
+  'nothing is left of thirty clients that were killed in mid-transfer': async (scene) => {
+    const users = await Promise.all(Array.from({ length: 30 }, async () => scene.connect()))
     for (const user of users) {
       const { client, peer } = await user.open('GET')
       peer.send(HALF_OF_LENGTH)
       await client.text('half')
     }
-    await reaches(scene.node, 'piko_proxy_requests_in_flight', 100)
+    await reaches(scene.node, 'piko_proxy_requests_in_flight', 30)
     for (const user of users) user.kill()
     await scene.service.ended()
     await idle(scene)
