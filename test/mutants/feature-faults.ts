@@ -32,7 +32,7 @@ export const FEATURE_FAULTS: readonly Fault[] = [
     search: 'void this.dispatch.recover(worker.taker)',
     replace: '',
     why: 'A worker that once had no descriptor for a connection never gets another one.',
-    tests: ['test/stress/open-files.test.ts'],
+    tests: ['src/server/workers/worker-pool.test.ts'],
   },
   {
     name: 'unfinished-enrollment-ignored',

@@ -43,7 +43,7 @@ export const NEIGHBOUR_FAULTS: readonly Fault[] = [
     search: 'b.clientBytes - a.clientBytes || ',
     replace: '',
     why: 'A client that reads nothing has the downloads of others cut.',
-    tests: NEIGHBOURS,
+    tests: ['src/std/held-budget.test.ts'],
   },
   {
     name: 'shared-http2-floods',

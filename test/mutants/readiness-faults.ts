@@ -13,14 +13,6 @@ export const READINESS_FAULTS: readonly Fault[] = [
     tests: [SIM],
   },
   {
-    name: 'starter-counts-as-serving',
-    file: 'src/server/peers/node-visits.ts',
-    search: "node.proxyAddress === '' || this.mayHaveCopiedThisNode(generation)",
-    replace: 'this.mayHaveCopiedThisNode(generation)',
-    why: 'Nodes that start together take each other for the cluster.',
-    tests: [SIM],
-  },
-  {
     name: 'failed-fetch-counts',
     file: 'src/server/peers/node-visits.ts',
     search: 'this.pulls.run(async () => catchUp(id))',

@@ -44,7 +44,7 @@ export const RECORD_FAULTS: readonly Fault[] = [
     search: 'this.isFailing || waitedMs >= ALIVE_MS',
     replace: 'waitedMs >= ALIVE_MS',
     why: 'A disk that was full for a moment lacks records for an hour.',
-    tests: [SIM],
+    tests: ['src/server/records/record-saver.test.ts'],
   },
   {
     name: 'older-digests-not-pulled',

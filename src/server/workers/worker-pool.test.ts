@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { EventBus } from '../events/event-bus.ts'
@@ -83,4 +85,27 @@ test('WorkerPool: the end of the grace period ends a worker that does not respon
   const closed = pool.workers.ask('close', null)
   pool.cut()
   expect(await closed).toEqual([])
+})
+
+test('WorkerPool: a connection that did not reach its worker is given out again', async () => {
+  const { pool } = poolOf(`let hasLostOne = false
+  process.on('message', ({ call, id, body }, socket) => {
+    if (call === 'end') process.exit(0)
+    if (id !== undefined) process.send({ id })
+    if (call !== 'take') return
+    const serve = () => socket.end('served')
+    if (hasLostOne) return process.send({ call: 'taken', body: body.id }, serve)
+    hasLostOne = true
+    socket.destroy()
+    process.send({ call: 'loaded', body: {} })
+  })`)
+  await pool.start(NODE)
+  const port = createServer({ pauseOnConnect: true }, (socket) =>
+    pool.take('proxy', socket, () => {}),
+  )
+  onTestFinished(() => void port.close())
+  await once(port.listen(0, '127.0.0.1'), 'listening')
+  let heard = ''
+  connect(port.address().port, '127.0.0.1').on('data', (chunk) => (heard += chunk))
+  await expect.poll(() => heard).toBe('served')
 })

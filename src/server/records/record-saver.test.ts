@@ -1,0 +1,22 @@
+import { expect, test, vi } from 'vitest'
+import { LogWatch } from '../../../test/support/log-watch.ts'
+import { RecordSaver } from './record-saver.ts'
+
+test('RecordSaver: a save that failed is repeated after 2 s, without a new change', async () => {
+  const append = vi.fn(async () => {}).mockRejectedValueOnce(new Error('the disk is full'))
+  const storage = { path: 'records', needsSnapshot: false, append }
+  const logger = new LogWatch()
+  let nowMs = 0
+  const saver = new RecordSaver({ storage, logger, nowMs: () => nowMs })
+  const record = { kind: 'block', key: 'shop', counter: 1, nodeId: 'n1', value: {} }
+  expect(await saver.save([record])).toBe(false)
+  for (nowMs of [1_999, 2_000]) {
+    saver.tick()
+    await new Promise(setImmediate)
+  }
+  expect(append.mock.calls).toEqual([
+    [[record], 0],
+    [[record], 2_000],
+  ])
+  expect([saver.unsavedCount, logger.count('shared records saved again')]).toEqual([0, 1])
+})

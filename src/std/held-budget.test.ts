@@ -1,0 +1,12 @@
+import { expect, test } from 'vitest'
+import { evictions } from './held-budget.ts'
+
+test('evictions: the client that holds the most loses streams, not the largest stream', () => {
+  const holder = (client, heldBytes) => ({ client, heldBytes, movedMs: 0, evict() {} })
+  const holders = [
+    holder('192.0.2.1', 300),
+    ...Array.from({ length: 8 }, () => holder('192.0.2.2', 100)),
+  ]
+  const evicted = evictions({ heldBytes: 1_100, holders: () => holders }, 1_000, 1)
+  expect(evicted.map(({ client }) => client)).toEqual(['192.0.2.2', '192.0.2.2', '192.0.2.2'])
+})
