@@ -1,6 +1,15 @@
+import { randomInt } from 'node:crypto'
+import { once } from 'node:events'
 import { createServer } from 'node:net'
 import type { AddressInfo, Server } from 'node:net'
 import { Wire } from './wire.ts'
+
+/**
+ * Linux draws port 0 from only 7,000 ports, so a new listener often gets that of a node that has
+ * just stopped. Its peers in other tests still dial it, and this service would take them for its
+ * client. So it draws a free port from below the system's range.
+ */
+const PORTS = [20_000, 32_000] as const
 
 /** A service whose connections the test handles itself, each as a Wire. */
 export class RawService {
@@ -28,10 +37,12 @@ export class RawService {
   /** Listens on `port`, or on a free port. */
   static async start(port = 0): Promise<RawService> {
     const server = createServer({ allowHalfOpen: true, noDelay: true })
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject)
-      server.listen(port, '127.0.0.1', resolve)
-    })
+    try {
+      await once(server.listen(port || randomInt(...PORTS), '127.0.0.1'), 'listening')
+    } catch (error) {
+      if (port === 0 && error.code === 'EADDRINUSE') return RawService.start()
+      throw error
+    }
     return new RawService(server)
   }
 
