@@ -24,6 +24,7 @@ const STACKS = [
     'server/upstreams',
     'server/tenants',
     'server/events',
+    'server/problems',
     'server/calls',
     'server/relay',
     'server/database',

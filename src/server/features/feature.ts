@@ -21,6 +21,7 @@ import type { AccessRules } from '../access/rules/access-rules.ts'
 import type { HostDirectory } from '../hosts/host-directory.ts'
 import type { PublicOrigins } from '../hosts/public-origins.ts'
 import type { EndpointPolicies, FilterSource } from '../access/endpoint-policy.ts'
+import type { ProblemList } from '../problems/problem-list.ts'
 import type { ProxyPort } from '../proxy/proxy-port.ts'
 import type { RequestTelemetry, RequestWatcher } from '../proxy/request-telemetry.ts'
 import type { RecordHandler, RecordKind } from '../records/record-kind.ts'
@@ -91,6 +92,7 @@ export interface EndpointLabels {
 /** The parts that a node has once, in its primary process. */
 export interface PrimaryServices {
   readonly order: NodeOrder
+  readonly problems: ProblemList
   /** Undefined without `state_url`. */
   readonly database: Database | undefined
   /** Whether the node hears no other node although they live: its routing table is wrong. */

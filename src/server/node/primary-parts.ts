@@ -13,6 +13,7 @@ import { measureCluster } from '../peers/cluster-metrics.ts'
 import { ClusterStatus } from '../peers/cluster-status.ts'
 import { StreamKind } from '../peers/gossip-port.ts'
 import { Membership, type Announcer } from '../peers/membership.ts'
+import { ProblemList } from '../problems/problem-list.ts'
 import { measureRecords } from '../records/record-metrics.ts'
 import type { ServerConfig } from '../settings.ts'
 import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
@@ -37,6 +38,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly membership: Membership
   readonly announcer: Announcer
   readonly order: NodeOrder
+  readonly problems = new ProblemList(() => Date.now())
   readonly tunnels: NodeTunnels
   readonly traffic: Traffic
   readonly rebalancer: Rebalancer
@@ -75,6 +77,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     })
     relays.calls.handle(...this.records.handlers)
     measureRecords(this.metrics, this.records)
+    this.problems.watch(() => this.records.faults())
     this.configuration = new EffectiveConfig(config, {
       valueSources,
       hasWorkers: pool !== undefined,

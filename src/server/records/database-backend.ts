@@ -2,6 +2,7 @@ import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
+import type { Fault } from '../problems/problem-list.ts'
 import { isFromBefore, isWitness, mergedHistory } from './history.ts'
 import {
   type WrittenRecords,
@@ -76,6 +77,15 @@ export class DatabaseBackend implements RecordBackend {
 
   constructor(options: DatabaseBackendOptions) {
     this.options = options
+  }
+
+  get fault(): Fault | undefined {
+    if (this.loggedReason === undefined) return undefined
+    return {
+      code: 'database-unwritable',
+      text: `the database ${this.options.table.place} takes no writes: ${this.loggedReason}`,
+      remedy: 'check the database and state_url; the node serves on and keeps trying',
+    }
   }
 
   /** Notes that the node has new versions of these records, from any source. */

@@ -1,6 +1,7 @@
 import type { Logger } from '../../log/logger.ts'
 import { describeError } from '../../std/errors.ts'
 import { CoalescedWrites } from '../../std/serial-queue.ts'
+import type { Fault } from '../problems/problem-list.ts'
 import type { History } from './history.ts'
 import { type SharedRecord, type RecordParser, idOf } from './record.ts'
 
@@ -47,6 +48,8 @@ const ALIVE_MS = 3_600_000
  */
 export class RecordSaver {
   failureCount = 0
+  /** Set from a write that fails until one succeeds. */
+  fault: Fault | undefined
   private readonly options: RecordSaverOptions
   private readonly writes = new CoalescedWrites<boolean>()
   /** The newest version of each record that the storage lacks. */
@@ -122,6 +125,13 @@ export class RecordSaver {
       logger.info('shared records saved again', { path })
     }
     this.isFailing = reason !== undefined
+    this.fault = this.isFailing
+      ? {
+          code: 'disk-unwritable',
+          text: `changes cannot be saved in ${path}: ${reason}`,
+          remedy: 'free space on the disk of state_dir, or make it writable',
+        }
+      : undefined
   }
 }
 

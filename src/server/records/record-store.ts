@@ -3,6 +3,7 @@ import { DAY_MS } from '../../std/duration.ts'
 import { shaped } from '../../std/shape.ts'
 import type { CallHandler } from '../calls/call.ts'
 import type { Database } from '../database/database.ts'
+import type { Fault } from '../problems/problem-list.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { EmbeddedBackend } from './embedded-backend.ts'
 import { type History, resumed } from './history.ts'
@@ -307,6 +308,11 @@ export class RecordStore {
       failures: this.saver?.failureCount ?? 0,
       isDatabaseUp: this.database?.isUp,
     }
+  }
+
+  /** What is wrong with the disk and the database now. */
+  faults(): readonly Fault[] {
+    return [this.saver?.fault, this.database?.fault].filter((fault) => fault !== undefined)
   }
 
   private get nowMs(): number {
