@@ -136,6 +136,11 @@ export class RecordStore {
     return [...this.set.list(kind.name, this.nowMs)] as LiveRecord<Value>[]
   }
 
+  /** Works like `get`, also for a kind that this node does not know. */
+  inForce({ kind, key }: Pick<SharedRecord, 'kind' | 'key'>): SharedRecord | undefined {
+    return this.set.get(kind, key, this.nowMs)
+  }
+
   /** Returns the newest version of every record, including deletions and expired records. */
   all(): readonly SharedRecord[] {
     return [...this.set.all()]
