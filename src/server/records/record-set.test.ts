@@ -176,7 +176,7 @@ test('parseRecord: what another node sends is a record or nothing', () => {
     { ...record, value: [1] },
     { ...record, expiresAtMs: 'soon' },
   ]
-  expect(broken.map(parseRecord)).toEqual(broken.map(() => undefined))
+  expect(broken.map((one) => parseRecord(one))).toEqual(broken.map(() => undefined))
 })
 
 test('RecordSet: later kinds change nothing that a node of 0.2.0 sees', () => {

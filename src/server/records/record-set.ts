@@ -33,6 +33,7 @@ const PAGE_BYTES = 1024 * 1024
 
 export type RecordErrorCode =
   | 'invalid-key'
+  | 'invalid-value'
   | 'too-large'
   | 'too-many'
   | 'needs-secret'
@@ -153,8 +154,24 @@ export class RecordSet {
       counter: Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1),
       keptUntilMs: endMs && Math.max(endMs, previousKeptUntilMs),
     }
-    this.checkLimits(written, previous, budget)
+    this.checkLimits(written, budget)
     return written
+  }
+
+  /** Throws a RecordError if these drafts of one kind do not fit into it together. */
+  checkRoom(kind: string, drafts: readonly SharedRecord[], budget: number): void {
+    let [addedCount, grownBytes] = [0, 0]
+    // A full kind never refuses a deletion, because deletions make room.
+    for (const record of drafts.filter(({ value }) => value !== undefined)) {
+      const previous = this.entry(kind, record.key)
+      if (previous?.isLive !== true) addedCount += 1
+      grownBytes += byteLengthOf(recordText(record)) - (previous?.byteLength ?? 0)
+    }
+    const isFull = addedCount > 0 && this.liveCount(kind) + addedCount > budget
+    const heldBytes = this.kinds.get(kind)?.byteLength ?? 0
+    if (isFull || (grownBytes > 0 && heldBytes + grownBytes > KIND_BYTES_MAX)) {
+      throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
+    }
   }
 
   /**
@@ -251,7 +268,7 @@ export class RecordSet {
     for (const { entries } of this.kinds.values()) yield* entries.values()
   }
 
-  private checkLimits(record: SharedRecord, previous: Entry | undefined, budget: number): void {
+  private checkLimits(record: SharedRecord, budget: number): void {
     const { kind, key, value } = record
     if (!isRecordKey(key)) throw new RecordError('invalid-key', `the id of a ${kind} is too long`)
     const valueBytes = value === undefined ? 0 : Buffer.byteLength(JSON.stringify(value))
@@ -259,14 +276,7 @@ export class RecordSet {
       const text = `the ${kind} has ${valueBytes} bytes, ${RECORD_BYTES_MAX} are allowed`
       throw new RecordError('too-large', text)
     }
-    // A full kind never refuses a deletion, because deletions make room.
-    if (value === undefined) return
-    const grownBytes = byteLengthOf(recordText(record)) - (previous?.byteLength ?? 0)
-    const isFull = previous?.isLive !== true && this.liveCount(kind) >= budget
-    const heldBytes = this.kinds.get(kind)?.byteLength ?? 0
-    if (isFull || (grownBytes > 0 && heldBytes + grownBytes > KIND_BYTES_MAX)) {
-      throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
-    }
+    this.checkRoom(kind, [record], budget)
   }
 
   private set(entry: Entry): void {

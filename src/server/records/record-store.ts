@@ -4,6 +4,7 @@ import { shaped } from '../../std/shape.ts'
 import type { CallHandler } from '../calls/call.ts'
 import type { Database } from '../database/database.ts'
 import type { Fault } from '../problems/problem-list.ts'
+import { asStored } from './as-stored.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { EmbeddedBackend } from './embedded-backend.ts'
 import { type History, resumed } from './history.ts'
@@ -177,17 +178,19 @@ export class RecordStore {
   }
 
   /**
-   * Writes or deletes several records of a kind in one batch. Resolves and rejects like `put`. Each
-   * record is checked against the limits as they were before the batch, so a batch can exceed them.
+   * Writes or deletes several records of a kind in one batch. Resolves and rejects like `put`. Of
+   * several changes of one key, the last one counts.
    */
   async putAll<Value extends object>(
     kind: RecordKind<Value>,
     changes: readonly (readonly [key: string, Replacement<Value>])[],
   ): Promise<Written> {
     this.checkSharing()
-    const { records: _, ...written } = await this.backend.write(() =>
-      changes.map(([key, change]) => this.draft(kind, key, change)),
-    )
+    const { records: _, ...written } = await this.backend.write(() => {
+      const batch = Array.from(new Map(changes), ([key, change]) => this.draft(kind, key, change))
+      this.set.checkRoom(kind.name, batch, kind.budget)
+      return batch
+    })
     return written
   }
 
@@ -252,7 +255,7 @@ export class RecordStore {
       this.notify(set.expire(target.nowMs))
       const plan = planRestore(backup, overwrites, target)
       first ??= plan
-      return plan.records
+      return plan.records.map((record) => asStored(record, this.parse))
     })
     return { ...kept, skipped: (first as RestorePlan).skipped }
   }
@@ -329,11 +332,8 @@ export class RecordStore {
   }
 
   /** Validates a record from outside this process, and also its value if the kind is known. */
-  readonly parse: RecordParser = (parsed) => {
-    const record = parseRecord(parsed)
-    const kind = record?.value && this.kinds.get(record.kind)?.kind
-    return kind === undefined || kind.parse(record?.value) !== undefined ? record : undefined
-  }
+  readonly parse: RecordParser = (parsed) =>
+    parseRecord(parsed, (name) => this.kinds.get(name)?.kind)
 
   /** Reads the storage and rewrites it, so that a full or read-only disk fails the start. */
   private async loadStorage(): Promise<void> {
@@ -385,7 +385,7 @@ export class RecordStore {
     const { set, nowMs, options } = this
     if (set.liveCount(kind) >= budget) this.notify(set.expire(nowMs))
     const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
-    return set.draft(record, nowMs, budget)
+    return asStored({ ...set.draft(record, nowMs, budget), value: record.value }, this.parse)
   }
 
   /** Refuses a write in a cluster without a secret, where it would never reach the other nodes. */

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
-import { shaped } from '../../std/shape.ts'
+import { isObject, shaped } from '../../std/shape.ts'
+import type { RecordKind } from './record-kind.ts'
 
 /**
  * The kinds that 0.2.0 knows. All other kinds are called *later kinds*. The digest under the gossip
@@ -68,6 +69,8 @@ export function isNewerThan(
   return one !== undefined && (other === undefined || replaces(one, other))
 }
 
+type KindOf = (name: string) => RecordKind<object> | undefined
+
 const parseShape = shaped({
   kind: 'text',
   key: 'text',
@@ -78,15 +81,49 @@ const parseShape = shaped({
   keptUntilMs: 'integer?',
 })
 
-/** Validates the fields that records of all kinds have; undefined if they are malformed. */
-export function parseRecord(parsed: unknown): SharedRecord | undefined {
+/**
+ * Validates a record, and also its value if `kindOf` knows the kind; undefined if it is malformed.
+ *
+ * 0.2.0 and 0.3.0 stored and sent times with fractions of a millisecond, so times are rounded up.
+ * The rounded version wins against the one that such a node still holds. That node then pulls it,
+ * and the digests agree again.
+ */
+export function parseRecord(
+  parsed: unknown,
+  kindOf: KindOf = () => undefined,
+): SharedRecord | undefined {
+  const exact = parseExactly(parsed, kindOf)
+  if (exact !== undefined || !isObject(parsed)) return exact
+  const { kind, value } = parsed
+  const needsRounding = isObject(value) && typeof kind === 'string' && !fits(kindOf(kind), value)
+  const whole = { ...withWholeTimes(parsed), value: needsRounding ? withWholeTimes(value) : value }
+  const rounded = parseExactly(whole, kindOf)
+  if (rounded === undefined || replaces(rounded, parsed as never)) return rounded
+  return { ...rounded, nodeId: `${rounded.nodeId}+` }
+}
+
+function parseExactly(parsed: unknown, kindOf: KindOf): SharedRecord | undefined {
   const record = parseShape(parsed)
   if (record === undefined) return undefined
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
   // A deletion always has `keptUntilMs`, so a record with neither that nor a value is damaged.
   if (!KIND.test(kind) || !isRecordKey(key) || (value ?? keptUntilMs) === undefined)
     return undefined
+  if (value !== undefined && !fits(kindOf(kind), value)) return undefined
   return { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs }
+}
+
+function fits(kind: RecordKind<object> | undefined, value: RecordValue): boolean {
+  return kind === undefined || kind.parse(value) !== undefined
+}
+
+/** Rounds the numbers whose names end in `Ms` up, and limits them to the safe integers. */
+function withWholeTimes(members: RecordValue): RecordValue {
+  const entries = Object.entries(members).map(([name, member]) => {
+    if (!name.endsWith('Ms') || typeof member !== 'number') return [name, member]
+    return [name, Math.min(Math.ceil(member), Number.MAX_SAFE_INTEGER)]
+  })
+  return Object.fromEntries(entries) as RecordValue
 }
 
 export function isRecordKey(key: unknown): key is string {

@@ -143,6 +143,7 @@ export function eventOperation<Source, Event, Params extends Members, Query exte
 
 const RECORD_STATUS = {
   'invalid-key': 400,
+  'invalid-value': 400,
   'too-large': 413,
   'too-many': 507,
   'needs-secret': 409,

@@ -72,9 +72,12 @@ export function time(description: string): Input<string> {
   return { isInput: true, json: { type: 'string', format: 'date-time', description } }
 }
 
+/** A Date holds no time further from 1970 than this, but an imported record may. */
+const DATE_MAX_MS = 8.64e15
+
 /** The value of a `time`, from milliseconds since 1970. */
 export function timeText(timeMs: number): string {
-  return new Date(timeMs).toISOString()
+  return new Date(Math.max(-DATE_MAX_MS, Math.min(timeMs, DATE_MAX_MS))).toISOString()
 }
 
 export function integer(description: string, bounds: Bounds = {}): Input<number> {

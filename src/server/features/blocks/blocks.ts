@@ -92,7 +92,7 @@ const blockEndpoint = operation({
     const error = endpointError(tenants, tenant, id)
     if (error !== undefined) return error
     const value = { sinceMs: Date.now(), reason: body.reason }
-    const untilMs = value.sinceMs + durationMs
+    const untilMs = Math.ceil(value.sinceMs + durationMs)
     const written = await records.put(BLOCK, tenants.routeKeyOf(tenant, id), value, untilMs)
     return { until: timeText(untilMs), ...written }
   },

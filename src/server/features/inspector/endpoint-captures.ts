@@ -99,7 +99,8 @@ class EndpointCaptures implements CaptureSource {
       return new ApiError(409, `there are ${CAPTURES_MAX} captures already; delete one of ${ids}`)
     }
     const sinceMs = Date.now()
-    return this.write(routeKey, { id: randomUUID(), sinceMs, untilMs: sinceMs + durationMs })
+    const untilMs = Math.ceil(sinceMs + durationMs)
+    return this.write(routeKey, { id: randomUUID(), sinceMs, untilMs })
   }
 
   async stop(name: EndpointName): Promise<CaptureDocument | undefined> {
