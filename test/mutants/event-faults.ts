@@ -14,8 +14,8 @@ export const EVENT_FAULTS: readonly Fault[] = [
   },
   {
     name: 'peers-not-compared',
-    file: 'src/server/calls/peer-comparison.ts',
-    search: 'await this.options.catchUp(nodeId)',
+    file: 'src/server/calls/shared-lists.ts',
+    search: 'if (id === compared) peer.reading ??= this.compare(id, peer).then(ended, ended)',
     replace: '',
     why: 'The last event of a node that died stays with the nodes that it reached.',
     tests: [SIM],
@@ -23,7 +23,7 @@ export const EVENT_FAULTS: readonly Fault[] = [
   {
     name: 'webhook-file-not-read',
     file: 'src/server/features/webhooks/webhooks.ts',
-    search: 'if (Array.isArray(events)) this.addMissed(webhook, events)',
+    search: 'if (Array.isArray(events)) this.addMissed(events, key)',
     replace: '',
     why: 'Waiting events end with a stop of all nodes.',
     tests: [SIM],
@@ -43,6 +43,14 @@ export const EVENT_FAULTS: readonly Fault[] = [
     replace: 'const askedMs = 0\n      this.host.settled(event)',
     why: 'Other nodes forget an event that failed, and it ends with its sender.',
     tests: [SIM],
+  },
+  {
+    name: 'missed-events-aged-by-date',
+    file: 'src/server/features/webhooks/webhook-queue.ts',
+    search: '({ event, lane: this.laneOf(event), heardMs: nowMs }))',
+    replace: '({ event, lane: this.laneOf(event), heardMs: nowMs - Date.now() + event.timeMs }))',
+    why: 'One start with a clock that is ahead erases the waiting events on all nodes.',
+    tests: ['src/server/features/webhooks/webhook-queue.test.ts'],
   },
   {
     name: 'late-events-not-sorted',

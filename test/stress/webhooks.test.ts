@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { EVENT_TYPES } from '../../src/server/events/event.ts'
 import { signatureFields } from '../../src/server/features/webhooks/webhook-signature.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
@@ -16,6 +16,7 @@ import {
 import type { ClusterMember } from '../support/cluster.ts'
 import { startAgent, startAgentOf, startServer } from '../support/piko.ts'
 import { RunningProgram } from '../support/running-program.ts'
+import { stateFolder } from '../support/state-folder.ts'
 import { TestReceiver } from '../support/webhook-receiver.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -213,6 +214,31 @@ test('a node that started alone catches up with a node that it meets later', asy
     expect(listed.events).toEqual(events)
     expect(await waitingEvents(alone.addresses.admin)).toBe(1)
   }, 20_000)
+})
+
+test('a clock that is two years ahead erases no event, now or at a start', async () => {
+  const receiver = await TestReceiver.start()
+  receiver.isUp = false
+  const yaml = receiver.yaml(['endpoint.online'], 'events: { settle: 1h }')
+  const folders = [stateFolder(), stateFolder()]
+  const first = await startMember('n1', [`--state-dir=${folders[0]}`], yaml)
+  await startAgent(first.addresses.upstream, SERVICE)
+  await expect.poll(() => receiver.refused.length, { timeout: 20_000 }).toBeGreaterThan(0)
+  const [event] = receiver.refused
+  vi.setSystemTime(Date.now() + 2 * 365 * 86_400_000)
+  onTestFinished(() => void vi.useRealTimers())
+  const joins = `--cluster.join=${formatHostPort(first.addresses.gossip)}`
+  const second = await startMember('n2', [`--state-dir=${folders[1]}`, joins], yaml)
+  await eventually(async () => {
+    expect((await new ApiClient(second).get('listEvents')).events).toContainEqual(event)
+    expect(await waitingEvents(second.addresses.admin)).toBe(1)
+  }, 20_000)
+  await second.stop()
+  await first.stop()
+  receiver.isUp = true
+  // This directory has the event only because its node has read the other one.
+  await startMember('n2', [`--state-dir=${folders[1]}`], yaml)
+  await receiver.event(({ id }) => id === event.id)
 })
 
 test('two webhooks at one host are one series of each metric', async () => {

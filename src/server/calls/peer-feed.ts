@@ -3,7 +3,7 @@ import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
 import { type Calls, type CallHandler, type Call, defineCall, handler } from './call.ts'
 import type { NodeOrder } from './node-order.ts'
 
-export interface PeerFeedOptions {
+interface PeerFeedOptions {
   readonly calls: Calls
   /** The name of the call that carries the messages. */
   readonly name: string

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
+import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { shaped } from '../../../std/shape.ts'
-import { PeerCatchUps } from '../../calls/peer-catch-ups.ts'
 import { CertificateWatch } from '../../certificates/certificate-watch.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
@@ -26,41 +26,38 @@ export const eventFeed = definePrimaryFeature({
   operations: EVENT_OPERATIONS,
   build: ({ config, events: bus, table, calls, tls, logger }, { order, isIsolated }) => {
     const log = new EventLog(randomUUID().slice(0, 8))
-    const sharing = new EventSharing({ calls, order, bus, log })
+    const met = async (nodeId: string): Promise<void> => {
+      await cluster.catchUp(nodeId)
+      saved.state.changed()
+    }
+    const sharing = new EventSharing({ calls, order, timers: SYSTEM_TIMERS, bus, log, met })
+    const { shared } = sharing
     const cluster = new ClusterEvents({
       table,
       bus,
       calls,
       order,
       isIsolated,
-      isBehind: () => catchUps.isBehind,
+      isBehind: () => shared.isBehind,
       settleMs: config.events.settleMs,
     })
     const certificates = new CertificateWatch(bus, () => tls.expiries())
     const saved = new SavedReports({ config, events: bus, logger }, () => cluster.online())
-    const catchUps: PeerCatchUps = new PeerCatchUps(order, async (nodeId) => {
-      await cluster.catchUp(nodeId)
-      saved.state.changed()
-      await sharing.catchUp(nodeId)
-    })
     let timer: NodeJS.Timeout | undefined
     return {
       view: new EventView(bus, log),
-      handlers: [...sharing.handlers, cluster.handler],
+      handlers: [...shared.handlers, cluster.handler],
       load: async () => saved.load(),
       start: async () => {
-        timer = setInterval(() => {
-          void catchUps.tick(performance.now())
-          void sharing.comparison.tick(performance.now())
-        }, TICK_MS).unref()
+        timer = setInterval(() => void shared.tick(), TICK_MS).unref()
         await cluster.begin(saved.loaded)
         saved.state.changed()
         sharing.start()
         certificates.start()
-        void catchUps.tick(performance.now())
+        void shared.tick()
       },
       flush: async () => {
-        await lastEventsSent(() => !sharing.isBusy)
+        await lastEventsSent(() => !shared.news.isBusy)
         await saved.state.close()
       },
       close: () => {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { FakeCalls } from '../../../../test/support/fake-calls.ts'
+import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { EventBus } from '../../events/event-bus.ts'
 import { EventLog } from './event-log.ts'
 import { EventSharing } from './event-sharing.ts'
@@ -15,9 +16,10 @@ function twoNodes() {
       bus,
       log,
       calls: calls.from(id),
-      order: { peers: () => [index === 0 ? 'n2' : 'n1'], mayReturn: () => true },
+      order: { peers: () => [`n${2 - index}`], startedMs: () => 0, mayReturn: () => true },
+      timers: SYSTEM_TIMERS,
     })
-    calls.handle(id, ...sharing.handlers)
+    calls.handle(id, ...sharing.shared.handlers)
     bus.subscribe(({ type, subject, nodeId }) => heard.push(`${nodeId}: ${type} ${subject}`))
     return { bus, log, heard, sharing }
   })
@@ -47,7 +49,7 @@ test('EventSharing: each node hears the events of all, once', () => {
 test('EventSharing: what is no event, or one of a later build, is ignored', async () => {
   const { first } = twoNodes()
   const receive = (messages: unknown[]) =>
-    first.sharing.handlers[0]?.run(messages, { nodeId: 'n2' })
+    first.sharing.shared.handlers[0]?.run(messages, { nodeId: 'n2' })
   const event = first.bus.emit({ type: 'node.left', subject: 'n3' })
   const malformed = [
     null,
@@ -66,7 +68,7 @@ test('EventSharing: what is no event, or one of a later build, is ignored', asyn
 test('EventSharing: a node that starts learns what the others have heard', async () => {
   const { first, second } = twoNodes()
   const event = first.bus.emit({ type: 'node.left', subject: 'n3' })
-  await second.sharing.catchUp('n1')
+  await second.sharing.shared.tick()
   expect(second.log.all()).toEqual([event])
   expect(second.heard).toEqual([])
 })
@@ -74,7 +76,7 @@ test('EventSharing: a node that starts learns what the others have heard', async
 test('EventSharing: an event that was caught up on is still heard when it arrives', async () => {
   const { first, second } = twoNodes()
   first.bus.emit({ type: 'node.left', subject: 'n3' })
-  await second.sharing.catchUp('n1')
+  await second.sharing.shared.tick()
   first.sharing.start()
   expect(second.heard).toEqual(['n1: node.left n3'])
   expect(second.log.all()).toHaveLength(1)

@@ -250,7 +250,7 @@ test('WebhookQueue: missed events go before later ones, and none that was sent r
   world.pass(100)
   world.nodes[0]?.lead(false, world.nowMs)
   world.add(at(3), at(5))
-  world.nodes[0]?.addMissed([1, 2, 3, 4].map(at), world.nowMs, 5)
+  world.nodes[0]?.addMissed([1, 2, 3, 4].map(at), world.nowMs)
   world.nodes[0]?.lead(true, world.nowMs)
   world.pass(3_000)
   expect(world.accepted).toEqual(['e1', 'e2', 'e3', 'e4', 'e5'])
@@ -264,17 +264,33 @@ test('WebhookQueue: the events of a node keep their order, whichever way they co
   world.nodes[0]?.lead(false, world.nowMs)
   // The clock of n2 is ahead, and n1 reports all in one millisecond.
   world.add(of('n2', 1, 900), of('n1', 2, 5))
-  world.nodes[0]?.addMissed([of('n1', 3, 5), of('n1', 4, 5)], world.nowMs, 5)
+  world.nodes[0]?.addMissed([of('n1', 3, 5), of('n1', 4, 5)], world.nowMs)
   world.add(of('n1', 1, 5))
   world.nodes[0]?.lead(true, world.nowMs)
   world.pass(3_000)
   expect(world.accepted).toEqual(['n1.1', 'n1.2', 'n2.1', 'n1.3', 'n1.4'])
 })
 
-test('WebhookQueue: an event gets no new hour at another node', () => {
-  const world = new World()
+test('WebhookQueue: the hour is running time of the sender, whatever the date of the event', () => {
+  const world = new World(2)
   world.isReceiverUp = false
-  world.nodes[0]?.addMissed([event('e1')], world.nowMs, 59 * MINUTE_MS)
+  const [old, early] = [event('old'), { ...event('early', 'wiki'), timeMs: 9e12 }]
+  world.nodes[1]?.addMissed([old], world.nowMs)
+  world.nodes[0]?.addMissed([early], world.nowMs)
+  world.pass(30 * MINUTE_MS, 500)
+  world.nodes[0]?.addMissed([old], world.nowMs)
+  world.pass(59 * MINUTE_MS, 500)
+  expect([world.dropped, world.nodes.map(({ size }) => size)]).toEqual([['early expired'], [1, 1]])
   world.pass(2 * MINUTE_MS, 500)
-  expect(world.dropped).toEqual(['e1 expired'])
+  expect(world.dropped).toEqual(['early expired', 'old expired'])
+  expect(world.nodes.map(({ size }) => size)).toEqual([0, 0])
+})
+
+test('WebhookQueue: a node that does not send forgets an event after two hours', () => {
+  const world = new World(2)
+  world.nodes[1]?.add(event('e1'), world.nowMs)
+  world.pass(119 * MINUTE_MS, 500)
+  expect(world.nodes[1]?.size).toBe(1)
+  world.pass(2 * MINUTE_MS, 500)
+  expect([world.dropped, world.nodes[1]?.size]).toEqual([[], 0])
 })

@@ -8,8 +8,14 @@ import { inOrderOfNodes, interleave } from '../../events/interleave.ts'
 /** Events that wait for one receiver; the oldest ones are dropped beyond it. */
 const WAITING_MAX = 10_000
 
-/** How long an event is offered to a receiver that does not accept it. */
+/**
+ * How long the sender holds an event that the receiver does not accept. This is running time: the
+ * date of an event is never compared with a clock, since either may be wrong by years.
+ */
 const OFFERED_MS = 3_600_000
+
+/** The other nodes wait longer, so that the sender reports the loss even if it heard last. */
+const HELD_MS = 2 * OFFERED_MS
 
 /** Requests to a receiver at once. */
 const REQUESTS_MAX = 8
@@ -40,7 +46,7 @@ export type DropReason = 'expired' | 'full' | 'gone'
 export interface WebhookQueueHost {
   /** Sends the event; `completed` has to follow. */
   send(event: PikoEvent): void
-  /** The receiver has the event, or wants none: other nodes can forget it. */
+  /** The receiver has the event, or will never get it: other nodes can forget it. */
   settled(event: PikoEvent): void
   /** The events that wait have changed. */
   changed?(): void
@@ -123,17 +129,11 @@ export class WebhookQueue {
     this.send(nowMs)
   }
 
-  /**
-   * Adds events that waited elsewhere, at their places in time. `dateMs` is now in milliseconds
-   * since 1970: their hour began when they happened.
-   */
-  addMissed(events: readonly PikoEvent[], nowMs: number, dateMs: number): void {
+  /** Adds events that waited elsewhere, at their places in time. */
+  addMissed(events: readonly PikoEvent[], nowMs: number): void {
     const missed = events
       .filter((event) => this.isNew(event))
-      .map((event) => {
-        const heardMs = nowMs - Math.max(0, dateMs - event.timeMs)
-        return { event, lane: this.laneOf(event), heardMs }
-      })
+      .map((event) => ({ event, lane: this.laneOf(event), heardMs: nowMs }))
     if (missed.length === 0) return
     const all = interleave([...this.waiting.values()], missed, ({ event }) => event.timeMs)
     this.waiting.clear()
@@ -150,7 +150,7 @@ export class WebhookQueue {
 
   /** Whether this node sends; called whenever that may have changed. */
   lead(isLead: boolean, nowMs: number): void {
-    if (isLead === (this.leadsFromMs !== Number.POSITIVE_INFINITY)) return
+    if (isLead === this.isLead) return
     this.leadsFromMs = isLead ? nowMs + TAKE_OVER_MS : Number.POSITIVE_INFINITY
   }
 
@@ -187,12 +187,16 @@ export class WebhookQueue {
   }
 
   tick(nowMs: number): void {
+    const limitMs = this.isLead ? OFFERED_MS : HELD_MS
     this.repeatsLeft = REPEATS_MAX
     for (const waiting of this.waiting.values()) {
-      if (nowMs - waiting.heardMs < OFFERED_MS) break
-      this.drop(waiting, 'expired')
+      if (nowMs - waiting.heardMs >= limitMs) this.drop(waiting, 'expired')
     }
     this.send(nowMs)
+  }
+
+  private get isLead(): boolean {
+    return this.leadsFromMs !== Number.POSITIVE_INFINITY
   }
 
   private send(nowMs: number): void {
@@ -237,10 +241,7 @@ export class WebhookQueue {
   }
 
   private dropAll(): void {
-    for (const waiting of this.waiting.values()) {
-      this.drop(waiting, 'gone')
-      this.host.settled(waiting.event)
-    }
+    for (const waiting of this.waiting.values()) this.drop(waiting, 'gone')
   }
 
   private laneOf({ tenantId, subject }: PikoEvent): Lane {
@@ -264,8 +265,10 @@ export class WebhookQueue {
 
   private drop(waiting: Waiting, reason: DropReason): void {
     this.settled(waiting.event.id)
-    // The other nodes drop it by themselves; the one that sends counts it.
-    if (this.leadsFromMs !== Number.POSITIVE_INFINITY) this.host.dropped(waiting.event, reason)
+    if (!this.isLead) return
+    this.host.dropped(waiting.event, reason)
+    // The queues of the other nodes overflow by themselves.
+    if (reason !== 'full') this.host.settled(waiting.event)
   }
 
   private remove(waiting: Waiting | undefined): void {

@@ -1,16 +1,12 @@
 import type { Logger } from '../../../log/logger.ts'
 import type { GaugeReading, Metrics } from '../../../metrics/metrics.ts'
-import { errorCode } from '../../../std/errors.ts'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import type { Calls, CallHandler } from '../../calls/call.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { isWanted } from '../../events/event-filter.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { NodeOrder } from '../../calls/node-order.ts'
-import { PeerComparison } from '../../calls/peer-comparison.ts'
-import { PeerFeed } from '../../calls/peer-feed.ts'
-import { PeerCatchUps } from '../../calls/peer-catch-ups.ts'
-import { defineListCall, listHandler, readList } from '../../calls/peer-pages.ts'
+import { SharedLists } from '../../calls/shared-lists.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { definePrimaryFeature } from '../feature.ts'
@@ -20,12 +16,6 @@ import { WebhookReceiver } from './webhook-receiver.ts'
 import { Webhook, webhookKey, type WebhookSystem } from './webhook.ts'
 
 const TICK_MS = 500
-
-/** Asks for the events that a webhook has not got yet. */
-const PENDING_CALL = defineListCall('webhook-events')
-
-/** Asks for the ids of the last events that it has got. Nodes of 0.2.0 do not know this call. */
-const SETTLED_CALL = defineListCall('webhook-settled-ids')
 
 /** A webhook has received an event. */
 interface Settled {
@@ -54,10 +44,8 @@ interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateD
 export class Webhooks {
   readonly handlers: readonly CallHandler[]
   private readonly options: WebhooksOptions
-  private readonly feed: PeerFeed<Settled>
+  private readonly shared: SharedLists<Settled>
   private readonly webhooks = new Map<string, Webhook>()
-  private readonly catchUps: PeerCatchUps
-  private readonly comparison: PeerComparison
   private readonly saved: SavedState
   private readonly counters
   private readonly cancelTimer: () => void
@@ -65,21 +53,32 @@ export class Webhooks {
   constructor(options: WebhooksOptions) {
     this.options = options
     const { bus, metrics } = options
-    this.feed = new PeerFeed({
+    this.shared = new SharedLists({
       ...options,
-      name: 'webhook-settled',
-      received: (message) => this.settledElsewhere(message as Partial<Settled> | null),
+      news: {
+        name: 'webhook-settled',
+        received: (message) => {
+          const { webhook, id } = (message ?? {}) as Partial<Settled>
+          if (typeof webhook === 'string') this.settledElsewhere([id], webhook)
+        },
+      },
+      digest: { name: 'webhook-digest', ids: () => this.waitingIds() },
+      keys: () => this.webhooks.keys(),
+      lists: [
+        {
+          name: 'webhook-settled-ids',
+          isOptional: true,
+          items: (key) => this.webhooks.get(key)?.queue.settledIds(),
+          merge: (ids, key) => this.settledElsewhere(ids, key),
+        },
+        {
+          name: 'webhook-events',
+          items: (key) => this.webhooks.get(key)?.queue.events(),
+          merge: (events, key) => this.addMissed(events, key),
+        },
+      ],
     })
-    const pending = listHandler(PENDING_CALL, (key) => this.webhooks.get(key)?.queue.events())
-    const settled = listHandler(SETTLED_CALL, (key) => this.webhooks.get(key)?.queue.settledIds())
-    this.comparison = new PeerComparison({
-      ...options,
-      name: 'webhook-digest',
-      ids: () => this.waitingIds(),
-      catchUp: async (nodeId) => this.catchUp(nodeId),
-    })
-    this.handlers = [this.feed.handler, pending, settled, this.comparison.handler]
-    this.catchUps = new PeerCatchUps(options.order, async (nodeId) => this.catchUp(nodeId))
+    this.handlers = this.shared.handlers
     this.saved = new SavedState({
       ...options,
       name: 'webhooks.json',
@@ -122,14 +121,14 @@ export class Webhooks {
   /** Reads the events that waited when the node stopped. */
   async load(): Promise<void> {
     const { waiting } = await this.saved.load()
-    for (const [key, webhook] of this.webhooks) {
+    for (const key of this.webhooks.keys()) {
       const events = (waiting as Readonly<Record<string, unknown>> | null | undefined)?.[key]
-      if (Array.isArray(events)) this.addMissed(webhook, events)
+      if (Array.isArray(events)) this.addMissed(events, key)
     }
   }
 
   async restore(): Promise<void> {
-    if (this.webhooks.size > 0) await this.catchUps.tick(this.options.timers.nowMs())
+    if (this.webhooks.size > 0) await this.shared.tick()
   }
 
   close(): void {
@@ -142,7 +141,7 @@ export class Webhooks {
     return new Webhook({
       ...this.options,
       config,
-      settled: ({ id }) => this.feed.send({ webhook: key, id }),
+      settled: ({ id }) => this.shared.news.send({ webhook: key, id }),
       changed: () => this.saved.changed(),
       counters: {
         sent: this.counters.sent.with(host),
@@ -150,17 +149,6 @@ export class Webhooks {
         dropped: this.counters.dropped.with(host),
       },
     })
-  }
-
-  private async catchUp(nodeId: string): Promise<void> {
-    const { calls } = this.options
-    for (const [key, webhook] of this.webhooks) {
-      const ids = await readList(calls, nodeId, SETTLED_CALL, key).catch((error: unknown) => {
-        if (errorCode(error) !== 'failed') throw error
-      })
-      for (const id of ids ?? []) if (typeof id === 'string') webhook.queue.settled(id)
-      this.addMissed(webhook, (await readList(calls, nodeId, PENDING_CALL, key)) ?? [])
-    }
   }
 
   /** The file in `state_dir`: the events by the key of their webhook. */
@@ -194,24 +182,19 @@ export class Webhooks {
     }
   }
 
-  private addMissed({ queue }: Webhook, sent: readonly unknown[]): void {
-    const { timers } = this.options
+  private addMissed(sent: readonly unknown[], key: string): void {
     const events = sent.map(parseEvent).filter((event) => event !== undefined)
-    queue.addMissed(events, timers.nowMs(), timers.dateMs())
+    this.webhooks.get(key)?.queue.addMissed(events, this.options.timers.nowMs())
   }
 
-  private settledElsewhere(message: Partial<Settled> | null): void {
-    const { webhook, id } = message ?? {}
-    if (typeof webhook === 'string' && typeof id === 'string') {
-      this.webhooks.get(webhook)?.queue.settled(id)
-    }
+  private settledElsewhere(ids: readonly unknown[], key: string): void {
+    for (const id of ids) if (typeof id === 'string') this.webhooks.get(key)?.queue.settled(id)
   }
 
   private tick(): void {
     if (this.webhooks.size === 0) return
     const nowMs = this.options.timers.nowMs()
-    void this.catchUps.tick(nowMs)
-    void this.comparison.tick(nowMs)
+    void this.shared.tick()
     const isOldest = this.options.order.rank === 0
     for (const { queue } of this.webhooks.values()) {
       queue.lead(isOldest, nowMs)

@@ -5,7 +5,6 @@ import { RecordingLogger } from '../../../support/recording-logger.ts'
 import { Metrics } from '../../../../src/metrics/metrics.ts'
 import type { Calls, CallHandler } from '../../../../src/server/calls/call.ts'
 import { NodeOrder } from '../../../../src/server/calls/node-order.ts'
-import { PeerCatchUps } from '../../../../src/server/calls/peer-catch-ups.ts'
 import { EventBus } from '../../../../src/server/events/event-bus.ts'
 import { lastEventsSent } from '../../../../src/server/events/last-events.ts'
 import { EventLog } from '../../../../src/server/features/event-feed/event-log.ts'
@@ -72,7 +71,6 @@ export class SimNode {
   private readonly machine: Machine
   private readonly watch: NodeWatch
   private readonly sharing: EventSharing
-  private readonly catchUps: PeerCatchUps
   private readonly webhooks: Webhooks
   private readonly handlers: readonly CallHandler[]
   private started: { readonly process: SimProcess; readonly join: ClusterJoin } | undefined
@@ -114,7 +112,6 @@ export class SimNode {
     this.log = new EventLog(id)
     const shared = { calls, order, timers, bus: this.bus }
     this.sharing = new EventSharing({ ...shared, log: this.log })
-    this.catchUps = new PeerCatchUps(order, async (nodeId) => this.sharing.catchUp(nodeId))
     const post = async (body: string) => ({ status: await watch.posts(this, body) })
     this.webhooks = new Webhooks({
       ...shared,
@@ -126,7 +123,8 @@ export class SimNode {
       ...(disk && { fileAt: () => disk.webhookFile(pause) }),
     })
     this.webhooks.reload({ webhooks: [WEBHOOK] })
-    this.handlers = [...this.records.handlers, ...this.sharing.handlers, ...this.webhooks.handlers]
+    const parts = [this.records, this.sharing.shared, this.webhooks]
+    this.handlers = parts.flatMap(({ handlers }) => handlers)
   }
 
   get process(): SimProcess {
@@ -156,10 +154,7 @@ export class SimNode {
       return this.end()
     }
     await Promise.race([this.webhooks.restore(), timers.wait(RESTORE_MS)])
-    timers.every(CATCH_UP_TICK_MS, () => {
-      void this.catchUps.tick(timers.nowMs())
-      void this.sharing.comparison.tick(timers.nowMs())
-    })
+    timers.every(CATCH_UP_TICK_MS, () => void this.sharing.shared.tick())
     this.sharing.start()
     this.watch.serves(this)
     if (this.isUninformed) this.bus.emit({ type: 'node.uninformed', subject: this.id })
@@ -171,7 +166,7 @@ export class SimNode {
   async flush(): Promise<void> {
     this.state = 'stopping'
     this.advertise(LEAVING_KEY, 'true')
-    const sent = lastEventsSent(() => !this.sharing.isBusy, this.timers)
+    const sent = lastEventsSent(() => !this.sharing.shared.news.isBusy, this.timers)
     await Promise.all([sent, this.webhooks.flush()])
   }
 
