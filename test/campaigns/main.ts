@@ -4,6 +4,7 @@ import { CERTIFICATES } from './certificates/command.ts'
 import { CHAOS } from './chaos/command.ts'
 import { UsageError, Flags, type CampaignCommand } from './command.ts'
 import { ENROLLMENT } from './enrollment/command.ts'
+import { EXPORT } from './export/command.ts'
 import { FUZZ } from './fuzz/command.ts'
 import { KEYCLOAK } from './keycloak/command.ts'
 import { OAUTH2_PROXY } from './oauth2-proxy/command.ts'
@@ -21,6 +22,7 @@ const CAMPAIGNS = [
   CERTIFICATES,
   CHAOS,
   ENROLLMENT,
+  EXPORT,
   FUZZ,
   KEYCLOAK,
   OAUTH2_PROXY,

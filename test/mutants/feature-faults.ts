@@ -59,6 +59,14 @@ export const FEATURE_FAULTS: readonly Fault[] = [
     tests: ['src/server/calls/shared-lists.test.ts'],
   },
   {
+    name: 'export-keeps-old-order',
+    file: 'src/server/features/backup/backup.ts',
+    search: 'if (this.sorted !== undefined) addTo(this.sorted.order, records)',
+    replace: '',
+    why: 'A backup lacks the records that were written since the export before it.',
+    tests: ['test/system/backup.test.ts'],
+  },
+  {
     name: 'lost-usage-not-named',
     file: 'src/server/features/usage/usage-index.ts',
     search: 'if (!newest.has(id)) add(',

@@ -201,6 +201,20 @@ function rowsOf(scene) {
   })
   const ofService = { kinds: WITH_TOKEN, before: service() }
   const token = (claims) => ({ kinds: WITH_TOKEN, credentials: async () => bearer(claims()) })
+  // The backup has the record of that name, which was undone before the connections opened.
+  const restored = (make, undo) => {
+    let records = []
+    return {
+      kinds: WITH_TOKEN,
+      before: async (name) => {
+        await make(name)
+        records = (await call('exportRecords')).records.filter(({ key: id }) => id.endsWith(name))
+        await undo(name)
+      },
+      change: async () => call('importRecords', {}, { records, overwrite: true }),
+    }
+  }
+  const revocation = { kind: 'revocation', key: 'sub:old', counter: 1, nodeId: 'n0' }
   let expiring
   const lost = {
     blocked: { change: async (id) => Promise.all([block(id), block(`tls-${id}`)]) },
@@ -231,6 +245,26 @@ function rowsOf(scene) {
     user: { ...login('user'), change: revoke('user of user') },
     group: { ...login('group'), change: rule({ allow: ['login'], claims: { groups: ['sales'] } }) },
     scope: { ...oauth('scope'), change: rule({ allow: ['oauth'], scopes: ['write'] }) },
+    'restored-block': restored(block, async (id) => call('unblockEndpoint', { id })),
+    'restored-rule': restored(rule({ allow: [] }), rule({ allow: ['token'] })),
+    // The backup has an earlier tenant of that id.
+    'restored-tenant': {
+      ...restored(
+        async (id) => call('putTenant', { id }, { auth: { hmac_secret_key: key.verifier } }),
+        async (id) => {
+          await call('deleteTenant', { id })
+          await call('putTenant', { id }, { ...tenant, domains: ['restored.test'] })
+        },
+      ),
+      domain: 'restored.test',
+      credentials: async () => bearer({}, tenantKey),
+    },
+    'restored-revocation': {
+      ...token(() => ({ sub: 'old' })),
+      change: async () =>
+        call('importRecords', {}, { records: [{ ...revocation, value: { sinceMs: Date.now() } }] }),
+    },
+    'service-restored': restored(service(judge.port), service()),
     'service-stopped': { ...ofService, change: block },
     'service-closed': { ...ofService, change: rule({ allow: [] }) },
     'service-moved': { ...ofService, change: service(judge.port) },

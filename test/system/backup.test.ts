@@ -1,10 +1,12 @@
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openBackup, sealBackup } from '../../src/cli/backup/sealed-backup.ts'
 import { ApiClient } from '../support/api-client.ts'
+import { openBackup, sealBackup } from '../support/backup-file.ts'
 import { type ClusterMember, startCluster } from '../support/cluster.ts'
+import { enrollAt, makeJoinKey, outcomeOf, startEnrollingNode } from '../support/enrollment.ts'
 import { type RunningServer, startServer } from '../support/piko.ts'
+import { listenOn } from '../support/sdk.ts'
 import { stateFolder } from '../support/state-folder.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
 import { atNode, runPiko } from '../support/run-piko.ts'
@@ -92,7 +94,7 @@ test('an import keeps later changes and deletions, unless it overwrites', async 
 
   expect(await piko(node, `admin import ${file} --overwrite`)).toEqual({
     code: 0,
-    stderr: '',
+    stderr: expect.stringMatching(/^piko: warning: .* after the backup are back;.*\n$/),
     result: { ...NOTHING, restored: 2, unchanged: 1, expired: 1, durable: true },
   })
   await node.stop()
@@ -114,6 +116,59 @@ test('many records, the largest ones and unknown kinds come back as they were', 
     result: { restored: records.length },
   })
   expect(await exported(node)).toEqual(records)
+})
+
+test('an export has each lasting record once, whichever node has the next page', async () => {
+  const apis = (await startCluster(2, { flags: [SECRET] })).map((node) => new ApiClient(node))
+  const value = { text: 'x'.repeat(60_000) }
+  const write = async (keys, counter = 1) => {
+    const records = keys.map((key) => recordOf('later', key, { value, counter }))
+    await apis[0].get('importRecords', { body: { records } })
+  }
+  const lasting = Array.from({ length: 40 }, (_, index) => `${100 + 2 * index}`)
+  for (let at = 0; at < 40; at += 8) await write(lasting.slice(at, at + 8))
+  for (const id of ['a', 'b']) await apis[0].get('blockEndpoint', { params: { id } })
+  // Both nodes have sorted their records for an earlier export, when these were different.
+  for (const api of apis) await api.get('exportRecords')
+  await apis[1].get('unblockEndpoint', { params: { id: 'a' } })
+  await write(['101', '151', '999'])
+  const keys = []
+  let [cursor, pages] = [undefined, 0]
+  do {
+    const page = await apis[pages++ % 2].get('exportRecords', { body: { cursor } })
+    keys.push(...page.records.map(({ key }) => key))
+    cursor = page.next
+    await write([`0${pages}`, '100', '178'], 1 + pages)
+  } while (cursor !== undefined)
+  expect(pages).toBe(3)
+  expect(keys).toEqual(['b', ...[...lasting, '101', '151', '999'].toSorted()])
+})
+
+test('a restore ends the tunnels of a removed device, and warns that others return', async () => {
+  const node = await startEnrollingNode()
+  const [joinKey, stateDir] = [await makeJoinKey(node), stateFolder()]
+  const token = enrollAt(node.url, 'pump-1', joinKey, stateDir)
+  await token()
+  const [before, after] = [newFile(), newFile()]
+  await piko(node, `admin export ${before}`)
+  await node.api.get('removeAgent', { params: { name: 'pump-1' } })
+  await piko(node, `admin export ${after}`)
+  expect((await piko(node, `admin import ${before}`)).stderr).not.toContain('may be back')
+  expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', stateDir))).toMatch('removed')
+
+  const fresh = await startEnrollingNode()
+  expect((await piko(fresh, `admin import ${before}`)).stderr).toContain('may be back')
+  await listenOn('pump-1', { url: fresh.url, token: enrollAt(fresh.url, 'pump-1', '', stateDir) })
+  await piko(fresh, `admin import ${after}`)
+  await fresh.log.logged('upstream disconnected')
+})
+
+test('an export that fails leaves no file', async () => {
+  const node = await startServer()
+  await node.stop()
+  const file = newFile()
+  expect(await piko(node, `admin export ${file}`)).toMatchObject({ code: 1 })
+  expect(readdirSync(dirname(file))).toEqual([])
 })
 
 test('a wrong passphrase or a damaged file changes nothing', async () => {

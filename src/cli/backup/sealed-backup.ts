@@ -19,31 +19,53 @@ const CHECKSUM_BYTES = 32
 /** Part of the format. It takes 32 MiB, so that it fits in a small container. */
 const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 }
 
+/** How much of a file is decrypted at a time. */
+const PIECE_BYTES = 64 * 1024
+const NEWLINE = 0x0a
+
 /** A file cannot be opened; the message follows its name. */
 export class BackupError extends CodedError<'foreign' | 'format' | 'damaged' | 'passphrase'> {
   override readonly name = 'BackupError'
 }
 
-export async function sealBackup(records: readonly object[], passphrase: string): Promise<Buffer> {
+/** Yields the bytes of the file, page by page: it holds no more than one page of records. */
+export async function* sealedBackup(
+  pages: AsyncIterable<readonly object[]> | Iterable<readonly object[]>,
+  passphrase: string,
+): AsyncGenerator<Buffer> {
   const head = Buffer.concat([FIRST_LINE, randomBytes(HEAD_BYTES - FIRST_LINE.length)])
   const key = await keyOf(passphrase, head)
-  const cipher = createCipheriv('aes-256-gcm', key, head.subarray(NONCE_AT))
-  cipher.setAAD(head)
-  const lines = records.map((record) => cipher.update(`${JSON.stringify(record)}\n`))
-  const sealed = Buffer.concat([head, ...lines, cipher.final(), cipher.getAuthTag()])
-  return Buffer.concat([sealed, checksumOf(sealed)])
+  const cipher = createCipheriv('aes-256-gcm', key, head.subarray(NONCE_AT)).setAAD(head)
+  const checksum = createHash('sha256')
+  const summed = (bytes: Buffer) => {
+    checksum.update(bytes)
+    return bytes
+  }
+  yield summed(head)
+  for await (const records of pages) {
+    yield summed(cipher.update(records.map((record) => `${JSON.stringify(record)}\n`).join('')))
+  }
+  yield summed(Buffer.concat([cipher.final(), cipher.getAuthTag()]))
+  yield checksum.digest()
 }
 
-/** All records of a file. Rejects with a BackupError unless the whole file is genuine. */
-export async function openBackup(file: Buffer, passphrase: string): Promise<object[]> {
-  const plain = await decrypt(checked(file), passphrase)
-  const records: object[] = []
-  // Line by line: all of them may be longer than a string can be.
-  for (let at = 0, end = plain.indexOf('\n'); end !== -1; end = plain.indexOf('\n', at)) {
-    records.push(JSON.parse(plain.toString('utf8', at, end)) as object)
-    at = end + 1
+export interface OpenedBackup {
+  readonly count: number
+  /** Each record is decrypted and parsed when it is read. They can be read once. */
+  readonly records: Iterable<object>
+}
+
+/** Rejects with a BackupError unless the whole file is genuine. */
+export async function openedBackup(file: Buffer, passphrase: string): Promise<OpenedBackup> {
+  const sealed = checked(file)
+  const key = await keyOf(passphrase, sealed)
+  // The tag comes last, so a first pass goes to the end before anything is parsed.
+  let count = 0
+  for (const lines = linesOf(sealed, key); lines.next().done !== true;) count += 1
+  function* records(): Generator<object> {
+    for (const line of linesOf(sealed, key)) yield JSON.parse(line.toString()) as object
   }
-  return records
+  return { count, records: records() }
 }
 
 /** The file without its checksum. */
@@ -54,23 +76,33 @@ function checked(file: Buffer): Buffer {
     throw new BackupError('format', `it has format ${format}; use the release that wrote it`)
   }
   const sealed = file.subarray(0, -CHECKSUM_BYTES)
-  const isWhole = checksumOf(sealed).equals(file.subarray(-CHECKSUM_BYTES))
+  const checksum = createHash('sha256').update(sealed).digest()
+  const isWhole = checksum.equals(file.subarray(-CHECKSUM_BYTES))
   if (isWhole && sealed.length >= HEAD_BYTES + TAG_BYTES) return sealed
   throw new BackupError('damaged', 'the file is damaged or incomplete')
 }
 
-async function decrypt(sealed: Buffer, passphrase: string): Promise<Buffer> {
+/** Yields the decrypted lines. Throws after the last one if the key is wrong. */
+function* linesOf(sealed: Buffer, key: Buffer): Generator<Buffer> {
   const head = sealed.subarray(0, HEAD_BYTES)
-  const key = await keyOf(passphrase, head)
+  const body = sealed.subarray(HEAD_BYTES, -TAG_BYTES)
   const cipher = createDecipheriv('aes-256-gcm', key, head.subarray(NONCE_AT))
   cipher.setAAD(head).setAuthTag(sealed.subarray(-TAG_BYTES))
-  const plain = cipher.update(sealed.subarray(HEAD_BYTES, -TAG_BYTES))
+  let rest = Buffer.alloc(0)
+  for (let at = 0; at < body.length; at += PIECE_BYTES) {
+    const plain = Buffer.concat([rest, cipher.update(body.subarray(at, at + PIECE_BYTES))])
+    let start = 0
+    for (let end = plain.indexOf(NEWLINE); end !== -1; end = plain.indexOf(NEWLINE, start)) {
+      yield plain.subarray(start, end)
+      start = end + 1
+    }
+    rest = plain.subarray(start)
+  }
   try {
     cipher.final()
   } catch {
     throw new BackupError('passphrase', 'the passphrase is wrong')
   }
-  return plain
 }
 
 async function keyOf(passphrase: string, head: Buffer): Promise<Buffer> {
@@ -80,8 +112,4 @@ async function keyOf(passphrase: string, head: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     scrypt(text, salt, 32, SCRYPT, (error, key) => (error === null ? resolve(key) : reject(error)))
   })
-}
-
-function checksumOf(bytes: Buffer): Buffer {
-  return createHash('sha256').update(bytes).digest()
 }

@@ -1,4 +1,6 @@
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { existsSync, readFileSync } from 'node:fs'
+import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { readText } from '../../config/schema/read-text.ts'
@@ -8,8 +10,8 @@ import type {
   ImportedDocument,
 } from '../../server/features/backup/backup-operations.ts'
 import { newSealKey, openRecords } from '../../server/records/sealed-records.ts'
-import { describeError, errorCode } from '../../std/errors.ts'
-import { openBackup, sealBackup } from '../backup/sealed-backup.ts'
+import { describeError } from '../../std/errors.ts'
+import { type OpenedBackup, openedBackup, sealedBackup } from '../backup/sealed-backup.ts'
 import { type Command, type CommandContext, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
@@ -46,9 +48,10 @@ const exportCommand = defineCommand({
       throw new UsageError(`the passphrase needs at least ${PASSPHRASE_CHARACTERS_MIN} characters`)
     }
     if (existsSync(file)) throw new UsageError(`${file} exists, and is not replaced`)
-    const records = await exportRecords(config)
-    writeWhole(file, await sealBackup(records, passphrase))
-    context.print(renderResult({ file, records: records.length }, config.output))
+    const written = { file, records: 0 }
+    const pages = exportPages(config, (count) => (written.records += count))
+    await writeWhole(file, sealedBackup(pages, passphrase))
+    context.print(renderResult(written, config.output))
     return ExitCode.ok
   },
 })
@@ -68,10 +71,11 @@ const importCommand = defineCommand({
     overwrite: flag({ help: 'Also restore the records that were changed or deleted since.' }),
   }),
   async run({ config, own, positionals: [file = ''], context }) {
-    const records = await readBackup(file, readPassphrase(own.passphraseFile, context))
-    const results = await importRecords(config, records, own.overwrite)
+    const backup = await readBackup(file, readPassphrase(own.passphraseFile, context))
+    const results = await importRecords(config, backup, own.overwrite)
     const { unknown_kinds: kinds, ...total } = totalOf(results)
     context.print(renderResult(total, config.output))
+    if (total.restored > 0) context.warn(mayReturnWarning(own.overwrite))
     if (total.changed_since + total.deleted_since > 0) {
       context.warn(
         'piko: warning: records that were changed or deleted since the backup stay so; ' +
@@ -86,6 +90,15 @@ const importCommand = defineCommand({
   },
 })
 
+/** A backup has no deletions, so no node can tell which of the restored records were removed. */
+function mayReturnWarning(overwrites: boolean): string {
+  return (
+    'piko: warning: devices, join keys, tenants, rules and shares that were removed or revoked ' +
+    `after the backup ${overwrites ? 'are back' : 'may be back'}; check them, and repeat ` +
+    'the revocations and blocks that the cluster has lost\n'
+  )
+}
+
 function readPassphrase(file: string, { env }: CommandContext): string {
   const content = file === '' ? { text: env[PASSPHRASE_VARIABLE] ?? '' } : readText(file)
   if ('refused' in content) throw new UsageError(`${file} ${content.refused}`)
@@ -94,47 +107,58 @@ function readPassphrase(file: string, { env }: CommandContext): string {
   throw new UsageError(`give a passphrase with --passphrase-file or ${PASSPHRASE_VARIABLE}`)
 }
 
-async function exportRecords(config: ApiConfig): Promise<object[]> {
+async function* exportPages(
+  config: ApiConfig,
+  counted: (count: number) => void,
+): AsyncGenerator<object[]> {
   const call = { what: 'export the records', method: 'POST', path: 'records/export' } as const
-  const pages: ExportedDocument[] = []
   const read = async (body: Record<string, unknown>) =>
     (await callApi(config, { ...call, body })) as ExportedDocument
   const key = newSealKey()
+  let cursor: string | undefined
   do {
-    const cursor = pages.at(-1)?.next
-    const page = await read({ cursor })
+    let page = await read({ cursor })
     // Only a node that asks for the key gets it: older ones refuse the member.
-    pages.push(page.withheld === undefined ? page : await read({ cursor, seal_key: key }))
-  } while (pages.at(-1)?.next !== undefined)
-  return pages.flatMap<object>(({ records, sealed }) =>
-    sealed === undefined ? records : openRecords(sealed, key).concat(records),
-  )
+    if (page.withheld !== undefined) page = await read({ cursor, seal_key: key })
+    const unsealed = page.sealed === undefined ? [] : openRecords(page.sealed, key)
+    const records = unsealed.concat(page.records)
+    counted(records.length)
+    yield records
+    cursor = page.next
+  } while (cursor !== undefined)
 }
 
-/** Leaves no part of a file that could be taken for a backup. */
-function writeWhole(file: string, content: Buffer): void {
+/** The file gets its name when it is whole, so that no part of it is taken for a backup. */
+async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
+  const partial = `${file}.${randomBytes(4).toString('hex')}.partial`
+  const handle = await open(partial, 'wx', 0o600)
   try {
-    writeFileSync(file, content, { flag: 'wx', mode: 0o600, flush: true })
-  } catch (error) {
-    if (errorCode(error) !== 'EEXIST') rmSync(file, { force: true })
-    throw error
+    await writeFile(handle, content)
+    await handle.sync()
+    await handle.close()
+    // A rename alone would replace a file that has appeared meanwhile.
+    await writeFile(file, '', { flag: 'wx', mode: 0o600 })
+    await rename(partial, file)
+  } finally {
+    await handle.close()
+    await rm(partial, { force: true })
   }
 }
 
-async function readBackup(file: string, passphrase: string): Promise<object[]> {
+async function readBackup(file: string, passphrase: string): Promise<OpenedBackup> {
   try {
-    return await openBackup(readFileSync(file), passphrase)
+    return await openedBackup(readFileSync(file), passphrase)
   } catch (error) {
     // oxlint-disable-next-line preserve-caught-error -- the text contains that of the cause
     throw new Error(`failed to import ${file}: ${describeError(error)}; nothing was changed`)
   }
 }
 
-async function importRecords(config: ApiConfig, records: readonly object[], overwrite: boolean) {
+async function importRecords(config: ApiConfig, backup: OpenedBackup, overwrite: boolean) {
   const results: ImportedDocument[] = []
   let count = 0
-  for (const batch of batchesOf(records)) {
-    const what = `import the records (${count} of ${records.length} are done)`
+  for (const batch of batchesOf(backup.records)) {
+    const what = `import the records (${count} of ${backup.count} are done)`
     const body = { records: batch, overwrite }
     const call = { what, method: 'POST', path: 'records/import', body } as const
     results.push((await callApi(config, call)) as ImportedDocument)
@@ -144,7 +168,7 @@ async function importRecords(config: ApiConfig, records: readonly object[], over
 }
 
 /** At least one batch, so that the node responds to an empty backup, too. */
-function* batchesOf(records: readonly object[]): Generator<object[]> {
+function* batchesOf(records: Iterable<object>): Generator<object[]> {
   let batch: object[] = []
   let byteLength = 0
   for (const record of records) {

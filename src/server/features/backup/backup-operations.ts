@@ -15,7 +15,7 @@ import {
 const record = table('A record with its version. Pass it on unchanged.', { json: {} })
 
 const exported = object('ExportedRecords', 'A page of the shared records.', {
-  records: list('About 1 MiB of them.', record),
+  records: list('Up to about 1 MiB of them. A page may be empty before the last one.', record),
   withheld: optional(integer('How many records with private keys were left out: no `seal_key`.')),
   sealed: optional(
     text(
@@ -23,7 +23,7 @@ const exported = object('ExportedRecords', 'A page of the shared records.', {
         'AES-256-GCM with `seal_key`, and the tag (16 bytes).',
     ),
   ),
-  next: optional(text('The `cursor` of the next page; missing on the last one.')),
+  next: optional(text('The `cursor` of the next page, at any node; missing on the last one.')),
 })
 
 const imported = object('ImportedRecords', 'What became of the records.', {
@@ -40,7 +40,7 @@ export type ExportedDocument = ValueOf<typeof exported>
 export type ImportedDocument = ValueOf<typeof imported>
 
 interface Source {
-  exportPage(after?: string, sealKey?: string): ExportedDocument | ApiError
+  exportPage(after?: string, sealKey?: string): Promise<ExportedDocument | ApiError>
   importBatch(sent: readonly unknown[], overwrites: boolean): Promise<ImportedDocument | ApiError>
 }
 
@@ -65,7 +65,7 @@ const exportRecords = operation({
   }),
   auditFields: ({ cursor }) => ({ page: cursor === undefined ? 'first' : 'further' }),
   response: exported,
-  respond: (source: Source, { body }) => source.exportPage(body.cursor, body.seal_key),
+  respond: async (source: Source, { body }) => source.exportPage(body.cursor, body.seal_key),
 })
 
 const importRecords = operation({

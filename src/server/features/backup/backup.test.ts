@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { backup } from './backup.ts'
 
 test('backup: a node that has not joined yet neither exports nor imports', async () => {
-  const { parts, operations } = backup.build({ records: { all: () => [] } }, {})
+  const { parts, operations } = backup.build({ records: { all: () => [], follow: () => {} } }, {})
   const [exportRecords, importRecords] = operations
   expect(await exportRecords.respond({ body: {} })).toMatchObject({ status: 503 })
   expect(await importRecords.respond({ body: { records: [] } })).toMatchObject({ status: 503 })

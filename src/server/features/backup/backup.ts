@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ApiError } from '../../admin/api/operation.ts'
 import { RECORD_BYTES_MAX } from '../../records/record-set.ts'
 import { idOf, type SharedRecord } from '../../records/record.ts'
@@ -8,40 +9,53 @@ import {
   type ExportedDocument,
   type ImportedDocument,
 } from './backup-operations.ts'
+import { RecordOrder } from './record-order.ts'
 
 const STARTING = 'the node is starting and may lack records; ask again when it is ready'
 const PAGE_BYTES = 1024 * 1024
+/** How many ids are sorted in, or looked up for a page, before the node serves others again. */
+const IDS_MAX = 5_000
+/** How long the order of the records is kept after the last page. */
+const ORDER_KEPT_MS = 60_000
 
 /** Reads and writes the records of all kinds in parts; the caller keeps and seals the backup. */
 class Backup {
   private readonly node: NodeServices
   /** The admin port opens earlier, when the node may lack records. */
   private hasJoined = false
+  /** Exists only around an export. Once `filled`, it has the id of every record with a value. */
+  private sorted:
+    | { readonly order: RecordOrder; readonly filled: Promise<void>; readonly end: NodeJS.Timeout }
+    | undefined
 
   constructor(node: NodeServices) {
     this.node = node
+    node.records.follow((records) => {
+      if (this.sorted !== undefined) addTo(this.sorted.order, records)
+    })
   }
 
   async start(): Promise<void> {
     this.hasJoined = true
   }
 
-  /** In the order of their ids, so that writes between two pages make no other record slip. */
-  exportPage(after = '', sealKey?: string): ExportedDocument | ApiError {
+  /**
+   * The cursor is the last id of the previous page. So writes between two pages make no other
+   * record slip, and the next page may be asked of any node.
+   */
+  async exportPage(after = '', sealKey?: string): Promise<ExportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError(503, STARTING)
-    const nowMs = Date.now()
-    const rest = this.node.records
-      .all()
-      .filter(({ value, expiresAtMs = Infinity }) => value !== undefined && expiresAtMs > nowMs)
-      .map((record) => ({ id: idOf(record), record }))
-      .filter(({ id }) => id > after)
-      .sort((a, b) => (a.id < b.id ? -1 : 1))
     const records: SharedRecord[] = []
-    let byteLength = 0
-    for (const { id, record } of rest) {
-      records.push(record)
-      byteLength += Buffer.byteLength(JSON.stringify(record))
-      if (byteLength >= PAGE_BYTES) return { ...this.pageOf(records, sealKey), next: id }
+    let [byteLength, count] = [0, 0]
+    for (const id of (await this.order()).after(after)) {
+      const record = this.node.records.inForce(id)
+      if (record !== undefined) {
+        records.push(record)
+        byteLength += Buffer.byteLength(JSON.stringify(record))
+      }
+      if (byteLength >= PAGE_BYTES || ++count === IDS_MAX) {
+        return { ...this.pageOf(records, sealKey), next: idOf(id) }
+      }
     }
     return this.pageOf(records, sealKey)
   }
@@ -68,6 +82,18 @@ class Backup {
     }
   }
 
+  private async order(): Promise<RecordOrder> {
+    if (this.sorted === undefined) {
+      const order = new RecordOrder()
+      const end = setTimeout(() => (this.sorted = undefined), ORDER_KEPT_MS).unref()
+      this.sorted = { order, filled: fill(order, this.node.records.all()), end }
+    }
+    const { order, filled, end } = this.sorted
+    end.refresh()
+    await filled
+    return order
+  }
+
   private pageOf(all: readonly SharedRecord[], sealKey: string | undefined): ExportedDocument {
     const { records: store } = this.node
     const hidden = all.filter((one) => store.hasPrivateKeys(one))
@@ -92,6 +118,17 @@ class Backup {
     }
     return records
   }
+}
+
+async function fill(order: RecordOrder, records: readonly SharedRecord[]): Promise<void> {
+  for (let at = 0; at < records.length; at += IDS_MAX) {
+    await nextTurn()
+    addTo(order, records.slice(at, at + IDS_MAX))
+  }
+}
+
+function addTo(order: RecordOrder, records: readonly SharedRecord[]): void {
+  for (const record of records) if (record.value !== undefined) order.add(record)
 }
 
 export const backup = definePrimaryFeature({

@@ -1,0 +1,26 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { idOf } from '../../records/record.ts'
+import { RecordOrder } from './record-order.ts'
+
+const id = fc.record({
+  kind: fc.constantFrom('agent', 'agent!', 'agent-sighting', 'block'),
+  key: fc.string({
+    unit: fc.constantFrom('a', ' ', '\n', '\0', '\uFFFF', '\u{1F600}'),
+    minLength: 1,
+  }),
+})
+
+test('RecordOrder: the ids after any cursor are those that sorting their texts gives', () => {
+  const ids = fc.array(id, { maxLength: 2_000, size: 'max' })
+  const cursor = fc.oneof(id.map(idOf), fc.constantFrom('', 'agent', 'b', 'z'))
+  const property = fc.property(ids, cursor, (added, other) => {
+    const order = new RecordOrder()
+    for (const one of [...added, ...added]) order.add(one)
+    const sorted = [...new Set(added.map(idOf))].toSorted()
+    for (const after of ['', other, ...sorted.filter((_, at) => at % 256 === 255)]) {
+      expect(Array.from(order.after(after), idOf)).toEqual(sorted.filter((one) => one > after))
+    }
+  })
+  fc.assert(property, { numRuns: 15 })
+})
