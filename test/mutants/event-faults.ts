@@ -14,7 +14,7 @@ export const EVENT_FAULTS: readonly Fault[] = [
   },
   {
     name: 'peers-not-compared',
-    file: 'src/server/calls/shared-lists.ts',
+    file: 'src/server/calls/peer-lists.ts',
     search: 'if (id === compared) peer.reading ??= this.compare(id, peer).then(ended, ended)',
     replace: '',
     why: 'The last event of a node that died stays with the nodes that it reached.',

@@ -52,11 +52,11 @@ export const FEATURE_FAULTS: readonly Fault[] = [
   },
   {
     name: 'restarted-peer-not-read',
-    file: 'src/server/calls/shared-lists.ts',
+    file: 'src/server/calls/peer-lists.ts',
     search: ' || startedMs !== order.startedMs(id)',
     replace: '',
     why: 'Events that only the disk of a restarted node has never reach the node that sends.',
-    tests: ['src/server/calls/shared-lists.test.ts'],
+    tests: ['src/server/calls/peer-lists.test.ts'],
   },
   {
     name: 'export-keeps-old-order',

@@ -3,13 +3,13 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { listenerText } from '../../../src/server/features/agents/directory/last-seen.ts'
 import { sealBackup } from '../../support/backup-file.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
 import { PIKO } from '../soak/fleet.ts'
+import { Ticker } from '../soak/ticker.ts'
 
 const RATIO_MAX = 1.5
 const PASSPHRASE = 'correct horse battery staple'
@@ -101,8 +101,7 @@ async function runAtNode(
   try {
     const { fields } = await node.logged('node started')
     const url = `http://127.0.0.1:${Number(fields['admin-port'])}`
-    // The node collects the garbage of its start. Then its peak of memory is reset (proc(5)).
-    await sleep(3_000)
+    // This resets the peak of its memory to what it has now (proc(5)).
     writeFileSync(`/proc/${node.pid}/clear_refs`, '5')
     const [cpuBeforeUs, startMs] = [await cpuUsOf(url), performance.now()]
     const line = [piko, 'admin', word, join(folder, word), `--server.url=${url}`, '--output=json']
@@ -155,9 +154,10 @@ function recordOf(index: number): object {
 }
 
 async function longestWaitMs(url: string, command: Promise<unknown>): Promise<number> {
-  const ended = command.then(() => true)
+  const ticker = new Ticker()
+  const ended = command.then(() => true).finally(() => ticker.stop())
   let longestMs = 0
-  while (!(await Promise.race([ended, sleep(50, false)]))) {
+  while ((await Promise.race([ended, ticker.after(50)])) !== true) {
     const startMs = performance.now()
     await (await fetch(`${url}/health`, { headers: { connection: 'close' } })).text()
     longestMs = Math.max(longestMs, performance.now() - startMs)

@@ -1,20 +1,16 @@
-import {
-  SharedLists,
-  type SharedListsOptions,
-  type SharedListsParts,
-} from '../../calls/shared-lists.ts'
+import { PeerLists, type PeerListsOptions, type PeerListsParts } from '../../calls/peer-lists.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { EventLog } from './event-log.ts'
 
-interface EventSharingOptions extends SharedListsParts, Pick<SharedListsOptions, 'met'> {
+interface EventSharingOptions extends PeerListsParts, Pick<PeerListsOptions, 'met'> {
   readonly bus: EventBus
   readonly log: EventLog
 }
 
 /** Shares the events of this node with all others, so that each node shows those of the cluster. */
 export class EventSharing {
-  readonly shared: SharedLists<PikoEvent>
+  readonly shared: PeerLists<PikoEvent>
   private readonly log: EventLog
   /** Ids that only the log has, from catching up. The bus gets them if their node still sends. */
   private readonly unheard = new Set<string>()
@@ -29,7 +25,7 @@ export class EventSharing {
       // Two nodes that report the same change give it the same id.
       if (this.unheard.delete(event.id) || !log.has(event.id)) bus.deliver(event)
     }
-    this.shared = new SharedLists({
+    this.shared = new PeerLists({
       ...options,
       news: { name: 'events', received },
       digest: { name: 'event-log-digest', ids: () => log.all().map(({ id }) => id) },

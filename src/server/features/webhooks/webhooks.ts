@@ -6,7 +6,7 @@ import type { EventBus } from '../../events/event-bus.ts'
 import { isWanted } from '../../events/event-filter.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { NodeOrder } from '../../calls/node-order.ts'
-import { SharedLists } from '../../calls/shared-lists.ts'
+import { PeerLists } from '../../calls/peer-lists.ts'
 import { lastEventsSent } from '../../events/last-events.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { definePrimaryFeature } from '../feature.ts'
@@ -44,7 +44,7 @@ interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateD
 export class Webhooks {
   readonly handlers: readonly CallHandler[]
   private readonly options: WebhooksOptions
-  private readonly shared: SharedLists<Settled>
+  private readonly shared: PeerLists<Settled>
   private readonly webhooks = new Map<string, Webhook>()
   private readonly saved: SavedState
   private readonly counters
@@ -53,7 +53,7 @@ export class Webhooks {
   constructor(options: WebhooksOptions) {
     this.options = options
     const { bus, metrics } = options
-    this.shared = new SharedLists({
+    this.shared = new PeerLists({
       ...options,
       news: {
         name: 'webhook-settled',

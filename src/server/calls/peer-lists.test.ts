@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { FakeCalls } from '../../../test/support/fake-calls.ts'
-import { SharedLists } from './shared-lists.ts'
+import { PeerLists } from './peer-lists.ts'
 
 /**
  * Node `a` and the other nodes of `held`; `peers` has the start of those that `a` sees. `pass`
@@ -13,7 +13,7 @@ function worldOf(held: Readonly<Record<string, string[]>>) {
   let second = 0
   const nodes = Object.entries(held).map(([id, ids]) => {
     const items = () => (reads.push(`${id}@${second}`), ids)
-    const shared = new SharedLists({
+    const shared = new PeerLists({
       calls: calls.from(id),
       order: { peers: () => [...peers.keys()], startedMs: (peer) => peers.get(peer) },
       timers: { nowMs: () => second * 1_000 },
@@ -35,7 +35,7 @@ function worldOf(held: Readonly<Record<string, string[]>>) {
   return { calls, peers, pass, own: nodes[0] }
 }
 
-test('SharedLists: a peer is read when it is new, has restarted or is back', async () => {
+test('PeerLists: a peer is read when it is new, has restarted or is back', async () => {
   const { peers, pass, own } = worldOf({ a: [], b: [], c: [] })
   expect(own.isBehind).toBe(true)
   expect(await pass(20)).toEqual(['b@0', 'c@0', 'b@5', 'c@5'])
@@ -46,7 +46,7 @@ test('SharedLists: a peer is read when it is new, has restarted or is back', asy
   expect(await pass(10)).toEqual(['c@30', 'c@35'])
 })
 
-test('SharedLists: a read that fails is repeated, but not without end', async () => {
+test('PeerLists: a read that fails is repeated, but not without end', async () => {
   const { calls, pass } = worldOf({ a: [], b: [], c: [], d: [] })
   for (const id of ['b', 'c', 'd']) calls.cutOff.add(id)
   await pass(2)
@@ -58,7 +58,7 @@ test('SharedLists: a read that fails is repeated, but not without end', async ()
   expect(await pass(100)).toEqual(['c@34'])
 })
 
-test('SharedLists: a peer that differs is read, and again only after a change', async () => {
+test('PeerLists: a peer that differs is read, and again only after a change', async () => {
   const held = { a: ['1', '2'], b: ['2', '1'], c: ['1', '2', '3'] }
   const { pass } = worldOf(held)
   await pass(6)
@@ -69,7 +69,7 @@ test('SharedLists: a peer that differs is read, and again only after a change', 
   expect(await pass(40)).toEqual(['b@90', 'c@100'])
 })
 
-test('SharedLists: an older peer is read, and like a lost one holds up no other', async () => {
+test('PeerLists: an older peer is read, and like a lost one holds up no other', async () => {
   const { calls, pass } = worldOf({ a: [], older: ['1'], lost: ['1'], d: ['1'] })
   expect(await pass(6)).toContain('older@0')
   calls.cutOff.add('lost')

@@ -17,14 +17,14 @@ const FAILURES_MAX = 30
 
 const COMPARE_MS = 10_000
 
-export interface SharedListsParts {
+export interface PeerListsParts {
   readonly calls: Calls
   readonly order: Pick<NodeOrder, 'peers' | 'startedMs' | 'mayReturn'>
   readonly timers: Timers
 }
 
 /** Each `name` is that of a call. What other nodes send may be malformed. */
-export interface SharedListsOptions extends SharedListsParts {
+export interface PeerListsOptions extends PeerListsParts {
   readonly news: { readonly name: string; readonly received: (message: unknown) => void }
   /** `ids` returns what this node holds, in any order. */
   readonly digest: { readonly name: string; readonly ids: () => readonly string[] }
@@ -61,16 +61,16 @@ interface Peer {
  *
  * The comparison finds what a third node has told only some others before it died.
  */
-export class SharedLists<Message> {
+export class PeerLists<Message> {
   readonly handlers: readonly CallHandler[]
   readonly news: PeerFeed<Message>
-  private readonly options: SharedListsOptions
+  private readonly options: PeerListsOptions
   private readonly digestCall: Call<null, string>
   private readonly peers = new Map<string, Peer>()
   private compareAtMs: number | undefined
   private turn = 0
 
-  constructor(options: SharedListsOptions) {
+  constructor(options: PeerListsOptions) {
     this.options = options
     this.news = new PeerFeed({ ...options, ...options.news })
     this.digestCall = defineCall({ name: options.digest.name, parse: noBody, merge: 'primary' })
