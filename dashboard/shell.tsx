@@ -127,8 +127,8 @@ function Staleness({ cluster: { failure } }: { cluster: Shown<ClusterDocument> }
 /** Says that the operator's last change may be lost, or is not in force on every node. */
 function WriteWarning(): JSX.Element | null {
   const { written } = useApp().api
-  const { durable = true, missing_nodes: missing = [] } = written.value ?? {}
-  if (durable && missing.length === 0) return null
+  const { durable = true, missing_nodes: missing = [], warnings = [] } = written.value ?? {}
+  if (durable && missing.length === 0 && warnings.length === 0) return null
   const each = missing.map(({ id, error }) => `${id} (${error})`).join(', ')
   return (
     <div class="notice row pinned" role="alert">
@@ -140,6 +140,9 @@ function WriteWarning(): JSX.Element | null {
           </p>
         )}
         {each !== '' && <p>These nodes do not enforce your last change yet: {each}.</p>}
+        {warnings.map((warning) => (
+          <p key={warning}>Your last change is in force, but {warning}.</p>
+        ))}
       </div>
       <button type="button" onClick={() => (written.value = undefined)}>
         Dismiss

@@ -87,6 +87,7 @@ export const NODE_FEATURES = {
   'takes-records':
     'Responds to the calls `records.push` and `records.hand-over`, and divides buckets among the ' +
     'pages of `records.pull`.',
+  'tells-time': 'Responds to the call `clock` with its time in milliseconds since 1970.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

@@ -11,7 +11,7 @@ import { OAUTH2_PROXY } from './oauth2-proxy/command.ts'
 import { PRESENCE } from './presence/command.ts'
 import { SIM } from './sim/command.ts'
 import { SIM_FIGURES } from './sim/figures-command.ts'
-import { SIM_RECORDS } from './sim/records/command.ts'
+import { SIM_ABSENCES, SIM_RECORDS } from './sim/records/command.ts'
 import { SOAK } from './soak/command.ts'
 import { SOAK_SPREAD } from './soak/spread-command.ts'
 import { STORM } from './storm/command.ts'
@@ -30,6 +30,7 @@ const CAMPAIGNS = [
   SIM,
   SIM_FIGURES,
   SIM_RECORDS,
+  SIM_ABSENCES,
   SOAK,
   SOAK_SPREAD,
   STORM,

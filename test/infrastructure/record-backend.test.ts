@@ -17,6 +17,7 @@ import { eventually } from '../support/eventually.ts'
 import { BLOCK, FakeCluster, LONG_MS, TENANT, keysOf } from '../support/record-cluster.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { stateFolder } from '../support/state-folder.ts'
+import { DAY_MS } from '../../src/std/duration.ts'
 
 /** What every backend of records promises, and what PostgreSQL adds. */
 
@@ -25,6 +26,7 @@ const kinds = [TENANT, BLOCK, COUNTER]
 
 /** Real time, ten times as fast between rounds. */
 const timersAt = (skewMs = 0) => ({
+  nowMs: () => performance.now(),
   dateMs: () => Date.now() + skewMs,
   wait: async (delayMs: number) => SYSTEM_TIMERS.wait(delayMs / 10),
 })
@@ -80,7 +82,7 @@ describe.each([
         timers: timersAt(skewMs),
         calls: delayed(into.calls.from(id)),
       })
-    const nodes = await Promise.all([start('a', 0), start('b', -600_000), start('c', 600_000)])
+    const nodes = await Promise.all([start('a', 0), start('b', -140_000), start('c', 140_000)])
     return { cluster, nodes, restart: async (id: string) => start(id, 0, new FakeCluster()) }
   }
 
@@ -135,14 +137,14 @@ describe.each([
   test('a lease has one holder until it is given back or over, despite the clocks', async () => {
     const { nodes } = await startThree()
     const [a, b, c] = nodes
-    const got = await Promise.all(nodes.map(async (node, i) => node.lease('job', `${i}`, 300_000)))
+    const got = await Promise.all(nodes.map(async (node, i) => node.lease('job', `${i}`, 120_000)))
     expect(got.filter(Boolean)).toHaveLength(1)
     const holder = `${got.indexOf(true)}`
-    expect(await b.lease('job', holder, 300_000)).toBe(true)
+    expect(await b.lease('job', holder, 120_000)).toBe(true)
     expect(await c.lease('job', 'other', 1)).toBe(false)
     expect(await c.lease('job', holder, 0)).toBe(true)
     expect(await b.lease('job', 'crashes', 50)).toBe(true)
-    await eventually(async () => expect(await a.lease('job', 'next', 300_000)).toBe(true))
+    await eventually(async () => expect(await a.lease('job', 'next', 120_000)).toBe(true))
   })
 })
 
@@ -198,8 +200,12 @@ describe('PostgreSQL alone', () => {
     const stayed = await startAlone(postgres.url, longAgo)
     await stayed.delete(TENANT, 'deleted')
     await stayed.close()
-    await startAlone(postgres.url)
-    expect(await postgres.query('SELECT kind FROM piko_records')).toHaveLength(1)
+    const rows = async () => postgres.query('SELECT kind FROM piko_records')
+    let ranMs = 0
+    await startAlone(postgres.url, { timers: { ...timersAt(), nowMs: () => ranMs } })
+    expect(await rows()).toHaveLength(2)
+    ranMs = 3 * DAY_MS
+    await eventually(async () => expect(await rows()).toHaveLength(1))
 
     const other = await startPostgres()
     const copy = stateFolder()

@@ -3,6 +3,8 @@ import type { Fault } from './fault.ts'
 const SIM = 'test/campaigns/sim/records.test.ts'
 const BACKEND = 'test/infrastructure/record-backend.test.ts'
 const STORE = 'src/server/records/record-store.test.ts'
+const HISTORY = 'src/server/records/history.test.ts'
+const CLOCK = 'src/server/records/cluster-clock.test.ts'
 
 /** Faults in the shared records. */
 export const RECORD_FAULTS: readonly Fault[] = [
@@ -71,12 +73,68 @@ export const RECORD_FAULTS: readonly Fault[] = [
     tests: [STORE],
   },
   {
-    name: 'absence-forgotten',
-    file: 'src/server/records/history.ts',
-    search: 'if (nowMs - savedAtMs <= DELETIONS_KEPT_MS) return history',
-    replace: 'if (nowMs - savedAtMs <= DELETIONS_KEPT_MS) return { sinceMs: history.sinceMs }',
+    name: 'start-counts-as-agreement',
+    file: 'src/server/records/own-history.ts',
+    search: '(saved.agreedAtMs ?? savedAtMs)',
+    replace: 'savedAtMs',
     why: 'A node that was away for months revives deleted records at its second start.',
-    tests: [STORE],
+    tests: [HISTORY],
+  },
+  {
+    name: 'brief-meeting-counts',
+    file: 'src/server/records/history.ts',
+    search: 'nowMs - lastMs > TOGETHER_MS && !hasStayed',
+    replace: 'false',
+    why: 'Two old nodes that see each other for a minute revive deleted records.',
+    tests: [HISTORY],
+  },
+  {
+    name: 'own-writes-dropped',
+    file: 'src/server/records/history.ts',
+    search: 'Math.min(absence.toMs, ownFromMs, nowMs',
+    replace: 'Math.min(absence.toMs, nowMs',
+    why: 'A node that ran alone loses what it acknowledged meanwhile.',
+    tests: [HISTORY],
+  },
+  {
+    name: 'deletions-forgotten-alone',
+    file: 'src/server/records/record-store.ts',
+    search: 'moved.length > 0 && keepsDeletions(history.value, nowMs)',
+    replace: 'false',
+    why: 'The second of two nodes returns after a month, and revives deleted records.',
+    tests: [HISTORY],
+  },
+  {
+    name: 'lone-node-as-witness',
+    file: 'src/server/records/history.ts',
+    search: 'if (witness.isLone === true) return false',
+    replace: '',
+    why: 'A node that never was in the cluster erases its records.',
+    tests: [HISTORY],
+  },
+  {
+    name: 'purge-by-the-clock',
+    file: 'src/server/records/record-store.ts',
+    search: 'if (history.certainMs > this.purgedMs) set.purge(history.certainMs)',
+    replace: 'set.purge(nowMs)',
+    why: 'One start with a fast clock erases revocations.',
+    tests: [HISTORY],
+  },
+  {
+    name: 'own-clock-in-versions',
+    file: 'src/server/records/own-history.ts',
+    search: 'return earliestMs >= (this.value.agreedAtMs ?? 0) ? earliestMs : latestMs',
+    replace: 'return this.options.timers.dateMs()',
+    why: 'A write of a fast node wins against the others for years.',
+    tests: [CLOCK],
+  },
+  {
+    name: 'revocation-refused-for-a-clock',
+    file: 'src/server/records/record-store.ts',
+    search: 'isTimed && !takesAccessAway &&',
+    replace: 'isTimed &&',
+    why: 'A stolen token stays valid because a clock is wrong.',
+    tests: [CLOCK],
   },
   {
     name: 'new-node-as-witness',

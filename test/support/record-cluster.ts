@@ -24,6 +24,8 @@ interface NodeOptions extends Partial<RecordStoreOptions> {
   /** As 0.2.0: it takes no pushed records, and tells nothing of later kinds. */
   readonly isOlder?: boolean
   readonly kinds?: typeof KINDS
+  /** A test may change it while the node runs. */
+  readonly clock?: { aheadMs: number }
 }
 
 /** Nodes whose gossip and calls arrive at once, unless they are cut off. */
@@ -53,7 +55,11 @@ export class FakeCluster {
       joins: true,
       coordinator: () => [...this.members.keys()][0] as string,
       storage: folder === undefined ? undefined : new RecordFiles(folder, logger),
-      timers: { dateMs: () => Date.now(), wait: nextTick },
+      timers: {
+        nowMs: () => ranMs,
+        dateMs: () => Date.now() + (options.clock?.aheadMs ?? 0),
+        wait: nextTick,
+      },
       logger,
       ...options,
     })
@@ -122,7 +128,11 @@ export async function ticks(count: number): Promise<void> {
   }
 }
 
+let ranMs = 0
+
+/** For nodes that run meanwhile. */
 export function passTime(delayMs: number): void {
+  ranMs += delayMs
   vi.setSystemTime(Date.now() + delayMs)
   onTestFinished(() => void vi.useRealTimers())
 }

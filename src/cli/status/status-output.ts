@@ -81,10 +81,12 @@ function plainObject(_key: string, value: unknown): unknown {
 interface Outcome {
   readonly durable?: boolean
   readonly missing_nodes?: readonly MissingNode[] | undefined
+  readonly warnings?: readonly string[] | undefined
 }
 
 /** The lines for standard error when a write may be lost, or is not in force on every node. */
-export function* writeWarnings({ durable, missing_nodes: missing = [] }: Outcome) {
+export function* writeWarnings({ durable, missing_nodes: missing = [], warnings = [] }: Outcome) {
+  for (const warning of warnings) yield `piko: warning: ${warning}\n`
   if (durable === false) {
     yield (
       'piko: warning: the node has not saved this change to a disk, so a stop of all nodes ' +

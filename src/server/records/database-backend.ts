@@ -3,7 +3,7 @@ import { describeError, toError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import type { Fault } from '../problems/problem-list.ts'
-import { isFromBefore, isWitness, mergedHistory } from './history.ts'
+import { isWitness, mayBeDeleted } from './history.ts'
 import {
   type WrittenRecords,
   type RecordBackend,
@@ -18,8 +18,6 @@ import { type RecordId, type SharedRecord, idOf, isNewerThan } from './record.ts
 /** The pause between two rounds while the database is up, and while it is down. */
 const POLL_MS = 250
 const RETRY_MS = 1_000
-/** How often the node deletes rows that are past their `keptUntilMs`. */
-const PURGE_MS = 3_600_000
 /** How often a write is tried while other nodes keep changing the same records. */
 const DRAFTS_MAX = 20
 
@@ -73,7 +71,7 @@ export class DatabaseBackend implements RecordBackend {
    */
   private failure: Error | undefined
   private loggedReason: string | undefined
-  private purgedMs = Number.NEGATIVE_INFINITY
+  private purgedMs = 0
 
   constructor(options: DatabaseBackendOptions) {
     this.options = options
@@ -172,7 +170,7 @@ export class DatabaseBackend implements RecordBackend {
 
   /** Reads the changes and uploads one batch. Resolves with whether there may be more to upload. */
   private async readAndUpload(): Promise<boolean> {
-    const { table, host, timers } = this.options
+    const { table, host } = this.options
     await this.readChanges()
     if (this.state !== 'uploading') return false
     const lacking: SharedRecord[] = []
@@ -182,12 +180,11 @@ export class DatabaseBackend implements RecordBackend {
       else if (lacking.push(record) === ROWS_MAX) break
     }
     if (lacking.length > 0) return (await table.put(lacking, this.cursor)).length > 0
-    const { sinceMs } = host.history()
+    const { sinceMs } = host.history.value
     if (sinceMs < this.cursor.sinceMs) await table.filledSince(sinceMs, this.cursor)
-    if (Math.abs(timers.dateMs() - this.purgedMs) >= PURGE_MS) {
-      await table.purge()
-      this.purgedMs = timers.dateMs()
-    }
+    const { certainMs } = host.history
+    if (certainMs > this.purgedMs) await table.purge(certainMs)
+    this.purgedMs = certainMs
     return false
   }
 
@@ -208,6 +205,7 @@ export class DatabaseBackend implements RecordBackend {
       if (isReset || records.length === ROWS_MAX) continue
       this.hasRead = true
       this.isFilled = Number.isFinite(cursor.sinceMs)
+      host.clock.heard('the database', nowMs)
       if (this.isFilled) this.applyHistory()
       return nowMs
     }
@@ -219,14 +217,16 @@ export class DatabaseBackend implements RecordBackend {
    */
   private applyHistory(): void {
     const { host } = this.options
-    const [own, theirs] = [host.history(), { sinceMs: this.cursor.sinceMs }]
+    const { nowMs, current: own } = host.history
+    const theirs = { sinceMs: this.cursor.sinceMs }
     const candidates = isWitness(theirs, own) ? [...this.unconfirmed.values()] : []
     const dropped = candidates
       .flatMap(({ kind, key, hasRow }) =>
         hasRow === true ? [] : (host.set.latest(kind, key) ?? []),
       )
-      .filter((record) => isFromBefore(record, own))
-    host.revise(mergedHistory(own, theirs), dropped)
+      .filter((record) => mayBeDeleted(record, own, nowMs))
+    host.drop(dropped)
+    host.history.agree(theirs, this.unconfirmed.size === 0)
   }
 
   /** Runs a step for a caller of the backend. Any failure becomes a RecordError. */

@@ -8,6 +8,8 @@ export interface Written {
   readonly durable: boolean
   /** The nodes that do not enforce the write yet, with the reasons; absent if there are none. */
   readonly missing_nodes?: readonly MissingNode[]
+  /** Why the write may have less effect than it should; absent if nothing speaks for that. */
+  readonly warnings?: readonly string[]
 }
 
 /** The outcome of a write, with the versions that were written. */

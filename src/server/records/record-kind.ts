@@ -8,6 +8,11 @@ export interface RecordKind<Value extends object> {
   readonly budget: number
   /** Whether values contain private keys. A backup exports such records only encrypted. */
   readonly hasPrivateKeys?: boolean
+  /**
+   * Whether a record of this kind takes access away. A node whose clock is far off refuses other
+   * records that have an end, but never these. Take their times from `RecordStore.time`.
+   */
+  readonly takesAccessAway?: boolean
 }
 
 export function defineRecordKind<Value extends object>(kind: RecordKind<Value>): RecordKind<Value> {

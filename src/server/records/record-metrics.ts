@@ -17,6 +17,11 @@ export function measureRecords(metrics: Metrics, records: RecordStore): void {
     'Writes of records to state_dir that failed. They are repeated every 2 s.',
     () => records.readings().failures,
   )
+  metrics.gauge(
+    'piko_clock_offset_seconds',
+    'How far the clock of this node is ahead of the median of other nodes and the database.',
+    () => records.readings().clockOffsetMs / 1_000,
+  )
   metrics.gauge('piko_database_up', 'Whether the database of state_url is available.', () => {
     const { isDatabaseUp } = records.readings()
     return isDatabaseUp === undefined ? [] : [{ labels: {}, value: Number(isDatabaseUp) }]

@@ -7,7 +7,12 @@ test('RecordSaver: a save that failed is repeated after 2 s, without a new chang
   const storage = { path: 'records', needsSnapshot: false, append }
   const logger = new LogWatch()
   let nowMs = 0
-  const saver = new RecordSaver({ storage, logger, nowMs: () => nowMs })
+  const saver = new RecordSaver({
+    history: () => ({ sinceMs: 0 }),
+    storage,
+    logger,
+    nowMs: () => nowMs,
+  })
   const record = { kind: 'block', key: 'shop', counter: 1, nodeId: 'n1', value: {} }
   expect(await saver.save([record])).toBe(false)
   for (nowMs of [1_999, 2_000]) {
@@ -15,8 +20,8 @@ test('RecordSaver: a save that failed is repeated after 2 s, without a new chang
     await new Promise(setImmediate)
   }
   expect(append.mock.calls).toEqual([
-    [[record], 0],
-    [[record], 2_000],
+    [[record], 0, { sinceMs: 0 }],
+    [[record], 2_000, { sinceMs: 0 }],
   ])
   expect([saver.unsavedCount, logger.count('shared records saved again')]).toEqual([0, 1])
 })

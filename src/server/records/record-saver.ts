@@ -21,8 +21,8 @@ export interface RecordStorage {
   readonly needsSnapshot: boolean
   /** Resolves with undefined if nothing was saved yet. Rejects if any part cannot be read. */
   read(parse: RecordParser): Promise<SavedRecords | undefined>
-  /** Adds new versions, and notes that the node ran at `atMs`. */
-  append(records: readonly SharedRecord[], atMs: number): Promise<void>
+  /** Adds new versions, and notes the history and that the node ran at `atMs`. */
+  append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void>
   /** Replaces everything that was saved with a snapshot. */
   replace(content: SavedRecords): Promise<void>
 }
@@ -30,6 +30,7 @@ export interface RecordStorage {
 interface RecordSaverOptions {
   readonly storage: RecordStorage
   readonly content: () => SavedRecords
+  readonly history: () => History
   readonly nowMs: () => number
   readonly logger: Logger
 }
@@ -97,14 +98,14 @@ export class RecordSaver {
   }
 
   private async write(): Promise<boolean> {
-    const { storage, content, nowMs } = this.options
+    const { storage, content, history, nowMs } = this.options
     const records = [...this.unsaved.values()]
     const { isSnapshotDue } = this
     this.isSnapshotDue = false
     this.triedMs = nowMs()
     // Append even if a snapshot follows: a disk without room for a second copy of all records may
     // still have room for these.
-    const appendError = await failureOf(storage.append(records, nowMs()))
+    const appendError = await failureOf(storage.append(records, nowMs(), history()))
     const replaceError = isSnapshotDue ? await failureOf(storage.replace(content())) : appendError
     if (isSnapshotDue && replaceError !== undefined) this.isSnapshotDue = true
     this.report(replaceError)

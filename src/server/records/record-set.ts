@@ -39,11 +39,22 @@ export type RecordErrorCode =
   | 'needs-secret'
   | 'not-saved'
   | 'not-confirmed'
+  | 'wrong-clock'
 
 /** A write was refused, or no disk, database or coordinator has confirmed it. */
 export class RecordError extends CodedError<RecordErrorCode> {
   override readonly name = 'RecordError'
 }
+
+/**
+ * Where a version is in its life, by this node's clock. It moves back if the clock does.
+ *
+ *     live ── expiresAtMs ──▶ ended ── keptUntilMs ──▶ forgotten ── purge ──▶ gone
+ *
+ * A deletion begins as `ended`. A forgotten version is in no digest and goes to no other node. It
+ * stays only in case the clock is wrong.
+ */
+type Phase = 'live' | 'ended' | 'forgotten'
 
 interface Entry {
   readonly id: string
@@ -52,8 +63,8 @@ interface Entry {
   readonly bucket: number
   /** The hash of this version, which is part of its bucket's digest. */
   readonly hash: bigint
-  /** Whether it counts against the budget. An expired record counts until the next `expire`. */
-  isLive: boolean
+  /** As of the last `expire`. A live record counts against the budget. */
+  readonly phase: Phase
 }
 
 /** The records of one kind, by key. */
@@ -90,9 +101,12 @@ export interface RecordPage {
 export class RecordSet {
   private readonly kinds = new Map<string, KindIndex>()
   private readonly buckets = Array.from({ length: BUCKETS }, () => new Set<Entry>())
+  /** The entries that are in no bucket. */
+  private readonly forgotten = new Set<Entry>()
   /** The XOR of each bucket's hashes. Order does not matter, and a second XOR removes a hash. */
   private readonly digests = new BigUint64Array(BUCKETS)
-  /** No record expires or is forgotten before this time. */
+  /** No record changes its phase while the clock stays between these times. */
+  private lastEndMs = Number.NEGATIVE_INFINITY
   private nextEndMs = Number.POSITIVE_INFINITY
   /** The highest counter that this set has ever held in a record of the first kinds. */
   highestCounter = 0
@@ -103,7 +117,7 @@ export class RecordSet {
     return record !== undefined && isInForce(record, nowMs) ? record : undefined
   }
 
-  /** Returns the newest version, even if it is a deletion or has expired. */
+  /** Returns the newest version, even if it is a deletion, has expired or is forgotten. */
   latest(kind: string, key: string): SharedRecord | undefined {
     return this.entry(kind, key)?.record
   }
@@ -117,6 +131,11 @@ export class RecordSet {
 
   /** Yields the newest version of every record, including deletions and expired records. */
   *all(): Generator<SharedRecord> {
+    for (const { record, phase } of this.entries()) if (phase !== 'forgotten') yield record
+  }
+
+  /** Works like `all`, but includes the forgotten versions. */
+  *held(): Generator<SharedRecord> {
     for (const { record } of this.entries()) yield record
   }
 
@@ -143,15 +162,18 @@ export class RecordSet {
   draft(record: NewRecord, nowMs: number, budget = Number.POSITIVE_INFINITY): SharedRecord {
     const { kind, key, value, expiresAtMs } = record
     const previous = this.entry(kind, key)
+    const counter = Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1)
     // The new version must be kept as long as the previous one would have been, or 30 days if that
-    // had no end. Otherwise a node that missed this write could bring the previous one back.
+    // had no end. Otherwise a node that missed this write could bring the previous one back. The
+    // days count from the counter, as `mayBeDeleted` expects, if a fast clock has raised that.
+    const deletionEndMs = Math.max(nowMs, previous?.record.counter ?? 0) + DELETIONS_KEPT_MS
     const previousKeptUntilMs =
-      previous === undefined ? 0 : (previous.record.keptUntilMs ?? nowMs + DELETIONS_KEPT_MS)
-    const endMs = value === undefined ? nowMs + DELETIONS_KEPT_MS : expiresAtMs
+      previous === undefined ? 0 : (previous.record.keptUntilMs ?? deletionEndMs)
+    const endMs = value === undefined ? deletionEndMs : expiresAtMs
     const written = {
       ...record,
       value: value && (JSON.parse(JSON.stringify(value)) as RecordValue),
-      counter: Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1),
+      counter,
       keptUntilMs: endMs && Math.max(endMs, previousKeptUntilMs),
     }
     this.checkLimits(written, budget)
@@ -164,27 +186,30 @@ export class RecordSet {
     // A full kind never refuses a deletion, because deletions make room.
     for (const record of drafts.filter(({ value }) => value !== undefined)) {
       const previous = this.entry(kind, record.key)
-      if (previous?.isLive !== true) addedCount += 1
+      if (previous?.phase !== 'live') addedCount += 1
       grownBytes += byteLengthOf(recordText(record)) - (previous?.byteLength ?? 0)
     }
     const isFull = addedCount > 0 && this.liveCount(kind) + addedCount > budget
-    const heldBytes = this.kinds.get(kind)?.byteLength ?? 0
-    if (isFull || (grownBytes > 0 && heldBytes + grownBytes > KIND_BYTES_MAX)) {
+    if (isFull || !this.makeRoom(kind, grownBytes)) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
   }
 
   /**
-   * Stores the versions that are newer than those in the set, and returns them. It ignores versions
-   * past their `keptUntilMs`, and with `isBounded` also new records that it has no room for.
+   * Stores the versions that are newer than those in the set, and returns them. With `isBounded` it
+   * ignores new records that are forgotten already, or that it has no room for.
+   *
+   * A forgotten version that meets an older one which is still about has not done its work: a clock
+   * is wrong, or a node was away. It is renewed, so that it reaches the other nodes again.
    */
   merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
     const taken: SharedRecord[] = []
-    for (const record of records) {
-      const known = this.latest(record.kind, record.key)
-      const isNewer = known === undefined || replaces(record, known)
-      if (!isNewer || isForgotten(record, nowMs)) continue
-      if (isBounded && known === undefined && !this.hasRoomFor(record.kind)) continue
+    for (const sent of records) {
+      const known = this.latest(sent.kind, sent.key)
+      const isWanted = this.hasRoomFor(sent.kind) && !isForgotten(sent, nowMs)
+      if (known === undefined && isBounded && !isWanted) continue
+      const record = known === undefined ? sent : winnerOf(known, sent, nowMs)
+      if (record === known) continue
       this.set(entryOf(record, nowMs))
       taken.push(record)
     }
@@ -192,23 +217,34 @@ export class RecordSet {
   }
 
   /**
-   * Marks the records that have expired, removes those past their `keptUntilMs`, and returns both.
-   * It scans the set only when something is due, so it is cheap to call often.
+   * Moves the records to their phases at this time, and returns those that have moved. It scans the
+   * set only when something is due, so it is cheap to call often.
    */
   expire(nowMs: number): SharedRecord[] {
-    const ended: SharedRecord[] = []
-    if (nowMs < this.nextEndMs) return ended
+    if (this.lastEndMs <= nowMs && nowMs < this.nextEndMs) return []
+    this.lastEndMs = Number.NEGATIVE_INFINITY
     this.nextEndMs = Number.POSITIVE_INFINITY
+    const moved: Entry[] = []
     for (const entry of this.entries()) {
-      const { record, isLive } = entry
-      const isOver = isForgotten(record, nowMs)
-      if (isOver || (isLive && !isInForce(record, nowMs))) {
-        this.remove(entry)
-        if (!isOver) this.set({ ...entry, isLive: false })
-        ended.push(record)
-      } else this.noteEnd(entry)
+      const phase = phaseOf(entry.record, nowMs)
+      if (phase === entry.phase) this.noteEnds(entry)
+      else moved.push({ ...entry, phase })
     }
-    return ended
+    for (const entry of moved) this.set(entry)
+    return moved.map(({ record }) => record)
+  }
+
+  /** Returns new versions that keep these deletions for 30 more days, if their kinds have room. */
+  renewals(records: readonly SharedRecord[], nowMs: number): SharedRecord[] {
+    const hasRoom = (kind: string) => (this.kinds.get(kind)?.byteLength ?? 0) < KIND_BYTES_MAX / 2
+    return records
+      .filter((record) => record.value === undefined && isForgotten(record, nowMs))
+      .flatMap((record) => (hasRoom(record.kind) ? renewed(record, nowMs) : []))
+  }
+
+  /** Destroys the forgotten versions that were to be kept until `certainMs` at most. */
+  purge(certainMs: number): void {
+    for (const entry of this.forgotten) if (isForgotten(entry.record, certainMs)) this.remove(entry)
   }
 
   /** Removes a record without leaving a deletion, so a later merge can bring it back. */
@@ -224,8 +260,8 @@ export class RecordSet {
 
   /** The digest of the later kinds; '' if the set has no such records. */
   get laterDigest(): string {
-    const hasLater = [...this.kinds.keys()].some((kind) => !FIRST_KINDS.includes(kind))
-    return hasLater ? this.digestOfAll(GROUP_BUCKETS, BUCKETS) : ''
+    const digest = this.digestOfAll(GROUP_BUCKETS, BUCKETS)
+    return digest === EMPTY_DIGEST ? '' : digest
   }
 
   bucketDigests(): string[] {
@@ -268,6 +304,14 @@ export class RecordSet {
     for (const { entries } of this.kinds.values()) yield* entries.values()
   }
 
+  /** Whether a kind may grow by so much. Forgotten versions give way. */
+  private makeRoom(kind: string, grownBytes: number): boolean {
+    const fits = () => (this.kinds.get(kind)?.byteLength ?? 0) + grownBytes <= KIND_BYTES_MAX
+    if (grownBytes <= 0 || fits()) return true
+    for (const entry of this.forgotten) if (entry.record.kind === kind) this.remove(entry)
+    return fits()
+  }
+
   private checkLimits(record: SharedRecord, budget: number): void {
     const { kind, key, value } = record
     if (!isRecordKey(key)) throw new RecordError('invalid-key', `the id of a ${kind} is too long`)
@@ -286,9 +330,9 @@ export class RecordSet {
     const index = this.kinds.get(kind) ?? { entries: new Map(), byteLength: 0, liveCount: 0 }
     this.kinds.set(kind, index)
     index.entries.set(key, entry)
-    this.buckets[entry.bucket]?.add(entry)
     this.count(index, entry, 1)
-    this.noteEnd(entry)
+    this.noteEnds(entry)
+    this.placeOf(entry).add(entry)
     if (entry.bucket < GROUP_BUCKETS) this.highestCounter = Math.max(this.highestCounter, counter)
   }
 
@@ -297,19 +341,27 @@ export class RecordSet {
     const index = this.kinds.get(kind) as KindIndex
     index.entries.delete(key)
     if (index.entries.size === 0) this.kinds.delete(kind)
-    this.buckets[entry.bucket]?.delete(entry)
+    this.placeOf(entry).delete(entry)
     this.count(index, entry, -1)
   }
 
-  private count(index: KindIndex, { byteLength, isLive, bucket, hash }: Entry, sign: 1 | -1): void {
-    index.byteLength += sign * byteLength
-    if (isLive) index.liveCount += sign
-    this.digests[bucket] = (this.digests[bucket] as bigint) ^ hash
+  private placeOf({ phase, bucket }: Entry): Set<Entry> {
+    return phase === 'forgotten' ? this.forgotten : (this.buckets[bucket] as Set<Entry>)
   }
 
-  private noteEnd({ record: { expiresAtMs, keptUntilMs }, isLive }: Entry): void {
-    const endMs = (isLive ? expiresAtMs : undefined) ?? keptUntilMs ?? Number.POSITIVE_INFINITY
-    this.nextEndMs = Math.min(this.nextEndMs, endMs)
+  private count(index: KindIndex, { byteLength, phase, bucket, hash }: Entry, sign: 1 | -1): void {
+    index.byteLength += sign * byteLength
+    if (phase === 'live') index.liveCount += sign
+    if (phase !== 'forgotten') this.digests[bucket] = (this.digests[bucket] as bigint) ^ hash
+  }
+
+  private noteEnds({ record: { expiresAtMs, keptUntilMs }, phase }: Entry): void {
+    const beganMs = { live: undefined, ended: expiresAtMs, forgotten: keptUntilMs }[phase]
+    const endMs = { live: expiresAtMs ?? keptUntilMs, ended: keptUntilMs, forgotten: undefined }[
+      phase
+    ]
+    this.lastEndMs = Math.max(this.lastEndMs, beganMs ?? Number.NEGATIVE_INFINITY)
+    this.nextEndMs = Math.min(this.nextEndMs, endMs ?? Number.POSITIVE_INFINITY)
   }
 
   private digestOfAll(firstBucket: number, endBucket: number): string {
@@ -335,8 +387,23 @@ function entryOf(record: SharedRecord, nowMs: number): Entry {
     byteLength: byteLengthOf(text),
     bucket: firstBucket + (hashOf(id).readUInt8() % GROUP_BUCKETS),
     hash: hashOf(text).readBigUInt64BE(),
-    isLive: isInForce(record, nowMs),
+    phase: phaseOf(record, nowMs),
   }
+}
+
+function phaseOf(record: SharedRecord, nowMs: number): Phase {
+  if (isForgotten(record, nowMs)) return 'forgotten'
+  return isInForce(record, nowMs) ? 'live' : 'ended'
+}
+
+function winnerOf(known: SharedRecord, sent: SharedRecord, nowMs: number): SharedRecord {
+  const [winner, loser] = replaces(sent, known) ? [sent, known] : [known, sent]
+  return isForgotten(winner, nowMs) && !isForgotten(loser, nowMs) ? renewed(winner, nowMs) : winner
+}
+
+/** The same version, kept for longer. It wins by its text, and loses to any later write. */
+function renewed(record: SharedRecord, nowMs: number): SharedRecord {
+  return { ...record, keptUntilMs: nowMs + DELETIONS_KEPT_MS }
 }
 
 function byteLengthOf(text: string): number {

@@ -6,7 +6,9 @@ import { defineCall, noBody, type Calls, handler } from '../calls/call.ts'
 import { type MissingNode, gather } from '../calls/gather.ts'
 import { readPages } from '../calls/peer-pages.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import { type History, isFromBefore, isWitness, mergedHistory, parseHistory } from './history.ts'
+import type { ClusterClock } from './cluster-clock.ts'
+import { type History, asOf, isWitness, mayBeDeleted, parseHistory } from './history.ts'
+import type { OwnHistory } from './own-history.ts'
 import { type RecordPage, type RecordSet, EMPTY_DIGEST, DELETIONS_KEPT_MS } from './record-set.ts'
 import { type RecordParser, type SharedRecord, idOf, isNewerThan, FIRST_KINDS } from './record.ts'
 
@@ -70,7 +72,7 @@ export interface SharingOptions {
   readonly nodes: () => Iterable<ClusterNode>
   /** Publishes a digest under a gossip key. */
   readonly advertise: (key: string, digest: string) => void
-  readonly timers: Pick<Timers, 'dateMs' | 'wait'>
+  readonly timers: Pick<Timers, 'nowMs' | 'dateMs' | 'wait'>
   readonly logger: Logger
 }
 
@@ -78,7 +80,8 @@ export interface SharingOptions {
 export interface SharingHost {
   readonly set: RecordSet
   readonly parse: RecordParser
-  history(): History
+  readonly clock: ClusterClock
+  readonly history: OwnHistory
   /** Whether this release knows the kind, so that its records have an effect here. */
   enforces(kind: string): boolean
   /** Whether the node has finished `RecordStore.settle`. */
@@ -88,8 +91,8 @@ export interface SharingHost {
    * disk. `isBounded` is that of `RecordSet.merge`. Never rejects.
    */
   merge(records: readonly SharedRecord[], isBounded?: boolean): Promise<boolean>
-  /** Replaces the history, and drops the records whose deletions this node has missed. */
-  revise(history: History, dropped: readonly SharedRecord[]): void
+  /** Drops records whose deletions this node has missed. */
+  drop(records: readonly SharedRecord[]): void
 }
 
 /** How far a pushed write has come. */
@@ -118,7 +121,7 @@ interface PushResult {
 export class RecordSharing {
   readonly handlers = [
     handler(PULL, ({ buckets, firstBucket, after }) => {
-      const history = this.host.history()
+      const history = this.host.history.current
       const page = this.host.set.pageFor(buckets, firstBucket, after)
       const isInformed = this.host.isSettled()
       return { ...page, history, isStale: history.absence !== undefined, isInformed }
@@ -164,15 +167,23 @@ export class RecordSharing {
     }
   }
 
-  /** Pulls from the nodes that have newer records, or whose digests have differed for a while. */
+  /**
+   * Pulls from the nodes that have newer records, or whose digests have differed for a while. Equal
+   * digests count as an agreement, unless this node was out of touch: then it needs the history.
+   */
   tick(): void {
+    const { set, history } = this.host
+    const { isInTouch } = history
     const before = this.differing
     this.differing = new Map()
-    for (const { id, records } of this.peers().filter((node) => this.differsFrom(node))) {
+    const peers = this.peers().filter(({ records }) => records !== '')
+    if (isInTouch && peers.some((node) => this.hasAll(node))) history.agree(history.current, true)
+    for (const { id, records } of peers.filter((node) => !isInTouch || this.differsFrom(node))) {
       const count = (before.get(id) ?? 0) + 1
       this.differing.set(id, count)
-      const isNewer = Number(records.split(' ')[1]) > this.host.set.highestCounter
-      if ((isNewer || count % DIFFERING_TICKS === 0) && !this.pulls.has(id)) void this.tryPull(id)
+      const isNewer = Number(records.split(' ')[1]) > set.highestCounter
+      const isDue = isNewer || count % DIFFERING_TICKS === 0 || (!isInTouch && count === 1)
+      if (isDue && !this.pulls.has(id)) void this.tryPull(id)
     }
   }
 
@@ -184,24 +195,29 @@ export class RecordSharing {
    */
   async pull(nodeId: string): Promise<boolean> {
     const { host } = this
-    let theirs = await this.fetch(nodeId, host.set.bucketDigests())
+    // Whether a set was absent must not depend on one clock.
+    const [differences] = await Promise.all([
+      this.fetch(nodeId, host.set.bucketDigests()),
+      host.clock.ask(nodeId),
+    ])
     // To see which records a witness lacks, this node needs its whole set, not only the
     // differences.
-    const isWhole = isWitness(theirs.history, host.history())
-    if (isWhole) theirs = await this.fetch(nodeId, [])
-    const own = host.history()
-    const { history } = theirs
+    const isWhole = isWitness(asOf(differences.history, host.history.nowMs), host.history.current)
+    const theirs = isWhole ? await this.fetch(nodeId, []) : differences
+    const { nowMs, current: own } = host.history
+    const history = asOf(theirs.history, nowMs)
     let { records } = theirs
-    let dropped: SharedRecord[] = []
-    if (isWitness(own, history)) records = records.filter((sent) => !isFromBefore(sent, history))
+    if (isWitness(own, history)) {
+      const isLacking = ({ kind, key }: SharedRecord) => host.set.latest(kind, key) === undefined
+      records = records.filter((sent) => !isLacking(sent) || !mayBeDeleted(sent, history, nowMs))
+    }
     if (isWitness(history, own)) {
       if (!isWhole) throw new Error('the history has changed meanwhile')
       const ids = new Set(records.map(idOf))
-      dropped = [...host.set.all()].filter(
-        (held) => isFromBefore(held, own) && !ids.has(idOf(held)),
-      )
+      const old = [...host.set.all()].filter((held) => mayBeDeleted(held, own, nowMs))
+      host.drop(old.filter((held) => !ids.has(idOf(held))))
     }
-    host.revise(mergedHistory(own, history), dropped)
+    host.history.agree(history)
     await host.merge(records)
     return theirs.isInformed
   }
@@ -227,6 +243,7 @@ export class RecordSharing {
       }),
     )
     const isFirstKind = records.every(({ kind }) => FIRST_KINDS.includes(kind))
+    if (!isReceived) await this.host.history.wroteAlone(records)
     if (!isReceived && isFirstKind) await this.untilFetched()
     for (const node of this.others().filter(({ id }) => !targets.includes(id))) {
       const error = this.whyMissing(node, isFirstKind)
@@ -280,12 +297,17 @@ export class RecordSharing {
     return records.startsWith(`${this.host.set.digest} `)
   }
 
+  /** Whether the node holds the same versions as this one, as far as its release can. */
+  private hasAll(node: ClusterNode): boolean {
+    const hasLater = isLegacy(node) || node.laterRecords === this.host.set.laterDigest
+    return hasLater && this.hasSameDigest(node)
+  }
+
   /**
    * Whether the node may have records that this one lacks. A node that gossips an empty digest for
    * the later kinds has none of them, so there is nothing to pull even if this node has some.
    */
   private differsFrom(node: ClusterNode): boolean {
-    if (node.records === '') return false
     if (!this.hasSameDigest(node)) return true
     return node.laterRecords !== '' && node.laterRecords !== this.host.set.laterDigest
   }
@@ -325,7 +347,7 @@ export class RecordSharing {
    * and without one as new.
    */
   private legacyHistory(nodeId: string, isStale: boolean): History {
-    const nowMs = this.options.timers.dateMs()
+    const { nowMs } = this.host.history
     if (isStale) return { sinceMs: 0, absence: { fromMs: nowMs - DELETIONS_KEPT_MS, toMs: nowMs } }
     const { records = '' } = this.peers().find(({ id }) => id === nodeId) ?? {}
     return { sinceMs: records === '' || records.startsWith(EMPTY_DIGEST) ? nowMs : 0 }

@@ -115,8 +115,11 @@ test('RecordStore: no node pulls from one that has nothing new', async () => {
   passTime(2_000)
   await ticks(1)
   await cluster.start('b')
+  // They read each other's clocks and histories once.
+  await ticks(2)
+  const { count } = cluster.calls
   await ticks(20)
-  expect(cluster.calls.count).toBe(0)
+  expect(cluster.calls.count).toBe(count)
 })
 
 // Files.
@@ -173,6 +176,7 @@ test('RecordStore: a write that no disk takes is an error, and is saved later', 
   const folder = await temporaryFolder()
   const logger = new RecordingLogger()
   const a = await new FakeCluster().start('a', { folder, logger })
+  await a.put(TENANT, 'acme', {})
   await rm(folder, { recursive: true })
   await expect(a.put(BLOCK, 'shop', {})).rejects.toMatchObject({ code: 'not-saved' })
   expect(keysOf(a, BLOCK)).toEqual(['shop'])

@@ -5,9 +5,11 @@ import type { CallHandler } from '../calls/call.ts'
 import type { Database } from '../database/database.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import { asStored } from './as-stored.ts'
+import { type ClusterTime, ClusterClock } from './cluster-clock.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { EmbeddedBackend } from './embedded-backend.ts'
-import { type History, resumed } from './history.ts'
+import { keepsDeletions } from './history.ts'
+import { OwnHistory } from './own-history.ts'
 import type { WrittenRecords, RecordBackend, Written } from './record-backend.ts'
 import {
   type LiveRecord,
@@ -73,41 +75,58 @@ export class RecordStore {
   private readonly followers: ((records: readonly SharedRecord[]) => void)[] = []
   /** Set only after `load` has read the storage, so that a damaged file is never overwritten. */
   private saver: RecordSaver | undefined
-  private history: History
+  private readonly clock: ClusterClock
+  private readonly history: OwnHistory
+  /** The time of the last `expire`, and the bound of the last purge. */
+  private expiredMs = 0
+  private purgedMs = 0
   private state: 'new' | 'running' | 'closed' = 'new'
   private isSettled = false
 
   constructor(options: RecordStoreOptions) {
     this.options = options
-    this.history = { sinceMs: this.nowMs }
+    this.clock = new ClusterClock(options)
+    const save = async () => this.saver?.save([])
+    this.history = new OwnHistory({ clock: this.clock, timers: options.timers, save })
     const host: SharingHost = {
       set: this.set,
       parse: this.parse,
-      history: () => this.history,
+      clock: this.clock,
+      history: this.history,
       enforces: (kind) => this.kinds.has(kind),
       isSettled: () => this.isSettled,
       merge: async (records, isBounded) =>
         this.publish(this.set.merge(records, this.nowMs, isBounded)),
-      revise: (history, dropped) => this.revise(history, dropped),
+      drop: (records) => this.drop(records),
     }
     this.sharing = new RecordSharing(options, host)
     const parts = { ...options, host, sharing: this.sharing }
     const table = options.database && new RecordTable(options.database)
     this.database = table && new DatabaseBackend({ ...parts, table })
     const hasDisk = options.storage !== undefined
-    this.backend =
-      this.database ?? new EmbeddedBackend({ ...parts, hasDisk, nowMs: () => this.nowMs })
+    const nowMs = () => (this.clock.isFarOff ? this.history.nowMs : this.nowMs)
+    this.backend = this.database ?? new EmbeddedBackend({ ...parts, hasDisk, nowMs })
     this.declare(LEASE)
   }
 
   /** The calls that the store answers for other nodes. */
   get handlers(): readonly CallHandler[] {
-    return [...this.sharing.handlers, ...this.backend.handlers]
+    return [this.clock.handler, ...this.sharing.handlers, ...this.backend.handlers]
   }
 
   /** Whether a starting node must get its records from peers, because no database has them. */
   get needsPeers(): boolean {
     return this.options.isShared && this.database?.isFilled !== true
+  }
+
+  /** What ended before this time may be destroyed: no wrong clock has made it (history.ts). */
+  get certainMs(): number {
+    return this.history.certainMs
+  }
+
+  /** What time it is by the clocks of the cluster, for a write that must not trust this one. */
+  async time(): Promise<ClusterTime> {
+    return this.clock.check()
   }
 
   /** Makes kinds known whose changes need no handler, before `load`. */
@@ -160,13 +179,15 @@ export class RecordStore {
   receive(records: readonly SharedRecord[]): void {
     this.notify(this.set.expire(this.nowMs))
     this.notify(this.set.merge(records, this.nowMs, false))
+    // The primary process keeps what is forgotten, and sends it again if the clock goes back.
+    this.set.purge(this.nowMs)
   }
 
   /**
    * Writes a record. Resolves when the backend has stored it and the reachable nodes have answered.
-   * Rejects with a RecordError if the record exceeds a limit, if the cluster has no secret, or if
-   * no disk or database confirms the write. In the last case it may still take effect
-   * (RecordBackend).
+   * Rejects with a RecordError if the record exceeds a limit, if the cluster has no secret, if it
+   * has an end and the node's clock is far off, or if no disk or database confirms the write. In
+   * the last case it may still take effect (RecordBackend).
    */
   async put<Value extends object>(
     kind: RecordKind<Value>,
@@ -186,12 +207,15 @@ export class RecordStore {
     changes: readonly (readonly [key: string, Replacement<Value>])[],
   ): Promise<Written> {
     this.checkSharing()
+    const { takesAccessAway = false } = kind
+    const isTimed = takesAccessAway || changes.some(([, change]) => hasEnd(change))
+    if (isTimed && !takesAccessAway && this.clock.isFarOff) await this.clock.confirmOrRefuse()
     const { records: _, ...written } = await this.backend.write(() => {
       const batch = Array.from(new Map(changes), ([key, change]) => this.draft(kind, key, change))
       this.set.checkRoom(kind.name, batch, kind.budget)
       return batch
     })
-    return written
+    return { ...written, ...(isTimed && this.clock.doubt) }
   }
 
   async delete(kind: RecordKind<object>, key: string): Promise<Written> {
@@ -215,6 +239,7 @@ export class RecordStore {
     const nowMs = await this.backend.refresh({ kind: kind.name, key })
     const seen = this.set.latest(kind.name, key)
     const change = replace(this.set.get(kind.name, key, nowMs)?.value as Value | undefined, nowMs)
+    if (change && hasEnd(change) && this.clock.isFarOff) await this.clock.confirmOrRefuse()
     return change && this.backend.swap(this.draft(kind, key, change), seen)
   }
 
@@ -245,6 +270,8 @@ export class RecordStore {
     overwrites: boolean,
   ): Promise<WrittenRecords & Pick<RestorePlan, 'skipped'>> {
     this.checkSharing()
+    // A fast clock would skip records as expired.
+    if (this.clock.isFarOff) await this.clock.confirmOrRefuse()
     const { set, options, kinds } = this
     const budgetOf = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
     // Report the skips of the first plan. If the backend drafts again, the next plan counts the
@@ -252,7 +279,7 @@ export class RecordStore {
     let first: RestorePlan | undefined
     const kept = await this.backend.write(() => {
       const target = { set, nodeId: options.nodeId, nowMs: this.nowMs, budgetOf }
-      this.notify(set.expire(target.nowMs))
+      this.expire()
       const plan = planRestore(backup, overwrites, target)
       first ??= plan
       return plan.records.map((record) => asStored(record, this.parse))
@@ -315,12 +342,14 @@ export class RecordStore {
       unsaved: this.saver?.unsavedCount ?? 0,
       failures: this.saver?.failureCount ?? 0,
       isDatabaseUp: this.database?.isUp,
+      clockOffsetMs: this.clock.read().offsetMs,
     }
   }
 
-  /** What is wrong with the disk and the database now. */
+  /** What is wrong with the disk, the database and the clock now. */
   faults(): readonly Fault[] {
-    return [this.saver?.fault, this.database?.fault].filter((fault) => fault !== undefined)
+    const faults = [this.saver?.fault, this.database?.fault, this.clock.fault]
+    return faults.filter((fault) => fault !== undefined)
   }
 
   private get nowMs(): number {
@@ -341,31 +370,52 @@ export class RecordStore {
     if (storage === undefined) return
     const saved = await storage.read(this.parse)
     const { records = [] } = saved ?? {}
-    if (saved !== undefined) this.history = resumed(saved.history, saved.savedAtMs, this.nowMs)
+    if (saved !== undefined) this.history.resume(saved.history, saved.savedAtMs)
     // Merge without a size bound, because the next snapshot would erase what did not fit. Merge as
     // of time 0, so that a deletion past its `keptUntilMs` still removes the version before it.
     this.set.merge(records, 0, false)
-    this.set.expire(this.nowMs)
+    this.expire()
     this.notify(this.all())
     const unknown = new Set(records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)))
     if (unknown.size > 0) {
       const about = { path: storage.path, kinds: [...unknown].join(', ') }
       logger.warn('records of unknown kinds are kept, but have no effect here', about)
     }
-    const content = () => ({ savedAtMs: this.nowMs, history: this.history, records: this.all() })
+    const history = () => this.history.value
+    const content = () => ({
+      savedAtMs: this.nowMs,
+      history: history(),
+      records: [...this.set.held()],
+    })
     await storage.replace(content())
-    this.saver = new RecordSaver({ storage, content, nowMs: () => this.nowMs, logger })
+    this.saver = new RecordSaver({ storage, content, history, nowMs: () => this.nowMs, logger })
   }
 
   private async run(): Promise<void> {
     for (;;) {
       await this.options.timers.wait(TICK_MS)
       if (this.state !== 'running') return
-      this.notify(this.set.expire(this.nowMs))
+      this.clock.tick()
+      this.history.tick()
+      this.expire()
       this.saver?.tick()
       this.advertise()
       if (this.isSharing) this.sharing.tick()
     }
+  }
+
+  /** Follows the clock, also when it goes back, and destroys what is certainly over. */
+  private expire(): void {
+    const { set, history, nowMs } = this
+    const moved = set.expire(nowMs)
+    this.notify(moved)
+    if (nowMs < this.expiredMs) for (const follower of this.followers) follower(moved)
+    this.expiredMs = nowMs
+    if (moved.length > 0 && keepsDeletions(history.value, nowMs)) {
+      void this.publish(set.merge(set.renewals(moved, nowMs), nowMs, false))
+    }
+    if (history.certainMs > this.purgedMs) set.purge(history.certainMs)
+    this.purgedMs = history.certainMs
   }
 
   /** Pulls from serving nodes until one of them has settled. Resolves with whether one had. */
@@ -382,8 +432,9 @@ export class RecordStore {
     key: string,
     { value, expiresAtMs }: Replacement<object>,
   ): SharedRecord {
-    const { set, nowMs, options } = this
-    if (set.liveCount(kind) >= budget) this.notify(set.expire(nowMs))
+    const { set, history, options } = this
+    const nowMs = Math.max(history.nowMs, history.value.agreedAtMs ?? 0)
+    if (set.liveCount(kind) >= budget) this.expire()
     const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
     return asStored({ ...set.draft(record, nowMs, budget), value: record.value }, this.parse)
   }
@@ -411,9 +462,11 @@ export class RecordStore {
     return saver?.save(records) ?? false
   }
 
-  private revise(history: History, dropped: readonly SharedRecord[]): void {
-    if (dropped.length === 0 && JSON.stringify(history) === JSON.stringify(this.history)) return
-    this.history = history
+  private drop(dropped: readonly SharedRecord[]): void {
+    if (dropped.length === 0) return
+    const kinds = [...new Set(dropped.map(({ kind }) => kind))].join(', ')
+    const text = 'dropped records that the cluster deleted while this node was away'
+    this.options.logger.warn(text, { records: dropped.length, kinds })
     for (const record of dropped) this.set.drop(record)
     this.notify(dropped)
     // Workers can only merge versions, so each dropped record reaches them as a short-lived
@@ -438,6 +491,10 @@ export class RecordStore {
   }
 }
 
+function hasEnd({ expiresAtMs }: Replacement<object>): boolean {
+  return expiresAtMs !== undefined
+}
+
 interface RecordReadings {
   readonly kinds: readonly {
     readonly kind: string
@@ -448,4 +505,5 @@ interface RecordReadings {
   readonly failures: number
   /** Undefined without a database. */
   readonly isDatabaseUp: boolean | undefined
+  readonly clockOffsetMs: number
 }

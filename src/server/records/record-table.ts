@@ -139,8 +139,11 @@ export class RecordTable {
     )
   }
 
-  /** Deletes the rows that are past their `keptUntilMs`. */
-  async purge(): Promise<void> {
-    await this.database.query(`DELETE FROM piko_records WHERE kept_until_ms < ${NOW_MS}`)
+  /** Deletes the rows whose `keptUntilMs` is before `certainMs`, if the database's clock agrees. */
+  async purge(certainMs: number): Promise<void> {
+    await this.database.query(
+      `DELETE FROM piko_records WHERE kept_until_ms < least($1, ${NOW_MS})`,
+      [certainMs],
+    )
   }
 }

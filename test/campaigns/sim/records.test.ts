@@ -1,4 +1,5 @@
 import { test, expect } from 'vitest'
+import { runAbsenceSeed } from './records/absence-run.ts'
 import { RecordRun, runRecordSeed } from './records/record-run.ts'
 import { SimDisk } from './records/sim-disk.ts'
 
@@ -27,6 +28,10 @@ test(`${SEEDS} runs of records, readiness, events and webhooks keep all invarian
     'write read at start',
   ]
   expect(situations.filter((situation) => !reached.has(situation))).toEqual([])
+})
+
+test.each([1, 2, 3, 4, 5, 6])('months of absences and wrong clocks, seed %d', async (seed) => {
+  expect((await runAbsenceSeed(seed)).violation).toBeUndefined()
 })
 
 /** Runs what chance makes too seldom on three calm nodes, and heals. Returns the violations. */

@@ -19,6 +19,9 @@ export const WRITTEN = {
       missingNode,
     ),
   ),
+  warnings: optional(
+    list('Why it may have less effect than it should; mostly missing.', text('A reason.')),
+  ),
 }
 
 export const pageLimit = integer('How many to return at most.', {

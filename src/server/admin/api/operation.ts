@@ -149,6 +149,7 @@ const RECORD_STATUS = {
   'needs-secret': 409,
   'not-saved': 503,
   'not-confirmed': 503,
+  'wrong-clock': 503,
 } as const satisfies Record<RecordErrorCode, number>
 
 /** The response to a write or a call that failed. Any other error is thrown again. */

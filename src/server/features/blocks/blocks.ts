@@ -24,6 +24,7 @@ const BLOCK = defineRecordKind({
   name: 'block',
   parse: shaped({ sinceMs: 'integer', reason: 'text?' }),
   budget: 250_000,
+  takesAccessAway: true,
 })
 
 const BLOCK_MAX_MS = 366 * DAY_MS
@@ -91,8 +92,9 @@ const blockEndpoint = operation({
     }
     const error = endpointError(tenants, tenant, id)
     if (error !== undefined) return error
-    const value = { sinceMs: Date.now(), reason: body.reason }
-    const untilMs = Math.ceil(value.sinceMs + durationMs)
+    const { earliestMs, latestMs } = await records.time()
+    const value = { sinceMs: earliestMs, reason: body.reason }
+    const untilMs = Math.ceil(latestMs + durationMs)
     const written = await records.put(BLOCK, tenants.routeKeyOf(tenant, id), value, untilMs)
     return { until: timeText(untilMs), ...written }
   },

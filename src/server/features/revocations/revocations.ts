@@ -23,6 +23,7 @@ const REVOCATION = defineRecordKind({
   name: 'revocation',
   parse: shaped({ sinceMs: 'integer' }),
   budget: 250_000,
+  takesAccessAway: true,
 })
 
 const revocation = object('Revocation', 'Tokens that no node accepts any more.', {
@@ -110,7 +111,8 @@ const revokeTokens = operation({
       return new ApiError(400, 'the body needs either jti or sub')
     }
     const expiresAtMs = end === undefined ? undefined : parseTime(end)
-    if (expiresAtMs !== undefined && !(expiresAtMs > Date.now())) {
+    const { earliestMs, latestMs } = await records.time()
+    if (expiresAtMs !== undefined && !(expiresAtMs > earliestMs)) {
       return new ApiError(400, 'expires_at must be a time to come: such tokens have expired')
     }
     const claim = jti === undefined ? 'sub' : 'jti'
@@ -118,7 +120,7 @@ const revokeTokens = operation({
     const id = revocationKey({ claim, value, tenantId })
     // An expired token is valid for the leeway, so its revocation has to last for that, too.
     const untilMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
-    const written = await records.put(REVOCATION, id, { sinceMs: Date.now() }, untilMs)
+    const written = await records.put(REVOCATION, id, { sinceMs: latestMs }, untilMs)
     events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
     const { ended, missing } = await connections.ofCluster(id, written.missing_nodes ?? [])
     return { id, ...ended, ...written, ...(missing.length > 0 && { missing_nodes: missing }) }

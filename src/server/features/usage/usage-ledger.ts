@@ -73,6 +73,8 @@ export function meterReporter(
 
 interface UsageLedgerOptions extends UsageCopiesOptions {
   readonly database?: UsageTable | undefined
+  /** Buckets age by this time, so that a fast clock erases none (`RecordStore.certainMs`). */
+  readonly certainMs: () => number
 }
 
 /**
@@ -132,14 +134,14 @@ export class UsageLedger {
 
   /** Saves the current buckets and drops old ones. Never rejects: the next save makes up for it. */
   private async save(): Promise<void> {
-    const { store, database, logger } = this.options
+    const { store, database, certainMs, logger } = this.options
     try {
       await this.keep(await this.counted())
-      await database?.save(store, Date.now())
+      await database?.save(store, Date.now(), certainMs())
     } catch (error) {
       logger.error('usage not saved', { reason: describeError(error) })
     }
-    await store.forget(Date.now())
+    await store.forget(certainMs())
   }
 
   /** The current bucket of each process. While the node closes, they are marked as final. */

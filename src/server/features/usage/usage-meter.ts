@@ -1,6 +1,6 @@
 import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { Usage } from './usage-counts.ts'
-import { UsageBucket, type BucketJson } from './usage-bucket.ts'
+import { HOUR_MS, UsageBucket, type BucketJson } from './usage-bucket.ts'
 
 /** A request of the proxy port. The object's identity links `connected` to `finished`. */
 interface Request {
@@ -81,9 +81,10 @@ export class UsageMeter implements RequestWatcher {
     }
   }
 
-  /** Begins the next bucket if the hour is over. */
+  /** Begins the next bucket if the hour is over, or if the clock was set back by more than one. */
   private rollOver(): void {
-    if (Date.now() < this.bucket.endMs) return
+    const leftMs = this.bucket.endMs - Date.now()
+    if (leftMs > 0 && leftMs <= 2 * HOUR_MS) return
     this.countOpen()
     this.hourEnded(this.bucket.toJson())
     this.bucket = new UsageBucket(Date.now())

@@ -41,7 +41,7 @@ export class UsageTable {
   }
 
   /** Writes the buckets of which the store has newer copies, and removes those that are too old. */
-  async save(store: UsageStore, nowMs: number): Promise<void> {
+  async save(store: UsageStore, nowMs: number, certainMs: number): Promise<void> {
     const period = { fromMs: nowMs - KEPT_MS, toMs: nowMs + HOUR_MS }
     const { sheets } = await this.index(period)
     for (const id of store.newerThan(sheets, period.fromMs, period.toMs)) {
@@ -51,10 +51,10 @@ export class UsageTable {
       const values = [id, nodeId, sinceMs, openAtMs, weightOf(bucket), JSON.stringify(bucket)]
       await this.database.queryIfUp(PUT, values)
     }
-    // The database's clock decides, so that a node whose clock is ahead cannot erase all counts.
+    // The database's clock has to agree, so that no single clock can erase all counts.
     await this.database.queryIfUp(
-      'DELETE FROM piko_usage WHERE since_ms < extract(epoch FROM now()) * 1000 - $1',
-      [KEPT_MS + HOUR_MS],
+      'DELETE FROM piko_usage WHERE since_ms < least($2, extract(epoch FROM now()) * 1000) - $1',
+      [KEPT_MS + HOUR_MS, certainMs],
     )
   }
 

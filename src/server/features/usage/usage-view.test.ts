@@ -22,7 +22,7 @@ class FakeCluster {
     const calls = this.calls.from(nodeId)
     const meter = new UsageMeter()
     const logger = new RecordingLogger()
-    const ledger = new UsageLedger({ nodeId, table, store, calls, logger })
+    const ledger = new UsageLedger({ nodeId, table, store, calls, logger, certainMs: Date.now })
     this.calls.handle(nodeId, meterReporter({ nodeId, calls }, meter).handler, ...ledger.handlers)
     return {
       store,

@@ -35,7 +35,9 @@ export const usage = defineFeature({
     const folder = config.stateDir === '' ? '' : join(config.stateDir, 'usage')
     const store = new UsageStore({ folder, logger })
     const database = primary?.database && new UsageTable(primary.database)
-    const ledger = primary && new UsageLedger({ nodeId, table, calls, store, database, logger })
+    const certainMs = () => node.records.certainMs
+    const ledger =
+      primary && new UsageLedger({ nodeId, table, calls, store, database, certainMs, logger })
     const meter = new UsageMeter()
     const reporter = meterReporter(node, meter)
     if (primary === undefined) setTimeout(() => void reporter.send(), FIRST_SEND_MS).unref()

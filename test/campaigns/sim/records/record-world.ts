@@ -15,7 +15,7 @@ const SURVEY_TIMEOUT_MS = 5_000
 export interface Machine {
   readonly id: string
   readonly disk: SimDisk | undefined
-  readonly skewMs: number
+  skewMs: number
 }
 
 /** A World whose processes are nodes: adds timers, calls and promises in virtual time. */
@@ -35,6 +35,10 @@ export class RecordWorld {
   /** Grows with each change of the network. */
   networkVersion = 0
   isPartitioned = false
+  /** Time that has passed for dates and for records, and that gossip was spared. */
+  skippedMs = 0
+  /** What waits for the next leap. */
+  private readonly sleepers = new Set<() => void>()
   /** Whether a promise may have been resolved whose code has not run yet. */
   private isDue = false
 
@@ -48,6 +52,11 @@ export class RecordWorld {
     return [...this.nodes.values()].filter(({ state }) => state !== 'loading')
   }
 
+  /** The true time. */
+  get dateMs(): number {
+    return EPOCH_MS + Math.floor(this.world.nowMs) + this.skippedMs
+  }
+
   /** Lets virtual time pass. Code that waits for a promise runs before the next event. */
   async run(durationMs: number): Promise<void> {
     const { queue } = this.world
@@ -59,13 +68,34 @@ export class RecordWorld {
     } while (this.isDue)
   }
 
+  /** Lets time pass at once for dates and for those with `skippingTimers`. */
+  leap(durationMs: number): void {
+    this.skippedMs += durationMs
+    for (const wake of this.sleepers) wake()
+  }
+
+  /** Timers for which skipped time is running time. */
+  skippingTimers(timers: Timers, isOver: () => boolean): Timers {
+    const wait = async (delayMs: number) =>
+      new Promise<void>((done) => {
+        const wake = () => {
+          this.sleepers.delete(wake)
+          cancel()
+          if (!isOver()) done()
+        }
+        const cancel = timers.after(delayMs, wake)
+        this.sleepers.add(wake)
+      })
+    return { ...timers, nowMs: () => timers.nowMs() + this.skippedMs, wait }
+  }
+
   /** Code was called that goes on in a promise. */
   wake(): void {
     this.isDue = true
   }
 
   /** The timers of a process. None fires once it has ended. */
-  timersOf(skewMs: number, isOver: () => boolean): Timers {
+  timersOf(machine: Pick<Machine, 'skewMs'>, isOver: () => boolean): Timers {
     const { world } = this
     const after: Timers['after'] = (delayMs, run) => {
       let isCancelled = false
@@ -84,7 +114,7 @@ export class RecordWorld {
       let cancel = after(intervalMs, fire)
       return () => cancel()
     }
-    const dateMs = () => EPOCH_MS + Math.floor(world.nowMs) + skewMs
+    const dateMs = () => this.dateMs + machine.skewMs
     const wait = async (delayMs: number) => new Promise<void>((done) => void after(delayMs, done))
     return { nowMs: () => world.nowMs, dateMs, after, every, wait }
   }

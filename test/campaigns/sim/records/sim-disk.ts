@@ -38,7 +38,11 @@ export class SimDisk {
         return needsSnapshot()
       },
       read: async () => this.snapshot && { ...this.snapshot, records: this.records },
-      append: async (records) => write(() => this.log.push(...records)),
+      append: async (records, savedAtMs, history) =>
+        write(() => {
+          this.log.push(...records)
+          this.snapshot &&= { ...this.snapshot, savedAtMs, history }
+        }),
       replace: async (content) =>
         write(() => {
           this.snapshot = content

@@ -24,7 +24,12 @@ import type { Machine, RecordWorld } from './record-world.ts'
 import type { SimDisk } from './sim-disk.ts'
 
 export const KINDS = ['revocation', 'later'].map((name) =>
-  defineRecordKind({ name, parse: shaped({}), budget: 1_000 }),
+  defineRecordKind({
+    name,
+    parse: shaped({}),
+    budget: 1_000,
+    takesAccessAway: name === 'revocation',
+  }),
 )
 
 export const JOIN_TIMEOUT_MS = 8_000
@@ -76,8 +81,8 @@ export class SimNode {
   private started: { readonly process: SimProcess; readonly join: ClusterJoin } | undefined
 
   constructor(sim: RecordWorld, machine: Machine, watch: NodeWatch) {
-    const { id, disk, skewMs } = machine
-    const timers = sim.timersOf(skewMs, () => this.isOver)
+    const { id, disk } = machine
+    const timers = sim.timersOf(machine, () => this.isOver)
     const { logger } = this
     this.sim = sim
     this.machine = machine
@@ -100,7 +105,7 @@ export class SimNode {
       joins: true,
       storage: disk?.storage(pause),
       coordinator: () => order.firstWith('takes-records'),
-      timers,
+      timers: sim.skippingTimers(timers, () => this.isOver),
       logger,
     })
     const changed = (key: string, live: unknown) =>
@@ -199,7 +204,7 @@ export class SimNode {
 
   private async join(addresses: readonly string[]): Promise<void> {
     const { sim, timers, logger } = this
-    const process = sim.world.start(this.id, addresses, this.machine.skewMs, {
+    const process = sim.world.start(this.id, addresses, this.machine.skewMs + sim.skippedMs, {
       lookUp: (joinAddress) => void timers.after(1, () => join.lookUp(joinAddress)),
       event: (event) => {
         if (event.type === 'joined') join.met(event.address)

@@ -85,7 +85,8 @@ class Enrollment implements FeatureParts {
   }
 
   async rotate(): Promise<void> {
-    await this.keys.rotate(Date.now(), this.exchange.tokenLifetimeMs)
+    const { earliestMs } = await this.node.records.time()
+    await this.keys.rotate(earliestMs, this.exchange.tokenLifetimeMs)
   }
 
   /**

@@ -62,7 +62,8 @@ export class SigningKeys {
    * have all expired. Rejects like `RecordStore.put`.
    */
   async rotate(nowMs: number, tokenLifetimeMs: number): Promise<void> {
-    const keys = this.byAge()
+    // A key that a fast clock has dated ahead must not hold up the rotation until that date.
+    const keys = this.byAge().filter(({ value }) => value.createdAtMs < nowMs + DAY_MS)
     if ((keys.at(-1)?.value.createdAtMs ?? Number.NEGATIVE_INFINITY) + DAY_MS <= nowMs) {
       const value = { secret: randomBytes(32).toString('base64url'), createdAtMs: nowMs }
       await this.records.put(SIGNING_KEY, randomBytes(8).toString('hex'), value)

@@ -1,0 +1,98 @@
+import type { Timers } from '../../net/loop/timers.ts'
+import type { ClusterClock } from './cluster-clock.ts'
+import { type History, advanced, asOf, isInTouch, mergedHistory } from './history.ts'
+import type { SharedRecord } from './record.ts'
+
+/** Sets that were all out of touch count as a cluster again after running together for so long. */
+const STAYED_MS = 3_600_000
+
+interface OwnHistoryOptions {
+  readonly clock: Pick<ClusterClock, 'read'>
+  readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
+  /** Saves `value`. It is called for changes that should not wait for the next write. */
+  readonly save: () => Promise<unknown>
+}
+
+/** The History of this node's records, and the events that change it. */
+export class OwnHistory {
+  /** As it is saved, without the absence that may be under way. */
+  value: History
+  private readonly options: OwnHistoryOptions
+  /** In monotonic time: the last tick, and the first meeting that left the set out of touch. */
+  private tickedMs: number
+  private metMs: number | undefined
+
+  constructor(options: OwnHistoryOptions) {
+    this.options = options
+    this.tickedMs = options.timers.nowMs()
+    this.value = { sinceMs: options.timers.dateMs(), isLone: true }
+  }
+
+  /**
+   * The time for versions and for the history: that of the cluster, even if this node's clock is
+   * wrong. If the clocks dispute, it is the earliest that does not precede the last agreement.
+   */
+  get nowMs(): number {
+    const { earliestMs, latestMs } = this.options.clock.read()
+    return earliestMs >= (this.value.agreedAtMs ?? 0) ? earliestMs : latestMs
+  }
+
+  get current(): History {
+    return asOf(this.value, this.nowMs)
+  }
+
+  get isInTouch(): boolean {
+    return isInTouch(this.value, this.nowMs)
+  }
+
+  /** What ended before this time may be destroyed (see Horizon). */
+  get certainMs(): number {
+    return this.value.horizon?.certainMs ?? 0
+  }
+
+  /** Takes over a saved history. Older releases noted only when they last ran. */
+  resume(saved: History, savedAtMs: number): void {
+    const agreedAtMs = saved.isLone === true ? undefined : (saved.agreedAtMs ?? savedAtMs)
+    this.value = { ...saved, agreedAtMs }
+  }
+
+  /** Counts the time that the node has run. */
+  tick(): void {
+    const [lastMs, nowMs] = [this.tickedMs, this.options.timers.nowMs()]
+    this.tickedMs = nowMs
+    const horizon = advanced(this.value.horizon, nowMs - lastMs, this.nowMs)
+    this.value = { ...this.value, horizon }
+  }
+
+  /**
+   * The set has merged all of another one. `isEqual`: and the other one has all of this one, so
+   * nothing is this node's alone any more.
+   */
+  agree(other: History, isEqual = false): void {
+    const { nowMs } = this
+    const runningMs = this.options.timers.nowMs()
+    const hasStayed = runningMs - (this.metMs ?? runningMs) >= STAYED_MS
+    const merged = mergedHistory(asOf(this.value, nowMs), other, { nowMs, hasStayed })
+    const isBack = isInTouch(merged, nowMs)
+    this.metMs = isBack ? undefined : (this.metMs ?? runningMs)
+    const isShared = isEqual && isBack && merged.absence === undefined
+    const before = this.outline(nowMs)
+    this.value = isShared ? { ...merged, ownFromMs: undefined } : merged
+    if (this.outline(nowMs) !== before) void this.options.save()
+  }
+
+  /** Notes that no other node has received these new versions. Resolves when that is saved. */
+  async wroteAlone(records: readonly SharedRecord[]): Promise<void> {
+    const { ownFromMs: before = Number.POSITIVE_INFINITY } = this.value
+    const ownFromMs = records.reduce((least, { counter }) => Math.min(least, counter), before)
+    if (ownFromMs === before) return
+    this.value = { ...this.value, ownFromMs }
+    await this.options.save()
+  }
+
+  /** The history without the times that move all the while. */
+  private outline(nowMs: number): string {
+    const { sinceMs, isLone, ownFromMs, absence } = this.value
+    return [sinceMs, isLone, ownFromMs, absence?.fromMs, isInTouch(this.value, nowMs)].join()
+  }
+}
