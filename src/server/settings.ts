@@ -8,7 +8,12 @@ import { streamSection } from '../mux/settings.ts'
 import { serverTracingSection } from '../tracing/settings.ts'
 import { adminSection } from './admin/settings.ts'
 import { limitsSection } from './limits/settings.ts'
-import { stateDirMistakes, stateFields } from './database/settings.ts'
+import {
+  stateDirMistakes,
+  stateFields,
+  stateUrlFileMistakes,
+  stateUrlWarnings,
+} from './database/settings.ts'
 import { clusterMistakes, ruleWarnings, sharedPorts } from './node/port-exposure.ts'
 import { foreignTenants } from './hosts/host-settings.ts'
 import { tenantlessRules } from './access/rules/rule-advice.ts'
@@ -67,9 +72,13 @@ export const serverConfig = section(
     }),
   },
   {
-    checkFiles: ({ stateDir }) => stateDirMistakes(stateDir),
+    checkFiles: ({ stateDir, stateUrl }) => [
+      ...stateDirMistakes(stateDir),
+      ...stateUrlFileMistakes(stateUrl),
+    ],
     *advise(config) {
       const { proxy, upstream } = config
+      yield* stateUrlWarnings(config.stateUrl)
       yield* tenantlessRules(proxy.access, upstream.tenantNamespaces)
       for (const warning of ruleWarnings(config, upstream.tenants)) {
         yield { at: 'proxy', text: `access: ${warning}` }

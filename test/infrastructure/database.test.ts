@@ -1,12 +1,21 @@
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { pipeline } from 'node:stream'
+import { TLSSocket, connect as connectTls } from 'node:tls'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { SecretText } from '../../src/config/schema/secret-text.ts'
 import { Database } from '../../src/server/database/database.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
-import { TestAuthority } from '../support/certificates.ts'
+import { TestAuthority, readCertificate } from '../support/certificates.ts'
 import { type ClusterMember, metricOf, startMember } from '../support/cluster.ts'
-import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
+import {
+  startPooler,
+  startPostgres,
+  whyNoPooler,
+  whyNoPostgres,
+} from '../support/database-server.ts'
 import { eventually } from '../support/eventually.ts'
 import { HttpService } from '../support/http-service.ts'
 import { beginServer, ENDPOINT, startAgent } from '../support/piko.ts'
@@ -105,6 +114,14 @@ test('sslmode means what it means to psql', async () => {
   for (const [{ url }, query, outcome] of [
     [plain, '', /^plain$/],
     [plain, 'sslmode=require', /does not support SSL/],
+    [plain, 'ssl=true', /does not support SSL/],
+    [plain, 'requiressl=1', /does not support SSL/],
+    [plain, 'channel_binding=require', /login method none has none/],
+    [plain, `sslmode=require&host=${plain.folder}`, /^plain$/],
+    [right, 'ssl=true', /^TLS$/],
+    [right, 'ssl_min_protocol_version=TLSv1.3', /^TLS$/],
+    [right, 'ssl_min_protocol_version=TLSv1&ssl_max_protocol_version=TLSv1.1', /protocol/],
+    [right, 'sslmode=require&sslrootcert=/missing', /file of sslrootcert cannot be read/],
     [right, '', /^TLS$/],
     [right, 'sslmode=disable', /no encryption/],
     [right, 'sslmode=require', /^TLS$/],
@@ -120,6 +137,104 @@ test('sslmode means what it means to psql', async () => {
       expect.stringMatching(outcome),
     ])
   }
+  onTestFinished(() => void vi.unstubAllEnvs())
+  vi.stubEnv('PGSSLMODE', 'verify-full')
+  expect(await outcomeOf(plain.url)).toMatch(/does not support SSL/)
+  expect(await outcomeOf(`${plain.url}?sslmode=disable`)).toBe('plain')
+  expect(await outcomeOf(right.url)).toMatch(/unable to verify/)
+  vi.stubEnv('PGSSLROOTCERT', authority.cert)
+  expect(await outcomeOf(right.url)).toBe('TLS')
+  expect(await outcomeOf(misnamed.url)).toMatch(/does not match/)
+})
+
+test('channel_binding and require_auth admit only the logins that they name', async () => {
+  const authority = new TestAuthority()
+  const postgres = await startPostgres(authority.issue())
+  const roles = `CREATE ROLE scram LOGIN SUPERUSER PASSWORD 'p@ss/w';
+    CREATE ROLE "postgres.ref" LOGIN SUPERUSER PASSWORD 'p@ss/w';
+    CREATE ROLE clear LOGIN SUPERUSER PASSWORD 'p@ss/w'; CREATE ROLE "issued-2" LOGIN SUPERUSER;
+    SET password_encryption = md5; CREATE ROLE md5 LOGIN SUPERUSER PASSWORD 'p@ss/w'`
+  expect(await postgres.tool('psql', '-Xq', postgres.url, '-c', roles)).toBe('')
+  await postgres.tool('psql', postgres.url, '-c', `ALTER SYSTEM SET ssl_ca_file = 'ca.pem'`)
+  writeFileSync(join(postgres.data, 'ca.pem'), authority.pem)
+  const methods = { postgres: 'trust', clear: 'password', md5: 'md5', 'issued-2': 'cert' }
+  const lines = Object.entries(methods).map(([user, how]) => `hostssl all ${user} all ${how}\n`)
+  const rest = 'host all all all scram-sha-256\nlocal all all scram-sha-256\n'
+  writeFileSync(join(postgres.data, 'pg_hba.conf'), lines.join('') + rest)
+  await postgres.stop()
+  await postgres.start()
+  const { cert, key } = authority.issue()
+  for (const [user, query, outcome] of [
+    // As Neon, Supabase, RDS and Cloud SQL print them.
+    ['scram', 'sslmode=require&channel_binding=require', /^TLS$/],
+    ['postgres.ref', 'sslmode=require&supa=base-pooler.x&pgbouncer=true', /^TLS$/],
+    ['scram', `sslmode=verify-full&sslrootcert=${authority.cert}`, /^TLS$/],
+    ['scram', `host=${postgres.folder}`, /^plain$/],
+    [
+      'issued-2',
+      `sslmode=verify-ca&sslrootcert=${authority.cert}&sslcert=${cert}&sslkey=${key}`,
+      /^TLS$/,
+    ],
+    ['issued-2', `sslcert=${cert}&sslkey=${key}&sslcertmode=disable`, /requires a valid client/],
+    ['clear', 'channel_binding=require', /method password has none$/],
+    ['md5', 'channel_binding=require', /method md5 has none$/],
+    ['postgres', 'channel_binding=require', /method none has none$/],
+    ['md5', 'channel_binding=prefer', /^TLS$/],
+    ['scram', 'require_auth=md5,scram-sha-256', /^TLS$/],
+    ['clear', 'require_auth=!md5', /^TLS$/],
+    ['clear', 'require_auth=!md5,!password', /is password, which require_auth forbids$/],
+    ['postgres', 'require_auth=scram-sha-256', /is none, which require_auth forbids$/],
+  ] as const) {
+    const url = `${postgres.url.replace('postgres@', `${user}:p%40ss%2Fw@`)}?${query}`
+    expect([user, query, await outcomeOf(url)]).toEqual([
+      user,
+      query,
+      expect.stringMatching(outcome),
+    ])
+  }
+
+  // A proxy that ends TLS with its own certificate, which sslmode=require does not notice.
+  const proxy = createServer((socket) => {
+    socket.once('data', (request) => {
+      const server = connect(postgres.port, '127.0.0.1', () => server.write(request))
+      server.once('data', () => {
+        socket.write('S')
+        const near = new TLSSocket(socket, { isServer: true, ...readCertificate({ cert, key }) })
+        const far = connectTls({ socket: server, rejectUnauthorized: false })
+        pipeline(near, far, near, () => {})
+      })
+    })
+  }).listen(0, '127.0.0.1')
+  onTestFinished(() => void proxy.close())
+  await once(proxy, 'listening')
+  const proxied = `postgres://scram:p%40ss%2Fw@127.0.0.1:${proxy.address().port}/postgres?ssl=true`
+  expect(await outcomeOf(proxied)).toBe('TLS')
+  expect(await outcomeOf(`${proxied}&channel_binding=require`)).toMatch(/channel binding check/)
+})
+
+test('options chooses the schema, and target_session_attrs a writable server', async () => {
+  const postgres = await startPostgres()
+  const staging = `${postgres.url}?options=-c%20search_path%3Dstaging`
+  expect(await outcomeOf(staging)).toMatch(/no schema has been selected/)
+  await postgres.query('CREATE SCHEMA staging')
+  expect(await outcomeOf(staging)).toBe('plain')
+  const schemas = `SELECT DISTINCT schemaname FROM pg_tables WHERE tablename LIKE 'piko%'`
+  expect(await postgres.query(schemas)).toEqual([{ schemaname: 'staging' }])
+  // Tables later in the path are used, and not hidden by empty ones.
+  await postgres.query('DROP TABLE staging.piko_cluster, staging.piko_usage')
+  expect(await outcomeOf(`${postgres.url}?options=--search_path=public,staging`)).toBe('plain')
+  expect(await postgres.query(schemas)).toEqual([{ schemaname: 'staging' }])
+  expect(await outcomeOf(`${staging}&schema=public`)).toMatch(/the default schema is staging/)
+  expect(await outcomeOf(`${postgres.url}?schema=public`)).toBe('plain')
+
+  await postgres.query('ALTER DATABASE postgres SET default_transaction_read_only = on')
+  expect(await outcomeOf(`${postgres.url}?target_session_attrs=primary`)).toBe('plain')
+  expect(await outcomeOf(`${postgres.url}?target_session_attrs=read-write`)).toMatch(/read-only/)
+})
+
+test.skipIf(whyNoPooler())('a pooler cannot drop the search_path unnoticed', async () => {
+  const url = await startPooler(await startPostgres())
+  expect(await outcomeOf(`${url}?options=-csearch_path=staging`)).toMatch(/drops the search_path/)
 })
 
 test('ten nodes make the tables at once, and then nobody needs to create any', async () => {

@@ -232,7 +232,7 @@ describe('PostgreSQL alone', () => {
   })
 
   test.each([
-    ['a damaged row', `UPDATE piko_records SET record = '{"secret'`, /revision 1 is damaged/],
+    ['a damaged row', `UPDATE piko_records SET record = '{"secret'`, /revision 2 is damaged/],
     ['a newer format', 'UPDATE piko_format SET format = 99', /have format 99, and this release/],
   ])('a node does not begin with %s, and says so', async (_, damage, reason) => {
     const postgres = await startPostgres()

@@ -2,6 +2,7 @@ import type { Fault } from './fault.ts'
 
 const SIM = 'test/campaigns/sim/records.test.ts'
 const BACKEND = 'test/infrastructure/record-backend.test.ts'
+const TABLES = 'test/infrastructure/database-tables.test.ts'
 const STORE = 'src/server/records/record-store.test.ts'
 const HISTORY = 'src/server/records/history.test.ts'
 const CLOCK = 'src/server/records/cluster-clock.test.ts'
@@ -151,6 +152,30 @@ export const RECORD_FAULTS: readonly Fault[] = [
     replace: 'json === undefined',
     why: 'A node begins without a revocation from the middle of its log.',
     tests: [STORE],
+  },
+  {
+    name: 'tables-of-any-cluster',
+    file: 'src/server/database/database.ts',
+    search: 'if (!this.lacks.includes(NO_OWNER)) await claimTables(client, this.marks)',
+    replace: '',
+    why: 'A public rule of staging opens production.',
+    tests: [TABLES],
+  },
+  {
+    name: 'dump-overwrites-later-rows',
+    file: 'src/server/database/table-triggers.ts',
+    search: "AND ${counterOf('record')} < ${counterOf('NEW.record')}",
+    replace: '',
+    why: 'A restore beside running nodes puts older versions into the table.',
+    tests: [TABLES],
+  },
+  {
+    name: 'channel-binding-not-enforced',
+    file: 'src/server/database/connect.ts',
+    search: "values.channel_binding === 'require' && !isBound",
+    replace: 'false',
+    why: 'A server in the middle gets the password by asking for it.',
+    tests: ['test/infrastructure/database.test.ts'],
   },
   {
     name: 'row-written-blindly',

@@ -8,12 +8,13 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { onTestFinished } from 'vitest'
@@ -57,6 +58,11 @@ export interface Postgres {
   /** Of the database `postgres`. */
   readonly url: string
   query(text: string): Promise<Record<string, unknown>[]>
+  /** The directory of its Unix socket, and that of its data. */
+  readonly folder: string
+  readonly data: string
+  /** Runs `psql`, `pg_dump` or `pg_restore`, and resolves with its output, also if it fails. */
+  tool(name: string, ...args: string[]): Promise<string>
   /** As a crash. */
   stop(): Promise<void>
   /** Again, at the same port. */
@@ -112,6 +118,13 @@ export async function startPostgres(
         await client.end()
       }
     },
+    folder,
+    data,
+    tool: async (name, ...words) =>
+      new Promise((resolve) => {
+        const path = join(dirname(realpathSync(join(bin, 'initdb'))), name)
+        execFile(path, words, (error, out, err) => resolve(out + err || (error?.message ?? '')))
+      }),
     stop: async () => stop(),
     start: async () => void (stop = await run()),
   }
@@ -144,6 +157,7 @@ unix_socket_dir =
 auth_type = any
 pool_mode = transaction
 server_round_robin = 1
+ignore_startup_parameters = options
 `
   writeFileSync(join(folder, 'pgbouncer.ini'), settings)
   await running(spawn(...unprivileged(POOLER, ['pgbouncer.ini']), { cwd: folder }))
@@ -198,7 +212,7 @@ async function running(
     let said = ''
     const hear = (text: Buffer) => {
       said += text.toString()
-      if (/ready to accept connections|process up/i.test(said)) resolve()
+      if (/ready to accept .*connections|process up/i.test(said)) resolve()
     }
     child.stdout?.on('data', hear)
     child.stderr?.on('data', hear)

@@ -1,54 +1,156 @@
-/** The values of `sslmode` in libpq: https://www.postgresql.org/docs/current/libpq-ssl.html */
-const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full']
+import { unescape } from 'node:querystring'
+import {
+  type Parameter,
+  type ParameterName,
+  PARAMETERS,
+  isParameterName,
+  unknownParameter,
+} from './url-parameters.ts'
 
-const USER = String.raw`postgres(?:ql)?://(?:[^/?#]*@)?`
-/** Matches host, port and database. The host may be empty, because a parameter can name it. */
-const PLACE = String.raw`(?:\[[^\]]+\]|[^/?#:@,]*)(?::\d{1,5})?(?:/[^?#@]*)?`
-const FORM = new RegExp(String.raw`^(${USER})(${PLACE})(?:\?([^#]*))?$`)
+const USER = String.raw`postgres(?:ql)?://(?:(?<user>[^/?#:]*)(?::(?<password>[^/?#]*))?@)?`
+/** The host may be empty, because a parameter can name it. */
+const HOST = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<port>\d{1,5}))?`
+const PLACE = String.raw`(?<place>${HOST}(?:/(?<dbname>[^?#@]*))?)`
+const FORM = new RegExp(String.raw`^${USER}${PLACE}(?:\?(?<query>[^#]*))?$`)
 
-/**
- * Returns why a text is not a usable PostgreSQL URL, or undefined if it is one. The reason never
- * quotes the URL, which may contain a password.
- */
-export function urlMistake(url: string): string | undefined {
-  if (!/^postgres(ql)?:\/\//.test(url)) return 'the URL does not begin with postgres://'
-  const parts = FORM.exec(url.trim())
-  if (parts === null) {
-    return 'the URL is malformed; name one host, and percent-encode / ? # and % in the password'
-  }
-  const query = new URLSearchParams(parts[3])
-  const mode = query.get('sslmode') ?? 'prefer'
-  if (!SSL_MODES.includes(mode)) return `sslmode is none of ${SSL_MODES.join(', ')}`
-  const lacksAuthority = mode === 'verify-ca' && (query.get('sslrootcert') ?? 'system') === 'system'
-  return lacksAuthority ? 'sslmode=verify-ca needs a file as sslrootcert' : undefined
-}
+const AUTH_METHODS = ['password', 'md5', 'gss', 'sspi', 'scram-sha-256', 'oauth', 'none']
+const SURE_MODES: ReadonlySet<string | undefined> = new Set(['require', 'verify-ca', 'verify-full'])
 
-/** Returns the host, port and database of a URL. Logs may show them: the password is left out. */
-export function placeOf(url: string): string {
-  return FORM.exec(url.trim())?.[2] ?? ''
-}
+export type ConnectionValues = Partial<Record<ParameterName, string>>
 
 /**
- * Translates a URL into connection strings for `pg`, so that `sslmode` works as it does with
- * `psql`. By default `pg` gives the modes other meanings, and it never falls back to a connection
- * without TLS. So where TLS is optional there is a second string, which the caller tries when the
- * server does not offer TLS.
+ * A PostgreSQL URL, read as libpq does: the `PG…` variables fill in what it leaves out. Mistakes
+ * and warnings never quote a value, because any part of a mistyped URL may be the password.
  */
-export function connectionStrings(url: string): readonly [string, string?] {
-  const mistake = urlMistake(url)
-  if (mistake !== undefined) throw new Error(mistake)
-  const [, user = '', place = '', parameters] = FORM.exec(url.trim()) ?? []
-  const query = new URLSearchParams(parameters?.replaceAll('+', '%2B'))
-  query.set('uselibpqcompat', 'true')
-  const inMode = (mode: string): string => {
-    query.set('sslmode', mode)
-    return `${user}${place}?${query.toString()}`
+export class DatabaseUrl {
+  /** The parameters in force. `sslmode` includes the effect of those that raise it. */
+  readonly values: ConnectionValues = {}
+  /** Why the URL cannot be used. */
+  readonly mistakes: string[] = []
+  /** What has no effect. */
+  readonly warnings: string[] = []
+  /** Host, port and database, which logs may show. */
+  readonly place: string = ''
+  /** The variables that gave a value. */
+  private readonly variables = new Map<ParameterName, string>()
+
+  constructor(url: string, env: NodeJS.ProcessEnv = process.env) {
+    const parts = FORM.exec(url.trim())?.groups
+    if (parts === undefined) {
+      this.mistakes.push(
+        /^postgres(ql)?:\/\//.test(url)
+          ? 'the URL is malformed; name one host, and percent-encode / ? # and % in the password'
+          : 'the URL does not begin with postgres://',
+      )
+      return
+    }
+    this.place = parts['place'] ?? ''
+    parts['host'] ??= parts['address'] ?? ''
+    for (const name of ['user', 'password', 'host', 'port', 'dbname'] as const) {
+      if (parts[name]) this.values[name] = unescape(parts[name])
+    }
+    const named = this.values.dbname ?? env['PGDATABASE']
+    this.readQuery(parts['query'] ?? '')
+    this.readVariables(env)
+    this.settleTls()
+    this.checkPlace(named)
+    this.checkLogin()
   }
-  if (query.get('sslrootcert') === 'system') {
-    query.delete('sslrootcert')
-    return [inMode('verify-full')]
+
+  private readQuery(query: string): void {
+    const seen = new Map<string, string>()
+    for (const [index, pair] of query.split('&').entries()) {
+      if (pair === '') continue
+      const [name = '', value = ''] = pair.split(/=(.*)/s).map((part) => unescape(part))
+      // What looks like a name may be the rest of a password with an unencoded ? or &.
+      const isSecret = query.includes('@') || seen.has('password') || seen.has('sslpassword')
+      const isShown = isParameterName(name) || (!isSecret && /^[\w.-]{1,64}$/.test(name))
+      const label = isShown ? `the parameter ${name}` : `parameter number ${index + 1}`
+      if ((seen.get(name) ?? value) !== value) this.mistakes.push(`${label} is given twice`)
+      seen.set(name, value)
+      this.take(name, value, label)
+    }
   }
-  const mode = query.get('sslmode') ?? 'prefer'
-  const isOptional = mode === 'prefer' || mode === 'allow'
-  return isOptional ? [inMode('prefer'), inMode('disable')] : [inMode(mode)]
+
+  private readVariables(env: NodeJS.ProcessEnv): void {
+    for (const [name, { variable }] of Object.entries<Parameter>(PARAMETERS)) {
+      const value = variable === undefined ? undefined : env[variable]
+      if (!value || !isParameterName(name) || name in this.values) continue
+      if (name === 'requiressl' && 'sslmode' in this.values) continue
+      this.variables.set(name, `the variable ${variable}`)
+      this.take(name, value, this.labelOf(name))
+    }
+  }
+
+  private take(name: string, value: string, label: string): void {
+    const rule: Parameter = isParameterName(name) ? PARAMETERS[name] : unknownParameter(name)
+    const { values, refused, ignored } = rule
+    if (values?.includes(value) ?? (refused ?? ignored) === undefined) {
+      if (value !== '') this.values[name as ParameterName] = value
+    } else if (ignored !== undefined) this.warnings.push(`${label} is ignored: ${ignored}`)
+    else if (refused !== undefined) this.mistakes.push(`${label} is refused: ${refused}`)
+    else this.mistakes.push(`${label} is none of ${values?.join(', ')}`)
+  }
+
+  /** Where libpq lets the later of two parameters win, this takes the safer one. */
+  private settleTls(): void {
+    const { values, mistakes } = this
+    if (
+      (values.ssl !== undefined || values.requiressl === '1') &&
+      !SURE_MODES.has(values.sslmode)
+    ) {
+      values.sslmode = 'require'
+    }
+    if (values.sslmode === 'verify-ca' && (values.sslrootcert ?? 'system') === 'system') {
+      mistakes.push('sslmode=verify-ca needs a file as sslrootcert')
+    }
+    if (values.sslrootcert === 'system') {
+      values.sslmode = 'verify-full'
+      delete values.sslrootcert
+    }
+    if (values.sslnegotiation === 'direct' && !SURE_MODES.has(values.sslmode)) {
+      mistakes.push(`${this.labelOf('sslnegotiation')} needs sslmode=require or stricter`)
+    }
+    if (values.sslcrl !== undefined && values.sslrootcert === undefined) {
+      mistakes.push(`${this.labelOf('sslcrl')} needs a file as sslrootcert`)
+    }
+    // libpq never uses TLS on a Unix socket, whatever the mode.
+    if (values.host?.startsWith('/') === true) values.sslmode = 'disable'
+  }
+
+  /** `named` is the database of the URL's path or of the environment. */
+  private checkPlace(named: string | undefined): void {
+    const { values, mistakes } = this
+    if (values.host?.includes(',') === true) {
+      mistakes.push(`${this.labelOf('host')} has several hosts; name one that leads to the primary`)
+    }
+    const { port = '5432', dbname } = values
+    if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65_535) {
+      mistakes.push(`${this.labelOf('port')} is not one number from 1 to 65535`)
+    }
+    // To honour it would move a cluster that 0.3.0 has set up to other tables.
+    if (dbname !== undefined && dbname !== (named || values.user)) {
+      mistakes.push(
+        'the parameter dbname is refused: it has never had an effect. Remove it to keep your ' +
+          "tables; the URL's path names the database",
+      )
+    }
+  }
+
+  private checkLogin(): void {
+    const { values, mistakes } = this
+    if (values.channel_binding === 'require' && values.sslmode === 'disable') {
+      mistakes.push(`${this.labelOf('channel_binding')} requires TLS, and this connection has none`)
+    }
+    const methods = values.require_auth?.split(',') ?? []
+    const sign = methods[0]?.startsWith('!') === true ? '!' : ''
+    if (!methods.every((method) => AUTH_METHODS.some((known) => method === sign + known))) {
+      const list = `a list of ${AUTH_METHODS.join(', ')}, all with or all without !`
+      mistakes.push(`${this.labelOf('require_auth')} is not ${list}`)
+    }
+  }
+
+  private labelOf(name: ParameterName): string {
+    return this.variables.get(name) ?? `the parameter ${name}`
+  }
 }

@@ -1,12 +1,13 @@
 import type { Client } from 'pg'
 import type { SecretText } from '../../config/schema/secret-text.ts'
+import type { Logger } from '../../log/logger.ts'
 import { errorCode, toError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
-import { connectionStrings, placeOf } from './database-url.ts'
-import { migrate } from './migrations.ts'
-
-/** The time limit for connecting, and for each statement. */
-const TIMEOUT_MS = 5_000
+import { connect } from './connect.ts'
+import { DatabaseError } from './database-health.ts'
+import { DatabaseUrl } from './database-url.ts'
+import { claimTables, markOf } from './table-owner.ts'
+import { NO_OWNER, mendTables } from './table-schema.ts'
 
 /**
  * PostgreSQL's codes for a deadlock and for a serialization failure, which occurs if the database's
@@ -16,12 +17,49 @@ const TIMEOUT_MS = 5_000
 const CONFLICT_CODES: ReadonlySet<string | undefined> = new Set(['40P01', '40001'])
 const TRIES_MAX = 50
 
-/** `pg` gives this error no code, so only its message identifies it. */
-const NO_TLS = 'The server does not support SSL connections'
+const DISK_FULL = '53100'
+
+/**
+ * Needs what writes need, and changes nothing. The statements without rows check the user's rights,
+ * and the update of the head is a real commit. As that needs no new page, a series that exceeds
+ * `work_mem` asks the disk for 70 kB in a temporary file.
+ */
+const PROBE = `
+  SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+  SET LOCAL lock_timeout = '3s';
+  SET LOCAL work_mem = '64kB';
+  DO $$ BEGIN
+    PERFORM count(*) FROM generate_series(1, 5000);
+  EXCEPTION WHEN configuration_limit_exceeded THEN NULL;
+  END $$;
+  UPDATE piko_head SET revision = revision;
+  ${['piko_records', 'piko_usage']
+    .map(
+      (table) => `
+      INSERT INTO ${table} SELECT * FROM ${table} WHERE false;
+      UPDATE ${table} SET id = id WHERE false;
+      DELETE FROM ${table} WHERE false;`,
+    )
+    .join('')}`
+
+/** Writes a row of 64 kB and takes it back. A quota on the tables spares temporary files. */
+const PROBE_FOR_ROOM = `
+  DO $$ BEGIN
+    INSERT INTO piko_records SELECT '', '', -1, NULL, string_agg(md5(random()::text), '')
+    FROM generate_series(1, 2000);
+    RAISE no_data_found;
+  EXCEPTION WHEN no_data_found THEN NULL;
+  END $$`
+
+interface DatabaseOptions {
+  /** `cluster.secret`, and then `cluster.previous_secrets`. */
+  readonly secrets?: readonly [SecretText, ...SecretText[]]
+  readonly logger?: Logger
+}
 
 /**
  * The node's one connection to the PostgreSQL of `state_url`. Statements run one at a time, in the
- * order of the calls. The first one connects, and creates or migrates the tables.
+ * order of the calls. The first one connects, and inspects the tables.
  *
  * Any failure closes the connection, and the next statement opens a new one. That is how the node
  * finds a new primary after a failover, and uses a new password from the URL's file. A statement
@@ -32,24 +70,33 @@ const NO_TLS = 'The server does not support SSL connections'
  */
 export class Database {
   private readonly url: SecretText
+  private readonly marks: readonly string[]
+  private readonly logger: Logger | undefined
   private readonly queue = new SerialQueue()
   private client: Client | undefined
   /** The error of the last statement; undefined if that statement succeeded. */
   private failure: Error | undefined
+  /** What the tables lack, and the node cannot mend. Probes do not try again. */
+  private lacks: readonly string[] = []
+  private loggedLacks = ''
+  /** Whether a write has found no room, and no probe has found some since. */
+  private isFull = false
   private isClosed = false
 
-  constructor(url: SecretText) {
+  constructor(url: SecretText, { secrets, logger }: DatabaseOptions = {}) {
     this.url = url
+    this.marks = (secrets ?? [undefined]).map((secret) => markOf(secret))
+    this.logger = logger
   }
 
   /** Host, port and database, for logs. */
   get place(): string {
-    return placeOf(this.url.reveal())
+    return new DatabaseUrl(this.url.reveal()).place
   }
 
   /** Runs a statement after all earlier ones have finished, and resolves with its rows. */
   async query<Row extends object>(text: string, values: unknown[] = []): Promise<readonly Row[]> {
-    return this.queue.run(async () => this.run<Row>(text, values))
+    return this.queue.run(async () => this.run(async (client) => rowsOf<Row>(client, text, values)))
   }
 
   /**
@@ -64,7 +111,25 @@ export class Database {
     if (this.failure !== undefined) throw this.failure
     return this.queue.run(async () => {
       if (this.failure !== undefined) throw this.failure
-      return this.run<Row>(text, values)
+      return this.run(async (client) => rowsOf<Row>(client, text, values))
+    })
+  }
+
+  /**
+   * Mends the tables, and rejects if they are another cluster's. Call it before reading tables that
+   * may have been replaced.
+   */
+  async inspect(): Promise<void> {
+    return this.queue.run(async () => this.run(async (client) => this.inspectWith(client, [])))
+  }
+
+  /** Inspects the tables, and rejects if they take no writes. `queryIfUp` tries on after that. */
+  async probe(): Promise<void> {
+    return this.queue.run(async () => {
+      await this.run(async (client) => this.inspectWith(client, this.lacks))
+      const text = this.isFull ? PROBE + PROBE_FOR_ROOM : PROBE
+      await this.run(async (client) => client.query(text)).finally(() => (this.failure = undefined))
+      this.isFull = false
     })
   }
 
@@ -73,57 +138,47 @@ export class Database {
     this.disconnect()
   }
 
-  private async run<Row extends object>(text: string, values: unknown[]): Promise<readonly Row[]> {
+  private async run<Result>(work: (client: Client) => Promise<Result>): Promise<Result> {
     try {
-      const rows = await this.execute<Row>(text, values)
+      const result = await work(this.client ?? (await this.open()))
       this.failure = undefined
-      return rows
+      return result
     } catch (error) {
       this.failure = toError(error)
+      this.isFull ||= errorCode(error) === DISK_FULL
       this.disconnect()
       throw error
     }
   }
 
-  private async execute<Row extends object>(text: string, values: unknown[]): Promise<Row[]> {
-    const client = this.client ?? (await this.open())
-    for (let tries = 1; ; tries++) {
-      try {
-        return (await client.query<Row>(text, values)).rows
-      } catch (error) {
-        if (!CONFLICT_CODES.has(errorCode(error)) || tries === TRIES_MAX) throw error
-      }
-    }
-  }
-
   private async open(): Promise<Client> {
-    const [preferred, plain] = connectionStrings(this.url.reveal())
-    const client = await this.connect(preferred).catch(async (error: unknown) => {
-      const lacksTls = errorCode(error) === undefined && toError(error).message === NO_TLS
-      if (plain === undefined || !lacksTls) throw error
-      return this.connect(plain)
-    })
-    await migrate(client)
+    const { values, mistakes } = new DatabaseUrl(this.url.reveal())
+    if (mistakes.length > 0)
+      throw new DatabaseError('url', mistakes.join('; '), 'correct state_url')
+    const client = await connect(values, (dialing) => this.adopt(dialing))
+    await this.inspectWith(client, [])
     return client
   }
 
-  private async connect(connectionString: string): Promise<Client> {
-    const { default: pg } = await import('pg')
+  private adopt(client: Client): void {
     this.disconnect()
     if (this.isClosed) throw new Error('the node has stopped')
-    const client = new pg.Client({
-      connectionString,
-      fallback_application_name: 'piko',
-      connectionTimeoutMillis: TIMEOUT_MS,
-      query_timeout: TIMEOUT_MS,
-    })
     this.client = client
     // This covers errors of an idle connection. A statement in flight rejects by itself.
     client.on('error', () => {
       if (this.client === client) this.disconnect()
     })
-    await client.connect()
-    return client
+  }
+
+  private async inspectWith(client: Client, known: readonly string[]): Promise<void> {
+    this.lacks = await mendTables(client, known)
+    if (!this.lacks.includes(NO_OWNER)) await claimTables(client, this.marks)
+    const reason = this.lacks.join('; ')
+    if (reason !== '' && reason !== this.loggedLacks) {
+      const remedy = 'start one node as the owner of the tables, on a database that takes writes'
+      this.logger?.warn('the tables are not migrated', { database: this.place, reason, remedy })
+    }
+    this.loggedLacks = reason
   }
 
   private disconnect(): void {
@@ -133,5 +188,19 @@ export class Database {
     client.end().catch(() => {})
     // `end` alone would wait for the server, which may never answer.
     client.connection.stream.destroy()
+  }
+}
+
+async function rowsOf<Row extends object>(
+  client: Client,
+  text: string,
+  values: unknown[],
+): Promise<readonly Row[]> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return (await client.query<Row>(text, values)).rows
+    } catch (error) {
+      if (!CONFLICT_CODES.has(errorCode(error)) || tries === TRIES_MAX) throw error
+    }
   }
 }

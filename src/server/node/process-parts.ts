@@ -66,7 +66,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   gracePeriodMs = this.config.gracePeriodMs
   readonly placement = new Placement(this.nodeId, () => this.table.stayingCount)
   readonly upstream = this.buildUpstreamPort()
-  readonly database = this.config.stateUrl.isSet ? new Database(this.config.stateUrl) : undefined
+  readonly database = this.buildDatabase()
   readonly records = this.buildRecords()
   readonly retryAllowance = new RetryAllowance(this.metrics)
   readonly telemetry = new RequestTelemetry({
@@ -210,6 +210,13 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       telemetry: this.telemetry,
       tcpCounters: new ConnectionMetrics(metrics, 'piko_proxy').scope(),
     })
+  }
+
+  private buildDatabase(): Database | undefined {
+    const { cluster, stateUrl } = this.config
+    const secrets = [cluster.secret, ...cluster.previousSecrets] as const
+    const logger = this.logger.child('records')
+    return stateUrl.isSet ? new Database(stateUrl, { secrets, logger }) : undefined
   }
 
   private buildRecords(): RecordStore {

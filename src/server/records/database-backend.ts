@@ -2,6 +2,7 @@ import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
+import { DatabaseHealth, remedyFor } from '../database/database-health.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import { isWitness, mayBeDeleted } from './history.ts'
 import {
@@ -11,17 +12,22 @@ import {
   writtenOf,
 } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
-import type { RecordSharing, SharingHost } from './record-sharing.ts'
+import type { RecordSharing, SharingHost, SharingOptions } from './record-sharing.ts'
 import { type Cursor, type RecordTable, NO_CURSOR, ROWS_MAX } from './record-table.ts'
 import { type RecordId, type SharedRecord, idOf, isNewerThan } from './record.ts'
 
 /** The pause between two rounds while the database is up, and while it is down. */
 const POLL_MS = 250
 const RETRY_MS = 1_000
+/** How often the node checks that the database takes writes, while nothing fails. */
+const PROBE_MS = 10_000
 /** How often a write is tried while other nodes keep changing the same records. */
 const DRAFTS_MAX = 20
 
-interface DatabaseBackendOptions {
+/** A version counts as just written for this long. Older ones may come from a restore. */
+const FRESH_MS = 10_000
+
+interface DatabaseBackendOptions extends Pick<SharingOptions, 'nodeId' | 'nodes'> {
   readonly table: RecordTable
   readonly host: SharingHost
   readonly sharing: Pick<RecordSharing, 'push'>
@@ -72,18 +78,15 @@ export class DatabaseBackend implements RecordBackend {
   private failure: Error | undefined
   private loggedReason: string | undefined
   private purgedMs = 0
+  private hasSeenStranger = false
+  private readonly health = new DatabaseHealth()
 
   constructor(options: DatabaseBackendOptions) {
     this.options = options
   }
 
   get fault(): Fault | undefined {
-    if (this.loggedReason === undefined) return undefined
-    return {
-      code: 'database-unwritable',
-      text: `the database ${this.options.table.place} takes no writes: ${this.loggedReason}`,
-      remedy: 'check the database and state_url; the node serves on and keeps trying',
-    }
+    return this.health.fault
   }
 
   /** Notes that the node has new versions of these records, from any source. */
@@ -141,11 +144,41 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   private async run(): Promise<void> {
+    const { health, options } = this
+    // The time that the loop has run. The date is of no use here, because it may jump.
+    let nowMs = 0
+    let probedMs = 0
     for (;;) {
-      await this.options.timers.wait(this.isUp ? POLL_MS : RETRY_MS)
+      const [pauseMs, beganMs] = [this.isUp ? POLL_MS : RETRY_MS, performance.now()]
+      await options.timers.wait(pauseMs)
       if (this.state === 'closed') return
+      const hasWriteFailed = this.failure !== undefined
       await this.round()
+      const isDue = hasWriteFailed || nowMs - probedMs >= (health.isInDoubt ? RETRY_MS : PROBE_MS)
+      const error = this.failure ?? (isDue ? await this.probe() : undefined)
+      nowMs += Math.max(pauseMs, performance.now() - beganMs)
+      if (isDue) probedMs = nowMs
+      if (error !== undefined) health.failed(error, options.table.place, nowMs)
+      else if (isDue) health.succeeded(nowMs)
     }
+  }
+
+  /**
+   * Resolves with the reason why the database would take no write, if there is one. Writes are
+   * still tried then, because a revocation may fit on a disk that is nearly full.
+   */
+  private async probe(): Promise<Error | undefined> {
+    const { logger, table } = this.options
+    const error = await table.probe().then(() => undefined, toError)
+    if (error !== undefined && !this.health.isInDoubt && this.state !== 'closed') {
+      logger.error('database takes no writes', this.describe(error))
+    }
+    return error
+  }
+
+  private describe(error: unknown): Record<string, string> {
+    const database = this.options.table.place
+    return { database, reason: describeError(error), remedy: remedyFor(error) }
   }
 
   /** Brings the node and the table up to date with each other. Failures are logged, not thrown. */
@@ -161,7 +194,7 @@ export class DatabaseBackend implements RecordBackend {
     } catch (error) {
       const reason = describeError(error)
       if (reason !== this.loggedReason) {
-        logger.error('database not available; retrying', { database: table.place, reason })
+        logger.error('database not available; retrying', this.describe(error))
       }
       this.isUp = false
       this.loggedReason = reason
@@ -195,6 +228,7 @@ export class DatabaseBackend implements RecordBackend {
       const { records, cursor, isReset, nowMs } = await table.changes(this.cursor, host.parse)
       // The table may have lost commits, so every record has to be confirmed again.
       if (isReset) this.changed([...host.set.all()])
+      this.noteStranger(records, nowMs)
       void host.merge(records, false)
       for (const record of records) {
         const { kind, key } = record
@@ -227,6 +261,26 @@ export class DatabaseBackend implements RecordBackend {
       .filter((record) => mayBeDeleted(record, own, nowMs))
     host.drop(dropped)
     host.history.agree(theirs, this.unconfirmed.size === 0)
+  }
+
+  /**
+   * Warns once of a writer outside the cluster. Clusters with the same secret, or with none, look
+   * like the sides of a partition, which the database has to serve. So they cannot be refused.
+   */
+  private noteStranger(records: readonly SharedRecord[], nowMs: number): void {
+    if (this.hasSeenStranger || this.state !== 'uploading' || records.length === 0) return
+    const { nodeId: ownId, nodes, logger, table } = this.options
+    const known = new Set([ownId, ...Array.from(nodes(), ({ id }) => id)])
+    const found = records.find(
+      ({ nodeId, counter }) => !known.has(nodeId) && Math.abs(nowMs - counter) < FRESH_MS,
+    )
+    if (found === undefined) return
+    this.hasSeenStranger = true
+    logger.warn('an unknown node writes to the tables', {
+      database: table.place,
+      node: found.nodeId,
+      remedy: 'if it is of another cluster, give each cluster its own secret and database',
+    })
   }
 
   /** Runs a step for a caller of the backend. Any failure becomes a RecordError. */

@@ -1,5 +1,7 @@
 import { jsonOf } from '../../std/shape.ts'
+import { DatabaseError } from '../database/database-health.ts'
 import type { Database } from '../database/database.ts'
+import { HEAD_IS_SOUND } from '../database/table-schema.ts'
 import { type RecordParser, type SharedRecord, hashOf } from './record.ts'
 
 /** The most rows that a node reads with one statement, or uploads with one. */
@@ -8,8 +10,9 @@ export const ROWS_MAX = 500
 /** How far a node has read the table. */
 export interface Cursor {
   /**
-   * Identifies the run of the server, and the table. It changes after a restart, a failover or a
-   * restore, when commits may have been lost and their revisions may be used again.
+   * Identifies the run of the server, and the files of the tables. It changes after a restart, a
+   * failover, a restore or a TRUNCATE, when commits may have been lost and their revisions may be
+   * used again, or the tables may have another owner.
    */
   readonly lineage: string
   /** The highest revision that the node has read. */
@@ -29,13 +32,14 @@ interface Changes {
   readonly nowMs: number
 }
 
-const LINEAGE = `extract(epoch FROM pg_postmaster_start_time()) || ' ' || head.tableoid`
+const LINEAGE = `concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), head.tableoid,
+  pg_relation_filenode('piko_records'), pg_relation_filenode(to_regclass('piko_cluster')))`
 const NOW_MS = '(extract(epoch FROM now()) * 1000)::bigint'
 
 /** Reads the rows after revision $1. The join yields one row even if nothing has changed. */
 const CHANGES = `
   SELECT ${LINEAGE} AS lineage, head.revision AS head, since_ms, ${NOW_MS} AS now_ms,
-         changed.revision, changed.record
+         ${HEAD_IS_SOUND} AS is_sound, changed.revision, changed.record
   FROM piko_head head LEFT JOIN (
     SELECT revision, record FROM piko_records WHERE revision > $1 ORDER BY revision LIMIT $2
   ) changed ON true
@@ -68,6 +72,7 @@ interface ChangedRow {
   readonly head: string
   readonly since_ms: string | null
   readonly now_ms: string
+  readonly is_sound: boolean
   readonly revision: string | null
   readonly record: string | null
 }
@@ -81,6 +86,8 @@ interface ChangedRow {
  */
 export class RecordTable {
   private readonly database: Database
+  /** Set until damage is repaired. The repair may lose rows, so the cursor is reset then. */
+  private wasDamaged = false
 
   constructor(database: Database) {
     this.database = database
@@ -95,22 +102,34 @@ export class RecordTable {
    * be a revocation.
    */
   async changes(after: Cursor, parse: RecordParser): Promise<Changes> {
-    const rows = await this.database.query<ChangedRow>(CHANGES, [after.revision, ROWS_MAX])
-    const last = rows.at(-1)
-    if (last === undefined) throw new Error('the table piko_head is empty; restore a backup')
+    const { rows, last } = await this.read(after)
     const { lineage } = last
     const nowMs = Number(last.now_ms)
     const sinceMs = Number(last.since_ms ?? Number.POSITIVE_INFINITY)
-    if (lineage !== after.lineage || Number(last.head) < after.revision) {
-      return { records: [], cursor: { lineage, revision: 0, sinceMs }, isReset: true, nowMs }
-    }
-    const records = rows.flatMap(({ record, revision }) => {
+    const isValid = lineage === after.lineage && Number(last.head) >= after.revision
+    const records = (isValid ? rows : []).flatMap(({ record, revision }) => {
       const parsed = record === null ? [] : parse(jsonOf(record))
       if (parsed !== undefined) return parsed
-      throw new Error(`the row of piko_records with revision ${revision} is damaged; delete it`)
+      this.wasDamaged = true
+      throw new DatabaseError(
+        'damaged',
+        `the row of piko_records with revision ${revision} is damaged`,
+        `run DELETE FROM piko_records WHERE revision = ${revision}; a node that still holds the ` +
+          'record writes it back',
+      )
     })
+    if (!isValid || this.wasDamaged) {
+      await this.database.inspect()
+      this.wasDamaged = false
+      return { records: [], cursor: { lineage, revision: 0, sinceMs }, isReset: true, nowMs }
+    }
     const revision = Number(last.revision ?? after.revision)
     return { records, cursor: { lineage, revision, sinceMs }, isReset: false, nowMs }
+  }
+
+  /** Rejects if the database would take no write now. */
+  async probe(): Promise<void> {
+    await this.database.probe()
   }
 
   /** Writes the records whose rows have not changed after the cursor, and returns those records. */
@@ -144,6 +163,22 @@ export class RecordTable {
     await this.database.query(
       `DELETE FROM piko_records WHERE kept_until_ms < least($1, ${NOW_MS})`,
       [certainMs],
+    )
+  }
+
+  /** Reads the rows after a cursor. If the head is damaged, it has it mended and reads again. */
+  private async read(after: Cursor): Promise<{ rows: readonly ChangedRow[]; last: ChangedRow }> {
+    for (let tries = 0; tries < 2; tries++) {
+      const rows = await this.database.query<ChangedRow>(CHANGES, [after.revision, ROWS_MAX])
+      const last = rows.at(-1)
+      if (last?.is_sound === true) return { rows, last }
+      this.wasDamaged = true
+      await this.database.inspect()
+    }
+    throw new DatabaseError(
+      'damaged',
+      'piko_head has not exactly one row, or is behind the records',
+      'let the user insert into piko_head and delete from it, so that the node can repair it',
     )
   }
 }

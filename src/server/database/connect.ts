@@ -1,0 +1,168 @@
+import { readFileSync } from 'node:fs'
+import { type ConnectionOptions, type SecureVersion, TLSSocket } from 'node:tls'
+import type { Client, ClientConfig } from 'pg'
+import { errorCode, toError } from '../../std/errors.ts'
+import { DatabaseError } from './database-health.ts'
+import type { ConnectionValues } from './database-url.ts'
+
+/** The time limit for connecting, and for each statement. */
+const TIMEOUT_MS = 5_000
+
+/** `pg` gives this error no code, so only its message identifies it. */
+const NO_TLS = 'The server does not support SSL connections'
+
+/**
+ * Opens a connection that meets all demands of the parameters, or rejects. `pg` gets settled values
+ * and never the URL, because it gives some parameters other meanings than libpq and drops others.
+ * `adopt` gets each client before it dials, and has to close it.
+ */
+export async function connect(
+  values: ConnectionValues,
+  adopt: (client: Client) => void,
+): Promise<Client> {
+  const { default: pg } = await import('pg')
+  const dial = async (ssl: ConnectionOptions | false): Promise<Client> => {
+    const client = new pg.Client(configOf(values, ssl))
+    adopt(client)
+    await logIn(client, values)
+    await checkSession(client, values)
+    return client
+  }
+  const { sslmode = 'prefer' } = values
+  return dial(tlsOf(values)).catch(async (error: unknown) => {
+    const lacksTls = errorCode(error) === undefined && toError(error).message === NO_TLS
+    if (!lacksTls || (sslmode !== 'prefer' && sslmode !== 'allow')) throw error
+    return dial(false)
+  })
+}
+
+/** Reads the files that the parameters name, and throws if it cannot. False means no TLS. */
+export function tlsOf(values: ConnectionValues): ConnectionOptions | false {
+  const { sslmode, sslrootcert, sslcertmode } = values
+  if (sslmode === 'disable') return false
+  const read = (name: 'sslrootcert' | 'sslcrl' | 'sslcert' | 'sslkey') => {
+    const path = values[name]
+    try {
+      return path === undefined ? undefined : readFileSync(path, 'utf8')
+    } catch (error) {
+      throw unmet(`the file of ${name} cannot be read (${errorCode(error)})`)
+    }
+  }
+  const checksAuthority =
+    sslmode === 'require' ? sslrootcert !== undefined : sslmode === 'verify-ca'
+  return {
+    ca: read('sslrootcert'),
+    // Node reads only the first list of a text.
+    crl: read('sslcrl')?.split(/(?=-----BEGIN X509 CRL)/),
+    ...(sslcertmode !== 'disable' && { cert: read('sslcert'), key: read('sslkey') }),
+    passphrase: values.sslpassword,
+    minVersion: values.ssl_min_protocol_version as SecureVersion | undefined,
+    maxVersion: values.ssl_max_protocol_version as SecureVersion | undefined,
+    rejectUnauthorized: checksAuthority || sslmode === 'verify-full',
+    ...(checksAuthority && { checkServerIdentity: () => undefined }),
+  }
+}
+
+function configOf(values: ConnectionValues, ssl: ConnectionOptions | false): ClientConfig {
+  const { host, user, password, options, application_name, channel_binding = 'disable' } = values
+  const config = {
+    host,
+    port: Number(values.port ?? 5432),
+    database: values.dbname,
+    user,
+    password,
+    options,
+    ssl,
+    sslnegotiation: (ssl && values.sslnegotiation) || 'postgres',
+    enableChannelBinding: ssl !== false && channel_binding !== 'disable',
+    application_name,
+    fallback_application_name: values.fallback_application_name ?? 'piko',
+    connectionTimeoutMillis: TIMEOUT_MS,
+    query_timeout: Number(values.query_timeout) || TIMEOUT_MS,
+    statement_timeout: Number(values.statement_timeout),
+    lock_timeout: Number(values.lock_timeout),
+    idle_in_transaction_session_timeout: Number(values.idle_in_transaction_session_timeout),
+  }
+  return config as ClientConfig
+}
+
+/**
+ * Connects, and enforces `channel_binding=require` and `require_auth`. `pg` answers whatever the
+ * server asks for. These listeners run before its own, and close the socket before it can send a
+ * password in a way that is not permitted.
+ */
+async function logIn(client: Client, values: ConnectionValues): Promise<void> {
+  const { connection } = client
+  const listed = values.require_auth?.split(',')
+  let refusal: Error | undefined
+  let state: 'unasked' | 'proving' | 'done' = 'unasked'
+  const refuse = (text: string) => {
+    refusal ??= unmet(text)
+    connection.stream.destroy()
+  }
+  const asked = (method: string, isBound = false) => {
+    state = method === 'scram-sha-256' ? 'proving' : 'done'
+    const isAllowed = listed?.[0]?.startsWith('!')
+      ? !listed.includes(`!${method}`)
+      : (listed?.includes(method) ?? true)
+    if (!isAllowed) refuse(`the server's login method is ${method}, which require_auth forbids`)
+    if (values.channel_binding === 'require' && !isBound) {
+      refuse(`channel_binding is required, and the server's login method ${method} has none`)
+    }
+  }
+  connection.on('authenticationCleartextPassword', () => asked('password'))
+  connection.on('authenticationMD5Password', () => asked('md5'))
+  connection.on('authenticationSASL', ({ mechanisms }: { readonly mechanisms: string[] }) => {
+    const isEncrypted = connection.stream instanceof TLSSocket
+    asked('scram-sha-256', isEncrypted && mechanisms.includes('SCRAM-SHA-256-PLUS'))
+  })
+  // `pg` checks the server's proof in this message, and fails the connection if it is wrong.
+  connection.on('authenticationSASLFinal', () => void (state = 'done'))
+  connection.on('authenticationOk', () => {
+    if (state === 'unasked') asked('none')
+    if (state === 'proving') refuse('the server has not proved that it knows the password')
+  })
+  await client.connect().catch((error: unknown) => {
+    throw refusal ?? error
+  })
+  if (refusal !== undefined) throw refusal
+}
+
+const SESSION = `
+  SELECT current_setting('search_path') AS path, current_schema() AS schema,
+         pg_is_in_recovery() AS is_standby,
+         current_setting('transaction_read_only')::boolean AS is_read_only`
+
+interface SessionRow {
+  readonly path: string
+  readonly schema: string | null
+  readonly is_standby: boolean
+  readonly is_read_only: boolean
+}
+
+/** Enforces `target_session_attrs`, and that the session has the schema that the URL names. */
+async function checkSession(client: Client, values: ConnectionValues): Promise<void> {
+  const { target_session_attrs: target, options = '', schema } = values
+  const paths = options.matchAll(/(?:-c\s*|--)search[_-]path=((?:\\.|\S)*)/gi)
+  const path = [...paths].at(-1)?.[1]
+  if ((target ?? path ?? schema) === undefined) return
+  const session = (await client.query<SessionRow>(SESSION)).rows[0] as SessionRow
+  if (target === 'primary' ? session.is_standby : target === 'read-write' && session.is_read_only) {
+    throw new DatabaseError('25006', `the server is read-only, and target_session_attrs=${target}`)
+  }
+  const plain = (names: string) => names.replaceAll(/[\\"'\s]/g, '').toLowerCase()
+  if (path !== undefined && plain(path) !== plain(session.path)) {
+    const remedy =
+      'remove search_path from options to keep the tables in use so far; behind a pooler, ' +
+      'choose a schema with ALTER ROLE … SET search_path'
+    throw new DatabaseError('unmet', 'a pooler drops the search_path of options', remedy)
+  }
+  if (schema !== undefined && schema !== session.schema) {
+    const text = `the parameter schema says public, and the default schema is ${session.schema}`
+    throw new DatabaseError('unmet', text, 'remove the parameter to keep your tables')
+  }
+}
+
+function unmet(text: string): DatabaseError {
+  return new DatabaseError('unmet', text, 'correct state_url, or the settings of the server')
+}

@@ -1,0 +1,68 @@
+import { CodedError, describeError, errorCode } from '../../std/errors.ts'
+import type { Fault } from '../problems/problem-list.ts'
+
+/** How long the database must fail before it is a problem, and work before it is none. */
+const STEADY_MS = 5_000
+
+/** A reason not to use the database that Piko itself has found. */
+export class DatabaseError extends CodedError {
+  readonly remedy: string | undefined
+
+  constructor(code: string, message: string, remedy?: string) {
+    super(code, message)
+    this.remedy = remedy
+  }
+}
+
+/** By PostgreSQL's code or class of codes, or by the code of a TLS error. */
+const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
+  [/^25006$/, 'point state_url at the primary, or turn default_transaction_read_only off'],
+  [/^42501$/, 'grant the user SELECT, INSERT, UPDATE and DELETE on the piko_* tables, or CREATE'],
+  [/^53100$/, "make room on the database's disk"],
+  [/^53300$/, 'raise max_connections, or close other connections to the database'],
+  [/^28...$/, "correct the user and password in state_url, or the server's pg_hba.conf"],
+  [/^3D000$/, 'create the database, or correct its name in state_url'],
+  [/^3F000$/, 'create the schema of search_path, and grant the user USAGE and CREATE on it'],
+  [/^55P03$/, 'wait for the session that locks the piko_* tables, or end it'],
+  [/^XX00.$/, 'repair the database, or restore a backup'],
+  [/CERT|TLS|SSL|SIGNATURE/, "correct sslrootcert in state_url, or the server's certificate"],
+]
+
+export function remedyFor(error: unknown): string {
+  if (error instanceof DatabaseError && error.remedy !== undefined) return error.remedy
+  const known = REMEDIES.find(([code]) => code.test(errorCode(error) ?? ''))
+  return known?.[1] ?? 'check that the database runs, and that the node reaches it by state_url'
+}
+
+/**
+ * Turns the outcomes of a node's attempts into the problem `database-unwritable`. A restart of the
+ * database raises none, and one that fails again and again does not clear it in between.
+ *
+ *     attempts   ✓ ✓ ✗ ✗ ✓ ✓ ✓ ✓ ✓ ✓ ✗ ✗ ✗ ✗ ✗ ✗ ✗ ✓ ✗ ✓ ✓ ✓ ✓ ✓ ✓
+ *     problem                                  ├─────────────────┤
+ */
+export class DatabaseHealth {
+  fault: Fault | undefined
+  private failing: { readonly firstMs: number; readonly lastMs: number } | undefined
+
+  failed(error: unknown, place: string, nowMs: number): void {
+    this.failing = { firstMs: this.failing?.firstMs ?? nowMs, lastMs: nowMs }
+    if (nowMs - this.failing.firstMs < STEADY_MS) return
+    this.fault = {
+      code: 'database-unwritable',
+      text: `the database ${place} takes no writes: ${describeError(error)}`,
+      remedy: remedyFor(error),
+    }
+  }
+
+  succeeded(nowMs: number): void {
+    if (this.failing === undefined || nowMs - this.failing.lastMs < STEADY_MS) return
+    this.failing = undefined
+    this.fault = undefined
+  }
+
+  /** Whether an attempt has failed lately. */
+  get isInDoubt(): boolean {
+    return this.failing !== undefined
+  }
+}

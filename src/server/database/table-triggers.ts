@@ -1,0 +1,94 @@
+/** Every dump of `pg_dump` begins by emptying the search path, with which no node can work. */
+const IN_RESTORE = `current_setting('search_path') = ''`
+
+/** Returns SQL for the counter of a record's text. A cast to `json` would fail on a NUL in it. */
+export const counterOf = (record: string): string =>
+  `coalesce(substring(${record} FROM ',"counter":([0-9]+)')::numeric, 0)`
+
+/**
+ * `piko.dump` is a variable of the restoring session. A dump has `piko_cluster` before the other
+ * tables, so its marks tell whose rows follow. A dump of 0.3.0 has no marks.
+ */
+const FUNCTION = `
+  CREATE OR REPLACE FUNCTION piko_merge() RETURNS trigger
+  LANGUAGE plpgsql SET search_path = pg_catalog AS $merge$
+  DECLARE
+    dump text := coalesce(current_setting('piko.dump', true), '');
+    head bigint;
+  BEGIN
+    PERFORM set_config('search_path', quote_ident(TG_TABLE_SCHEMA), true);
+    IF TG_LEVEL = 'STATEMENT' THEN
+      UPDATE piko_head SET revision = greatest(revision, (SELECT max(revision) FROM piko_records));
+      IF current_setting('piko.warned', true) IS DISTINCT FROM 'on' THEN
+        RAISE WARNING 'agents and tenants that were removed after this dump may return'
+          USING HINT = 'Check piko status agents and piko status tenants.';
+        PERFORM set_config('piko.warned', 'on', false);
+      END IF;
+      RETURN NULL;
+    ELSIF TG_OP = 'UPDATE' THEN
+      UPDATE piko_head SET revision = revision + 1 RETURNING revision INTO NEW.revision;
+    ELSIF TG_TABLE_NAME = 'piko_format' THEN
+      IF EXISTS (SELECT FROM piko_format WHERE format >= NEW.format) THEN RETURN NULL; END IF;
+    ELSIF TG_TABLE_NAME = 'piko_head' THEN
+      IF EXISTS (SELECT FROM piko_head) THEN RETURN NULL; END IF;
+    ELSIF TG_TABLE_NAME = 'piko_cluster' THEN
+      IF EXISTS (SELECT FROM piko_cluster WHERE mark = NEW.mark) THEN
+        PERFORM set_config('piko.dump', 'own', false);
+        RETURN NULL;
+      ELSIF EXISTS (SELECT FROM piko_cluster) THEN
+        IF dump <> 'own' THEN PERFORM set_config('piko.dump', NEW.mark, false); END IF;
+        RETURN NULL;
+      END IF;
+      PERFORM set_config('piko.dump', 'own', false);
+    ELSIF dump NOT IN ('', 'own') THEN
+      RAISE 'this dump is of a cluster with another cluster.secret' USING HINT = format(
+        'To add its rows all the same, first run: INSERT INTO piko_cluster VALUES (%L)', dump);
+    ELSIF TG_TABLE_NAME = 'piko_usage' THEN
+      DELETE FROM piko_usage WHERE id = NEW.id
+        AND (weight, open_at_ms IS NULL, coalesce(open_at_ms, 0))
+          < (NEW.weight, NEW.open_at_ms IS NULL, coalesce(NEW.open_at_ms, 0));
+      IF EXISTS (SELECT FROM piko_usage WHERE id = NEW.id) THEN RETURN NULL; END IF;
+    ELSE
+      -- The head moves once, after the statement: an update for each row takes quadratic time.
+      SELECT revision INTO head FROM piko_head FOR UPDATE;
+      NEW.revision := 1 + greatest(0, head, (
+        SELECT revision FROM piko_records ORDER BY revision DESC LIMIT 1));
+      DELETE FROM piko_records WHERE id = NEW.id
+        AND ${counterOf('record')} < ${counterOf('NEW.record')};
+      IF EXISTS (SELECT FROM piko_records WHERE id = NEW.id) THEN RETURN NULL; END IF;
+    END IF;
+    RETURN NEW;
+  END $merge$;`
+
+const TABLES = ['piko_cluster', 'piko_format', 'piko_head', 'piko_records', 'piko_usage']
+const EDITED = 'NEW.revision = OLD.revision AND NEW.record <> OLD.record'
+
+const LIST: readonly (readonly [name: string, event: string, table: string, when: string])[] = [
+  ...TABLES.map((table) => {
+    return ['piko_restore', 'BEFORE INSERT', table, `ROW WHEN (${IN_RESTORE})`] as const
+  }),
+  ['piko_restored', 'AFTER INSERT', 'piko_records', `STATEMENT WHEN (${IN_RESTORE})`],
+  ['piko_edit', 'BEFORE UPDATE', 'piko_records', `ROW WHEN (${EDITED})`],
+]
+
+/**
+ * The triggers that keep the tables sound when something other than a node writes to them. They
+ * never fire for a node's statements.
+ *
+ * Running nodes create missing tables at once, so a restore finds them there. One duplicate key
+ * would then fail the COPY of a whole table, and a row with an old revision would never be read.
+ * So the triggers merge a dump as nodes merge records: the newer version wins, and gets the next
+ * revision. A row that is edited by hand gets one too, so that nodes notice damage while they
+ * still hold the record.
+ */
+export const TRIGGERS = {
+  count: LIST.length,
+  names: [...new Set(LIST.map(([name]) => `'${name}'`))].join(', '),
+  create:
+    FUNCTION +
+    LIST.map(
+      ([name, event, table, when]) => `
+      DROP TRIGGER IF EXISTS ${name} ON ${table};
+      CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${when} EXECUTE PROCEDURE piko_merge();`,
+    ).join(''),
+}

@@ -1,0 +1,127 @@
+/** What Piko does with a parameter of `state_url`. `refused` and `ignored` say why. */
+export interface Parameter {
+  /** The environment variable that gives the value if the URL does not. */
+  readonly variable?: string
+  /** The only values that Piko honours. Others are refused, or ignored if `ignored` is set. */
+  readonly values?: readonly string[]
+  readonly refused?: string
+  readonly ignored?: string
+}
+
+const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']
+const NO_KERBEROS = 'Piko has no Kerberos'
+const NO_METHOD = 'Piko logs in with a password or a certificate'
+const POLLS = 'Piko polls, and gives up after 5 s'
+
+/**
+ * All parameters of libpq, and a few of other drivers. One that concerns security or the place of
+ * the tables is honoured or refused, and never ignored.
+ * https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS
+ */
+export const PARAMETERS = {
+  host: { variable: 'PGHOST' },
+  port: { variable: 'PGPORT' },
+  dbname: { variable: 'PGDATABASE' },
+  user: { variable: 'PGUSER' },
+  password: { variable: 'PGPASSWORD' },
+  options: { variable: 'PGOPTIONS' },
+  application_name: { variable: 'PGAPPNAME' },
+  fallback_application_name: {},
+  target_session_attrs: {
+    variable: 'PGTARGETSESSIONATTRS',
+    values: ['any', 'read-write', 'primary'],
+  },
+  sslmode: {
+    variable: 'PGSSLMODE',
+    values: ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'],
+  },
+  ssl: { values: ['true', '1'] },
+  requiressl: { variable: 'PGREQUIRESSL', values: ['0', '1'] },
+  sslrootcert: { variable: 'PGSSLROOTCERT' },
+  sslcrl: { variable: 'PGSSLCRL' },
+  sslcert: { variable: 'PGSSLCERT' },
+  sslkey: { variable: 'PGSSLKEY' },
+  sslpassword: {},
+  sslcertmode: { variable: 'PGSSLCERTMODE', values: ['allow', 'disable'] },
+  sslsni: { variable: 'PGSSLSNI', values: ['1'] },
+  sslnegotiation: { variable: 'PGSSLNEGOTIATION', values: ['postgres', 'direct'] },
+  ssl_min_protocol_version: { variable: 'PGSSLMINPROTOCOLVERSION', values: TLS_VERSIONS },
+  ssl_max_protocol_version: { variable: 'PGSSLMAXPROTOCOLVERSION', values: TLS_VERSIONS },
+  channel_binding: { variable: 'PGCHANNELBINDING', values: ['disable', 'prefer', 'require'] },
+  require_auth: { variable: 'PGREQUIREAUTH' },
+  gssencmode: { variable: 'PGGSSENCMODE', values: ['disable', 'prefer'] },
+  gssdelegation: { variable: 'PGGSSDELEGATION', values: ['0'] },
+  min_protocol_version: { variable: 'PGMINPROTOCOLVERSION', values: ['3.0'] },
+
+  // Of `pg`, in milliseconds.
+  query_timeout: {},
+  statement_timeout: {},
+  lock_timeout: {},
+  idle_in_transaction_session_timeout: {},
+  uselibpqcompat: { values: ['true'] },
+
+  // Of Prisma.
+  schema: {
+    values: ['public'],
+    refused:
+      'it has never had an effect, so your tables are in the default schema. Remove it to keep ' +
+      'them, and read "Upgrade Piko" before you move them',
+  },
+
+  hostaddr: { variable: 'PGHOSTADDR', refused: 'name the server as the host of the URL' },
+  service: { variable: 'PGSERVICE', refused: "write the service's settings into the URL" },
+  passfile: { refused: 'set PGPASSFILE, or use state_url_file' },
+  sslcrldir: { variable: 'PGSSLCRLDIR', refused: 'give one file as sslcrl' },
+  sslkeylogfile: { refused: 'Piko writes no keys of TLS sessions' },
+  requirepeer: { variable: 'PGREQUIREPEER', refused: "Piko cannot check a socket's user" },
+  replication: { variable: 'PGREPLICATION', refused: 'Piko needs an ordinary connection' },
+  krbsrvname: { variable: 'PGKRBSRVNAME', refused: NO_KERBEROS },
+  gsslib: { variable: 'PGGSSLIB', refused: NO_KERBEROS },
+  scram_client_key: { refused: NO_METHOD },
+  scram_server_key: { refused: NO_METHOD },
+  oauth_issuer: { refused: NO_METHOD },
+  oauth_client_id: { refused: NO_METHOD },
+  oauth_client_secret: { refused: NO_METHOD },
+  oauth_scope: { refused: NO_METHOD },
+
+  connect_timeout: { variable: 'PGCONNECT_TIMEOUT', values: ['5'], ignored: POLLS },
+  keepalives: { ignored: POLLS },
+  keepalives_idle: { ignored: POLLS },
+  keepalives_interval: { ignored: POLLS },
+  keepalives_count: { ignored: POLLS },
+  tcp_user_timeout: { ignored: POLLS },
+  client_encoding: { variable: 'PGCLIENTENCODING', values: ['UTF8'], ignored: 'Piko uses UTF8' },
+  sslcompression: { variable: 'PGSSLCOMPRESSION', values: ['0'], ignored: 'TLS is not compressed' },
+  load_balance_hosts: {
+    variable: 'PGLOADBALANCEHOSTS',
+    values: ['disable'],
+    ignored: 'Piko connects to one host',
+  },
+  max_protocol_version: {
+    variable: 'PGMAXPROTOCOLVERSION',
+    values: ['3.0'],
+    ignored: 'Piko speaks version 3.0',
+  },
+  servicefile: { variable: 'PGSERVICEFILE', ignored: 'Piko reads no services' },
+  sysconfdir: { variable: 'PGSYSCONFDIR', ignored: 'Piko reads no services' },
+  datestyle: { variable: 'PGDATESTYLE', ignored: 'Piko stores times as numbers' },
+  timezone: { variable: 'PGTZ', ignored: 'Piko stores times as numbers' },
+  geqo: { variable: 'PGGEQO', ignored: "Piko's statements are simple" },
+} as const satisfies Readonly<Record<string, Parameter>>
+
+export type ParameterName = keyof typeof PARAMETERS
+
+export function isParameterName(name: string): name is ParameterName {
+  return Object.hasOwn(PARAMETERS, name)
+}
+
+/** These match names of other drivers, and misspelled ones. */
+const SECURITY = /ssl|tls|cert|crypt|auth|gss|krb|channel|pass|user|role/i
+const PLACE = /session|schema|path|option|host|port$|sock(et)?$|^db|database/i
+
+/** Returns what Piko does with a parameter that is not in the table. */
+export function unknownParameter(name: string): Parameter {
+  return SECURITY.test(name) || PLACE.test(name)
+    ? { refused: 'libpq does not know it, and it may concern security or the place of the tables' }
+    : { ignored: 'libpq does not know it' }
+}
