@@ -190,6 +190,23 @@ describe('PostgreSQL alone', () => {
     await eventually(() => expect(keysOf(reader)).toEqual(['meanwhile', 'on-disk']))
   })
 
+  test('a node that ran for months without its database drops what was purged', async () => {
+    const postgres = await startPostgres()
+    let passedMs = 0
+    const node = await startAlone(postgres.url, {
+      timers: {
+        ...timersAt(),
+        nowMs: () => performance.now() + passedMs,
+        dateMs: () => Date.now() - 2 * LONG_MS + passedMs,
+      },
+    })
+    await node.put(TENANT, 'deleted', {})
+    await node.put(TENANT, 'stays', {})
+    await postgres.query(`DELETE FROM piko_records WHERE record LIKE '%deleted%'`)
+    passedMs = 2 * LONG_MS
+    await eventually(() => expect(keysOf(node)).toEqual(['stays']))
+  })
+
   test('a disk that was away for months revives nothing, but fills a new database', async () => {
     const [postgres, folder] = [await startPostgres(), stateFolder()]
     const longAgo = { timers: timersAt(-2 * LONG_MS) }

@@ -104,7 +104,10 @@ describe.each([
     await knock(before.proxy, { path: '/', fields: { 'x-piko-endpoint': 'shop' } })
     await eventually(async () => expect(await holdings(before)).toEqual([1, 1, 1, 1]))
     await stop(before)
-    await stop(await start(730 * DAY_MS))
+    const { stderr } = await stop(await start(730 * DAY_MS))
+    expect(stderr).toMatch(
+      hasDatabase ? /730 days ahead of that of the database/ : /check the clock/,
+    )
     expect(await holdings(await start())).toEqual([1, 1, 1, 1])
   })
 })

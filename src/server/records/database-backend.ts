@@ -224,7 +224,7 @@ export class DatabaseBackend implements RecordBackend {
   /** Merges all rows that changed after the cursor. Resolves with the time of the database. */
   private async readChanges(): Promise<number> {
     const { table, host } = this.options
-    for (;;) {
+    for (let isWhole = false; ;) {
       const { records, cursor, isReset, nowMs } = await table.changes(this.cursor, host.parse)
       // The table may have lost commits, so every record has to be confirmed again.
       if (isReset) this.changed([...host.set.all()])
@@ -236,10 +236,16 @@ export class DatabaseBackend implements RecordBackend {
         else this.unconfirmed.set(idOf(record), { kind, key, hasRow: true })
       }
       this.cursor = cursor
+      isWhole ||= isReset
       if (isReset || records.length === ROWS_MAX) continue
       this.hasRead = true
       this.isFilled = Number.isFinite(cursor.sinceMs)
       host.clock.heard('the database', nowMs)
+      // Rows that were purged during an absence are no changes. Only the whole table shows them.
+      if (!isWhole && isWitness(cursor, host.history.current)) {
+        this.cursor = NO_CURSOR
+        continue
+      }
       if (this.isFilled) this.applyHistory()
       return nowMs
     }

@@ -1,6 +1,8 @@
+import type { Logger } from '../../log/logger.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import type { ClusterClock } from './cluster-clock.ts'
+import { type ClusterClock, SKEW_MAX_MS } from './cluster-clock.ts'
 import { type History, advanced, asOf, isInTouch, mergedHistory } from './history.ts'
+import { DELETIONS_KEPT_MS } from './record-set.ts'
 import type { SharedRecord } from './record.ts'
 
 /** Sets that were all out of touch count as a cluster again after running together for so long. */
@@ -9,6 +11,7 @@ const STAYED_MS = 3_600_000
 interface OwnHistoryOptions {
   readonly clock: Pick<ClusterClock, 'read'>
   readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
+  readonly logger: Logger
   /** Saves `value`. It is called for changes that should not wait for the next write. */
   readonly save: () => Promise<unknown>
 }
@@ -54,6 +57,12 @@ export class OwnHistory {
   resume(saved: History, savedAtMs: number): void {
     const agreedAtMs = saved.isLone === true ? undefined : (saved.agreedAtMs ?? savedAtMs)
     this.value = { ...saved, agreedAtMs }
+    // A lone node has no other way to tell its operator that its clock may be wrong.
+    const stoppedMs = this.options.timers.dateMs() - savedAtMs
+    if (stoppedMs >= -SKEW_MAX_MS && stoppedMs <= DELETIONS_KEPT_MS) return
+    const when = stoppedMs < 0 ? 'at a later time than now' : 'more than 30 days ago'
+    const about = { 'last-run': new Date(savedAtMs).toJSON() }
+    this.options.logger.warn(`by its clock, the node last ran ${when}; check the clock`, about)
   }
 
   /** Counts the time that the node has run. */

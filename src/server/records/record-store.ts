@@ -87,7 +87,7 @@ export class RecordStore {
     this.options = options
     this.clock = new ClusterClock(options)
     const save = async () => this.saver?.save([])
-    this.history = new OwnHistory({ clock: this.clock, timers: options.timers, save })
+    this.history = new OwnHistory({ ...options, clock: this.clock, save })
     const host: SharingHost = {
       set: this.set,
       parse: this.parse,

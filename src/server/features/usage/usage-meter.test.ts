@@ -36,6 +36,13 @@ test('UsageMeter: a request counts for its endpoint, a refused one for its tenan
   })
 })
 
+test('UsageMeter: it counts in the right hour again when a fast clock is set back', () => {
+  vi.setSystemTime(Date.parse('2028-07-01T12:00:00Z'))
+  const meter = new UsageMeter()
+  vi.setSystemTime(START)
+  expect(meter.read().sinceMs).toBe(START)
+})
+
 test('UsageMeter: a connection and a tunnel count in each hour that they last', () => {
   const meter = new UsageMeter()
   const hours: BucketJson[] = []

@@ -43,6 +43,15 @@ test('SigningKeys: a key is published before it signs, and outlives its tokens',
   expect([used.size, held.size]).toEqual([4, 1])
 })
 
+test('SigningKeys: a key of a fast clock neither signs nor ends the rotation', async () => {
+  const { keys } = await scene()
+  const first = keys.signer(START_MS).id
+  await keys.rotate(START_MS + 17_000 * HOUR_MS, HOUR_MS)
+  expect(keys.signer(START_MS + HOUR_MS).id).toBe(first)
+  await keys.rotate(START_MS + 25 * HOUR_MS, HOUR_MS)
+  expect(keys.signer(START_MS + 26 * HOUR_MS).id).not.toBe(first)
+})
+
 test('SigningKeys: the last key goes on signing while none can be written', async () => {
   const { tokenAt, verify } = await scene()
   const laterMs = START_MS + 10_000 * HOUR_MS
