@@ -12,6 +12,8 @@ import { PIKO } from '../soak/fleet.ts'
 import { Ticker } from '../soak/ticker.ts'
 
 const RATIO_MAX = 1.5
+/** V8 gives memory back in the background, some time after a collection. */
+const COLLECT_MS = 6_000
 const PASSPHRASE = 'correct horse battery staple'
 const WORDS = ['import', 'export'] as const
 const SIDES = ['node', 'command'] as const
@@ -25,6 +27,9 @@ const REPORT = `process.on('exit', () => {
   const status = require('node:fs').readFileSync('/proc/self/status', 'utf8')
   console.error(JSON.stringify({ cpuUs: userCPUTime + systemCPUTime, status }))
 })`
+
+/** Makes a node collect its garbage at a signal. */
+const COLLECT = `process.on('SIGUSR2', () => gc())`
 
 export const EXPORT: CampaignCommand = {
   name: 'export',
@@ -42,8 +47,11 @@ interface Cost {
   readonly peakBytes: number
 }
 
-/** One run of a command. `waitMs` is the longest that a request to the node waited beside it. */
-type Run = Readonly<Record<(typeof SIDES)[number], Cost> & { seconds: number; waitMs: number }>
+/** The run's time, the longest wait of a request beside it, and the peak of the node's start. */
+type Figure = 'seconds' | 'waitMs' | 'startBytes'
+
+/** One run of a command. */
+type Run = Readonly<Record<(typeof SIDES)[number], Cost> & Record<Figure, number>>
 
 async function run(flags: Flags): Promise<boolean> {
   const piko = flags.text('piko') ?? PIKO
@@ -69,6 +77,7 @@ async function run(flags: Flags): Promise<boolean> {
     const { seconds, waitMs } = (runs[1] as typeof empty)[word]
     console.log(`${word}: ${seconds.toFixed(1)} s; a request waited up to ${waitMs.toFixed(0)} ms`)
   }
+  console.log(`the start before that export: ${megabytes(runs[1]?.export.startBytes ?? 0)} MB`)
   console.log(`load of the machine: ${loadavg()[0]?.toFixed(1)}`)
   return isGood
 }
@@ -80,6 +89,7 @@ async function measure(piko: string, count: number) {
     const records = Array.from({ length: count }, (_, index) => recordOf(index))
     writeFileSync(join(folder, 'import'), await sealBackup(records, PASSPHRASE))
     writeFileSync(join(folder, 'report.cjs'), REPORT)
+    writeFileSync(join(folder, 'collect.cjs'), COLLECT)
     const trial = { piko, folder, count }
     return { import: await runAtNode('import', trial), export: await runAtNode('export', trial) }
   } finally {
@@ -97,12 +107,12 @@ async function runAtNode(
     'log.format=json',
     'shutdown.delay=0',
   ].map((flag) => `--${flag}`)
-  const node = new PikoProcess('node', [process.execPath, piko, 'server', ...flags])
+  const collects = ['--expose-gc', '--require', join(folder, 'collect.cjs')]
+  const node = new PikoProcess('node', [process.execPath, ...collects, piko, 'server', ...flags])
   try {
     const { fields } = await node.logged('node started')
     const url = `http://127.0.0.1:${Number(fields['admin-port'])}`
-    // This resets the peak of its memory to what it has now (proc(5)).
-    writeFileSync(`/proc/${node.pid}/clear_refs`, '5')
+    const startBytes = await endOfStart(node.pid as number)
     const [cpuBeforeUs, startMs] = [await cpuUsOf(url), performance.now()]
     const line = [piko, 'admin', word, join(folder, word), `--server.url=${url}`, '--output=json']
     const command = promisify(execFile)(
@@ -122,10 +132,25 @@ async function runAtNode(
       command: { cpuUs, peakBytes: peakBytesOf(status) },
       seconds,
       waitMs,
+      startBytes,
     }
   } finally {
     await node.stop()
   }
+}
+
+/**
+ * Returns the peak of memory so far, and resets it (proc(5)) without the garbage of the start. When
+ * V8 would collect that is a matter of chance, and it would count against the command.
+ */
+async function endOfStart(pid: number): Promise<number> {
+  const ticker = new Ticker()
+  process.kill(pid, 'SIGUSR2')
+  await ticker.after(COLLECT_MS)
+  ticker.stop()
+  const peakBytes = peakBytesOf(readFileSync(`/proc/${pid}/status`, 'utf8'))
+  writeFileSync(`/proc/${pid}/clear_refs`, '5')
+  return peakBytes
 }
 
 /** Of 13 records, 4 are agents, 4 their last visits, 4 revocations, and one is a tenant. */
