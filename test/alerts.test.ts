@@ -11,7 +11,7 @@ const rules = alertRules()
 test.each(rules.map((rule) => [rule.alert, rule] as const))(
   '%s says what happens, how bad it is, and which runbook helps',
   (alert, rule) => {
-    expect(rule.for).toMatch(/^\d+[mh]$/)
+    expect(rule.for).toMatch(/^\d+[smh]$/)
     expect(rule.labels).toEqual({ severity: expect.stringMatching(/^(critical|warning)$/) })
     const { summary = '', description = '', runbook_url: runbook = '' } = rule.annotations
     expect(summary.length).toBeLessThanOrEqual(100)

@@ -1,4 +1,4 @@
-import type { JSX } from 'preact'
+import type { ComponentChildren, JSX } from 'preact'
 import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import { useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
@@ -8,14 +8,15 @@ import { ClientCommands } from './client-commands.ts'
 const ENDPOINT = { id: 'my-endpoint' }
 
 /** What the operator of a new cluster does next: the commands lead to the first request. */
-export function FirstStart(): JSX.Element {
+export function FirstStart({ children }: { readonly children: ComponentChildren }): JSX.Element {
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)
   return (
     <div class="first-start">
+      {children}
       <h1>Connect your first service</h1>
       <p>
-        The cluster works and no agent is connected yet. An agent runs beside a service and connects
-        it to Piko. Its network needs no open port.
+        No agent is connected yet. An agent runs beside a service and connects it to Piko. Its
+        network needs no open port.
       </p>
       <Failure failure={failure} />
       {addresses !== undefined && <Steps addresses={addresses} />}

@@ -1,16 +1,20 @@
-import type { RuleDocument } from '../../src/server/features/access/rule-documents.ts'
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 import type { LimitsDocument } from '../../src/server/features/limits/limit-documents.ts'
+import type { ProblemsDocument } from '../../src/server/features/problems/problems.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { causesOf, serviceErrorsOf } from '../parts/outcomes.ts'
 import { countOf, countText, shareText, spanText } from '../parts/quantities.ts'
-import type { Tone } from '../parts/state.tsx'
+import { sentence, type Tone } from '../parts/state.tsx'
 import { certificatesOf } from './limit-totals.ts'
 
 /** Something that an operator should look at, and where. */
 export interface Problem {
   readonly tone: Tone
   readonly text: string
+  /** What to do, or why it is so. */
+  readonly detail?: string
+  /** RFC 3339. */
+  readonly since?: string
   /** The page that shows more, and its filters. */
   readonly page: string
   readonly query?: Readonly<Record<string, string>>
@@ -24,10 +28,10 @@ export interface Health {
 
 export interface HealthFacts {
   readonly cluster: ClusterDocument
-  /** Undefined until it is known; so are the limits and the rules. */
+  /** Undefined until it is known; so are the limits and the problems. */
   readonly traffic: TrafficDocument | undefined
   readonly limits: LimitsDocument | undefined
-  readonly invalidRules: readonly RuleDocument[] | undefined
+  readonly reported: ProblemsDocument | undefined
   readonly nowMs: number
 }
 
@@ -44,14 +48,15 @@ const NO_FAILURES: ReadonlySet<string> = new Set(['client_closed', 'client_timeo
 
 /** Whether the cluster works, in words. */
 export function healthOf(facts: HealthFacts): Health {
-  const { cluster, traffic, limits, invalidRules = [], nowMs } = facts
+  const { cluster, traffic, limits, reported, nowMs } = facts
   const requests = traffic?.points.reduce((sum, point) => sum + point.requests, 0) ?? 0
   const failed = traffic === undefined ? 0 : failedOf(causesOf(traffic))
   const problems = [
+    ...(reported === undefined ? [] : reportedProblems(reported)),
     ...nodeProblems(cluster),
+    ...(reported === undefined ? [] : unknownProblems(reported, cluster)),
     ...(traffic === undefined ? [] : failureProblems(traffic)),
     ...(limits === undefined ? [] : certificateProblems(limits, nowMs)),
-    ...ruleProblems(invalidRules),
   ]
   const { active } = cluster.nodes
   const summary = [
@@ -113,16 +118,34 @@ function nodeProblems({ nodes, agreeing_nodes: agreeing }: ClusterDocument): Pro
   return problems
 }
 
-function ruleProblems({ length }: readonly RuleDocument[]): Problem[] {
-  if (length === 0) return []
-  const state = length === 1 ? 'is invalid and admits' : 'are invalid and admit'
-  return [
-    {
-      tone: 'bad',
-      text: `${countOf(length, 'rule')} of access ${state} nobody.`,
-      page: 'security',
-    },
-  ]
+/** What the nodes report. One that several have is one problem, since the first had it. */
+function reportedProblems({ problems }: ProblemsDocument): Problem[] {
+  return problems.flatMap((problem): Problem[] => {
+    const { code, text, remedy } = problem
+    const same = problems.filter((other) => other.code === code && other.text === text)
+    if (same[0] !== problem) return []
+    const nodes = [...new Set(same.map(({ node_id: id }) => id))].toSorted()
+    return [
+      {
+        tone: 'bad',
+        text: `${nodes.join(', ')}: ${sentence(text)}`,
+        detail: sentence(`Remedy: ${remedy}`),
+        since: same.map(({ since }) => since).toSorted()[0] ?? problem.since,
+        page: code === 'invalid-rule' ? 'security' : 'nodes',
+      },
+    ]
+  })
+}
+
+/** Unreachable nodes are always missing, and `nodeProblems` tells of them. */
+function unknownProblems(
+  { missing_nodes: missing }: ProblemsDocument,
+  { nodes }: ClusterDocument,
+): Problem[] {
+  if (missing.length <= nodes.unreachable) return []
+  const text = `The problems of ${missing.map(({ id }) => id).join(', ')} are not known.`
+  const detail = [...new Set(missing.map(({ error }) => sentence(error)))].join(' ')
+  return [{ tone: 'warning', text, detail, page: 'nodes' }]
 }
 
 function failureProblems(traffic: TrafficDocument): Problem[] {

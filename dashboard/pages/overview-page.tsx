@@ -1,19 +1,20 @@
 import type { JSX } from 'preact'
-import type { RulesDocument } from '../../src/server/features/access/rule-operations.ts'
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 import type { EndpointsDocument } from '../../src/server/features/presence/endpoint-operations.ts'
 import type { LimitsDocument } from '../../src/server/features/limits/limit-documents.ts'
+import type { ProblemsDocument } from '../../src/server/features/problems/problems.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { EventList } from '../parts/event-list.tsx'
 import { causeText, FailureCauses } from '../parts/failure-causes.tsx'
 import { Figures } from '../parts/figures.tsx'
 import { countText } from '../parts/quantities.ts'
-import { Failure, MissingNodes, State } from '../parts/state.tsx'
+import { Failure, MissingNodes, sentence, State } from '../parts/state.tsx'
+import { Age } from '../parts/time.tsx'
 import { sumOf, TrafficCharts } from '../parts/traffic-charts.tsx'
 import { hrefOf } from '../router.ts'
 import { FirstStart } from './first-start.tsx'
-import { failingEndpoints, healthOf } from './health.ts'
+import { failingEndpoints, healthOf, type Problem } from './health.ts'
 
 /** Whether the cluster works, in a sentence, and its last 15 minutes. */
 export function OverviewPage(): JSX.Element {
@@ -21,7 +22,13 @@ export function OverviewPage(): JSX.Element {
   const { value: endpoints } = useDocument<EndpointsDocument>('/endpoints?state=all&limit=1', 5_000)
   const traffic = useDocument<TrafficDocument>('/traffic', 5_000)
   if (cluster === undefined) return <h1>Overview</h1>
-  if (endpoints?.total === 0) return <FirstStart />
+  if (endpoints?.total === 0) {
+    return (
+      <FirstStart>
+        <HealthNote cluster={cluster} traffic={undefined} isFirstStart />
+      </FirstStart>
+    )
+  }
   return (
     <>
       <h1 class="hidden">Overview</h1>
@@ -52,25 +59,54 @@ export function OverviewPage(): JSX.Element {
   )
 }
 
+/** The headline. Nothing is called well before the nodes have told their problems. */
 function HealthNote(props: {
   readonly cluster: ClusterDocument
   readonly traffic: TrafficDocument | undefined
-}): JSX.Element {
-  const { nowMs } = useApp()
+  /** There is no endpoint yet, and the note shows only what is wrong. */
+  readonly isFirstStart?: boolean
+}): JSX.Element | null {
+  const { cluster, traffic, isFirstStart = false } = props
+  const nowMs = useApp().nowMs.value
   const { value: limits } = useDocument<LimitsDocument>('/limits', 30_000)
-  const invalidRules = useDocument<RulesDocument>('/access/rules?invalid', 30_000).value?.rules
-  const { summary, problems } = healthOf({ ...props, limits, invalidRules, nowMs: nowMs.value })
+  const { value: reported, failure } = useDocument<ProblemsDocument>('/problems', 5_000)
+  const { summary, problems } = healthOf({ cluster, traffic, limits, reported, nowMs })
+  if (isFirstStart && problems.length === 0 && failure === undefined) return null
+  const isWell = problems.length === 0 && reported !== undefined && failure === undefined
   return (
     <div class="health">
-      {problems.length === 0 && <State tone="good">All is well.</State>}
-      {problems.map(({ tone, text, page, query }) => (
-        <div key={text}>
-          <a href={hrefOf([page], query)}>
-            <State tone={tone}>{text}</State>
-          </a>
-        </div>
+      {isWell && <State tone="good">All is well.</State>}
+      {problems.map((problem) => (
+        <ProblemLine key={problem.text} problem={problem} />
       ))}
-      <p>{summary}</p>
+      {failure !== undefined && <ProblemLine problem={unreadProblems(failure.message)} />}
+      {!isFirstStart && <p>{summary}</p>}
+    </div>
+  )
+}
+
+function unreadProblems(reason: string): Problem {
+  const text = 'The problems of the nodes cannot be read.'
+  return { tone: 'warning', text, detail: sentence(reason), page: 'nodes' }
+}
+
+function ProblemLine({ problem }: { readonly problem: Problem }): JSX.Element {
+  const { tone, text, detail, since, page, query } = problem
+  return (
+    <div>
+      <a href={hrefOf([page], query)}>
+        <State tone={tone}>{text}</State>
+      </a>
+      {detail !== undefined && (
+        <p class="remedy">
+          {since !== undefined && (
+            <>
+              It began <Age of={since} /> ago.{' '}
+            </>
+          )}
+          {detail}
+        </p>
+      )}
     </div>
   )
 }

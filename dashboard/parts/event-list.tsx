@@ -18,6 +18,8 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'node.draining': { tone: 'warning', text: 'sends its agents to other nodes' },
   'node.uninformed': { tone: 'bad', text: 'started without the records of the cluster' },
   'node.left': { tone: 'idle', text: 'was stopped' },
+  'problem.raised': { tone: 'bad', text: 'has the problem' },
+  'problem.cleared': { tone: 'good', text: 'no longer has the problem' },
   'endpoint.online': { tone: 'good', text: 'is online' },
   'endpoint.offline': { tone: 'bad', text: 'has no agent' },
   'agent.enrolled': { tone: 'good', text: 'enrolled' },
@@ -48,6 +50,7 @@ export function EventList(): JSX.Element {
         <li key={event.id}>
           <State tone={EVENTS[event.type]?.tone ?? 'idle'}>
             <Subject event={event} /> {EVENTS[event.type]?.text}
+            {event.type.startsWith('problem.') && ` ${String(event.data['code'])}`}
           </State>
           <span class="label number">
             <Age of={event.timestamp} />

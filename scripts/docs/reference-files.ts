@@ -11,6 +11,7 @@ import { forwardConfig, forwardTcpConfig } from '../../src/forward/settings.ts'
 import { serverConfig } from '../../src/server/settings.ts'
 import { openApiDocument } from '../../src/server/admin/api/open-api.ts'
 import { OPERATIONS } from '../../src/server/node/features.ts'
+import { OF_CODE_MAX, PROBLEM_CODES } from '../../src/server/problems/problem-list.ts'
 import { apiReference } from './api-reference.ts'
 import { sdkReference } from './sdk-reference.ts'
 
@@ -102,6 +103,18 @@ const API_ABOUT =
   'Every operation of the admin port below `/api/v1`, for programs also as an OpenAPI document: ' +
   '[openapi.json](openapi.json). How to use it: [the API](../manage/api.md).'
 
+const PROBLEMS_ABOUT =
+  'The codes of what a node reports as wrong. Where problems show, and what to do: ' +
+  '[troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists up to ' +
+  `${OF_CODE_MAX} problems of each code, and counts the rest in one more entry.`
+
+function problemReference(): string {
+  const rows = Object.entries(PROBLEM_CODES).map(
+    ([code, meaning]) => `| \`${code}\` | ${meaning} |`,
+  )
+  return ['# Problems', '', '| code | meaning |', '|---|---|', ...rows, ''].join('\n')
+}
+
 /** The generated files of docs/reference: the text of each by its name. */
 export function referenceFiles(): ReadonlyMap<string, string> {
   const files = new Map<string, string>()
@@ -115,6 +128,8 @@ export function referenceFiles(): ReadonlyMap<string, string> {
   const sdkAdmin = sdkReference('SDK for operators', 'piko/admin')
   files.set('sdk-admin.md', withIntroduction(sdkAdmin, SDK_ADMIN_ABOUT, 'comments in src/client'))
   files.set('api.md', withIntroduction(apiReference(), API_ABOUT, 'operations in src/server'))
+  const codes = 'codes in src/server/problems'
+  files.set('problems.md', withIntroduction(problemReference(), PROBLEMS_ABOUT, codes))
   files.set('openapi.json', `${JSON.stringify(openApiDocument(OPERATIONS), undefined, 2)}\n`)
   return files
 }

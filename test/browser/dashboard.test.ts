@@ -183,7 +183,7 @@ test('A stored rule that is invalid is a problem, and the Security page says why
   const old = { ...record, value: { ...record.value, endpoint: 'wiki, www' } }
   await api.get('importRecords', { body: { records: [old], overwrite: true } })
   const { page } = await openDashboard(dashboardOf(node.addresses.admin))
-  await page.getByText('1 rule of access is invalid and admits nobody.').click()
+  await page.getByText('The rule of access old is invalid and admits nobody.').click()
   const part = page.locator('main section', { hasText: 'Invalid rules' })
   expect(await part.innerText()).toMatch(/old[^]*endpoint is no list/)
 })

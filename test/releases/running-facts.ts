@@ -42,6 +42,7 @@ const ADMIN_COMMANDS = [
   'status upstream endpoints --verbose',
   'status proxy endpoints',
   'status proxy endpoints --verbose',
+  'status problems',
   'status endpoints',
   'status tunnels',
   'status agents',

@@ -91,6 +91,19 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     silent: { [`piko_database_up{${OF_NODE}}`]: '0x3 1x120' },
     labels: NODE,
   },
+  PikoNodeHasProblem: {
+    fires: {
+      [`piko_problem{${OF_NODE}, code="disk-unwritable"}`]: constant(1),
+      [`piko_problem{${OF_NODE}, code="database-unwritable"}`]: constant(1),
+      [`piko_database_up{${OF_NODE}}`]: constant(0),
+    },
+    silent: {
+      [`piko_problem{${OF_NODE}, code="disk-unwritable"}`]: '1x60 0x60',
+      [`piko_problem{${OF_NODE}, code="uninformed"}`]: constant(1),
+      [`piko_problem{${OF_NODE}, code="isolated"}`]: constant(1),
+    },
+    labels: { ...NODE, code: 'disk-unwritable' },
+  },
   PikoClusterSplit: {
     fires: {
       [`piko_cluster_nodes{${OF_NODE}, status="active"}`]: constant(3),

@@ -69,14 +69,15 @@ export interface NodeProcess {
   readonly gossip: HostPort
 }
 
-/** Starts a node from the built program, at free loopback ports. */
+/** Starts a node from the built program, at free loopback ports. `under` is a command prefix. */
 export async function startNodeProcess(
   id: string,
   flags: readonly string[] = [],
   bundle = BUNDLE,
+  under: readonly string[] = [],
 ): Promise<NodeProcess> {
   const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
-  const program = new RunningProgram([
+  const args = [
     bundle,
     'server',
     `--cluster.node-id=${id}`,
@@ -85,7 +86,8 @@ export async function startNodeProcess(
       .filter((port) => !flags.some((flag) => flag.startsWith(`--${port}.bind-addr`)))
       .map((port) => `--${port}.bind-addr=127.0.0.1:0`),
     ...flags,
-  ])
+  ]
+  const program = new RunningProgram(args, {}, under)
   const { input: line } = await program.line(/"msg":"node started"/)
   const fields = JSON.parse(line) as Record<string, unknown>
   const at = (name: string) => ({ host: '127.0.0.1', port: Number(fields[`${name}-port`]) })

@@ -118,7 +118,7 @@ test('an invalid stored rule closes its endpoints and is reported until it is me
   const listed = await runPiko(`status access --output table ${atNode(node)}`)
   expect(listed.stdout).toContain('because it is invalid')
   const doctor = await runPiko(`server doctor ${atNode(node)}`)
-  expect([doctor.code, doctor.stdout]).toEqual([1, expect.stringContaining('admit nobody: old')])
+  expect([doctor.code, doctor.stdout]).toEqual([1, expect.stringContaining('old is invalid')])
   const body = { endpoint: ENDPOINT, allow: ['public'] }
   const later = await api.call('putAccessRule', { params: { name: 'z' }, body })
   expect(later).toMatchObject({ status: 409 })

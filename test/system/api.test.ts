@@ -44,6 +44,8 @@ test('every operation responds as the document says, from any node', async () =>
   expect(await api.get('getNode', { params: { id: 'n2' } })).toMatchObject({ id: 'n2' })
   expect(await api.get('getNode', { params: { id: 'local' } })).toMatchObject({ id: 'n1' })
 
+  expect(await api.get('listProblems')).toEqual({ problems: [], missing_nodes: [] })
+
   const { port } = nodes[0].addresses.proxy
   const ports = { proxy: { port, tls: false, needs_token: false }, upstream: { tls: false } }
   expect(await api.get('getAddresses')).toMatchObject(ports)

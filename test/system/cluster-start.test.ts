@@ -81,8 +81,10 @@ test('after the timeout a node begins, and says so while an address is silent', 
   const node = await startMember('n1', flagsOf(own, [own, silent], '100ms'))
   expect(await metricOf(node, 'piko_node_uninformed')).toBe(1)
   expect(JSON.stringify(await new ApiClient(node).get('listEvents'))).toContain('node.uninformed')
+  expect(await metricOf(node, 'piko_problem{code="uninformed"}')).toBe(1)
 
   silent.close()
   await node.log.logged('caught up with the cluster')
   expect(await metricOf(node, 'piko_node_uninformed')).toBe(0)
+  expect(await metricOf(node, 'piko_problem{code="uninformed"}')).toBe(0)
 })

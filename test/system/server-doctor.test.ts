@@ -145,7 +145,7 @@ test('piko server doctor skips what nodes of older versions do not report', asyn
   onTestFinished(() => void older.close())
   const { port } = older.address() as AddressInfo
   const { code, found } = await findings({ addresses: { admin: { port } } })
-  expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 10 }, () => 'skipped'))
+  expect(found.map(({ status }) => status)).toEqual(Array.from({ length: 11 }, () => 'skipped'))
   expect(code).toBe(0)
 })
 

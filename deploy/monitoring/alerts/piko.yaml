@@ -77,12 +77,24 @@ groups:
 
       - alert: PikoDatabaseDown
         expr: piko_database_up == 0
-        for: 2m
+        for: 15s
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.instance }} cannot use its database
           description: Traffic goes on, but revocations, blocks and changes of tenants get a 503.
           runbook_url: docs/manage/runbooks/database-down.md
+
+      # It leaves to PikoNodeUninformed, PikoNodeNotReady and PikoDatabaseDown what they report.
+      - alert: PikoNodeHasProblem
+        expr: |
+          piko_problem{code!~"uninformed|isolated"} == 1
+            unless (piko_problem{code="database-unwritable"} and on (job, instance) piko_database_up == 0)
+        for: 15s
+        labels: { severity: warning }
+        annotations:
+          summary: 'Node {{ $labels.instance }} has the problem {{ $labels.code }}'
+          description: The command "piko status problems" shows the reason and the remedy.
+          runbook_url: docs/manage/runbooks/node-has-problem.md
 
       - alert: PikoClusterSplit
         expr: |

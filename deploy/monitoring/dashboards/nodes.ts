@@ -68,6 +68,15 @@ const CLUSTER_PANELS = [
     isStacked: true,
     span: 6,
   }),
+  graph({
+    title: 'Problems',
+    description:
+      'Nodes that report a problem, by its code. "piko status problems" shows the reasons and ' +
+      'the remedies.',
+    unit: 'short',
+    queries: { '{{code}}': sumBy('code', byNode(series('piko_problem'))) },
+    span: 24,
+  }),
 ]
 
 const TUNNEL_PANELS = [

@@ -82,7 +82,8 @@ const serverDoctorCommand = defineCommand({
   arguments: '',
   summary: 'Find faults in the nodes of a cluster and in their protection',
   description:
-    'Asks a node, and through it every other node: whether all see each other, their versions, ' +
+    'Asks a node, and through it every other node: the problems that they report, such as a ' +
+    'store that takes no writes, whether all see each other, their versions, ' +
     'clocks, cluster secret, ports without keys, open networks of agents, tokens without TLS, ' +
     'short HMAC keys, expiring certificates, lasting storage, the DNS records of the public ' +
     'URLs and automatic certificates. Each finding says what to do. The exit code is 1 when ' +

@@ -8,6 +8,7 @@ import type {
   CapturedRequestDocument,
 } from '../../server/features/inspector/capture-operations.ts'
 import type { EndpointDocument } from '../../server/features/presence/endpoint-operations.ts'
+import type { ProblemDocument } from '../../server/features/problems/problems.ts'
 import type { RevocationDocument } from '../../server/features/revocations/revocations.ts'
 import type { TunnelDocument } from '../../server/features/presence/tunnel-operations.ts'
 import { type Command, defineCommand, type Invocation } from '../command.ts'
@@ -88,6 +89,25 @@ const search = {
   tenant: text({ ifEmpty: 'harmless', help: 'Show only those of this tenant.' }),
   node: text({ ifEmpty: 'harmless', help: 'Show only those with a tunnel to this node.' }),
 }
+
+const problems = listCommand({
+  word: 'problems',
+  summary: 'Show what is wrong with the nodes now',
+  description:
+    'Shows the problems that the nodes report, such as a full disk, each with its remedy. ' +
+    'Standard error names the nodes whose problems are not known. For an exit code that tells ' +
+    'whether there is a problem, use "piko server doctor".',
+  examples: ['piko status problems', 'piko status problems --output table'],
+  own: section({}),
+  headings: ['NODE', 'CODE', 'SINCE', 'PROBLEM', 'REMEDY'],
+  row: (problem: ProblemDocument) => [
+    problem.node_id,
+    problem.code,
+    problem.since,
+    problem.text,
+    problem.remedy,
+  ],
+})
 
 const endpoints = listCommand({
   word: 'endpoints',
@@ -286,6 +306,7 @@ const certificates = listCommand({
 })
 
 export const COMMANDS: readonly Command[] = [
+  problems,
   endpoints,
   tunnels,
   agents,

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { ClockedReport, NodeAnswer } from './cluster-answers.ts'
+import { PROBLEM_CODES } from '../../server/problems/problem-list.ts'
 import { clusterChecks } from './cluster-checks.ts'
 
 const REPORT: ClockedReport = {
@@ -12,6 +13,7 @@ const REPORT: ClockedReport = {
   hmac_keys: [],
   certificates: [],
   durable: true,
+  problems: [],
 }
 
 /** A node that sees `others`: active ones by their ids, or with a status: `n2 left`. */
@@ -49,6 +51,7 @@ test('clusterChecks: versions that differ, also of nodes that do not report thei
   expect(findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1', 'n3']), older)).toEqual([
     'warning versions: n1, n2: runs 1.0.0',
     'warning versions: n3: runs an older version',
+    'skipped problems: n3: runs an older version, which does not report it',
   ])
 })
 
@@ -69,6 +72,28 @@ test('clusterChecks: the same finding of several nodes is listed once', () => {
 test('clusterChecks: storage is not ok for nodes that do not report theirs', () => {
   expect(findingsOf(node('n1', [], { durable: undefined }))).toEqual([
     'skipped storage: n1: runs an older version, which does not report it',
+  ])
+})
+
+const problem = (code, since = 'T1') => ({ code, subject: '', text: 'bad', remedy: 'mend', since })
+
+test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
+  'clusterChecks: the problem %s is one error, since the first node had it',
+  (code) => {
+    const checks = clusterChecks([
+      node('n1', ['n2'], { problems: [problem(code, 'T2')] }),
+      node('n2', ['n1'], { problems: [problem(code)] }),
+    ])
+    expect(checks.filter(({ status }) => status !== 'ok')).toMatchObject([
+      { status: 'error', detail: `n1, n2: bad (${code}, since T1)`, advice: 'mend' },
+    ])
+  },
+)
+
+test('clusterChecks: a clock that its node reports is not found a second time', () => {
+  const late = node('n2', ['n1'], { aheadMs: -600_000, problems: [problem('clock-skew')] })
+  expect(findingsOf(node('n1', ['n2']), late)).toEqual([
+    'error clocks: n2: bad (clock-skew, since T1)',
   ])
 })
 

@@ -1,4 +1,5 @@
 import { HMAC_BYTES_MIN } from '../../auth/verification-key.ts'
+import type { ProblemCode } from '../../server/problems/problem-list.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { Check } from './check.ts'
 import type { ClockedReport, NodeAnswer } from './cluster-answers.ts'
@@ -15,6 +16,12 @@ const NOT_REPORTED: Finding = {
 
 /** Further endpoints of a finding are counted only. */
 const NAMES_MAX = 10
+
+/** Problems that belong to a check on their topic. The check `problems` has all others. */
+const CHECK_OF_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, string>([
+  ['clock-skew', 'clocks'],
+  ['invalid-rule', 'rules'],
+])
 
 /** The checks of a cluster, with the text for a cluster without a fault. */
 const CHECKS: readonly {
@@ -42,7 +49,7 @@ const CHECKS: readonly {
   {
     check: 'rules',
     ok: 'none is invalid, admits a trusted proxy or leaves tenants open',
-    find: (reports) => [...invalidRules(reports), ...ruleGaps(reports)],
+    find: ruleGaps,
   },
   { check: 'networks', ok: 'none of an agent is open to everyone', find: openNetworks },
   { check: 'tokens', ok: 'no port takes them from other hosts without TLS', find: plainTokens },
@@ -53,6 +60,7 @@ const CHECKS: readonly {
     find: (reports) => expiringCertificates(reports, Date.now()),
   },
   { check: 'storage', ok: 'every node has a state_dir or state_url', find: missingStorage },
+  { check: 'problems', ok: 'no node reports a further one', find: unknownProblems },
 ]
 
 /** Compares what the nodes of a cluster say. Without an answer every check is skipped. */
@@ -69,10 +77,28 @@ export function clusterChecks(answers: readonly NodeAnswer[]): Check[] {
         },
       ]
     }
-    const findings = find(reports, answers)
+    const findings = [...problemsOf(reports, check), ...find(reports, answers)]
     if (findings.length === 0) return [{ check, status: 'ok', detail: ok }]
     return Array.from(findings, (finding) => ({ check, ...finding }))
   })
+}
+
+/** The entries of the nodes' lists for a check. One that several have counts from the earliest. */
+function problemsOf(reports: readonly Report[], check: string): readonly Finding[] {
+  const all = reports.flatMap(({ problems = [] }) => problems)
+  return merged(reports, ({ problems = [] }) =>
+    problems
+      .filter(({ code }) => (CHECK_OF_CODE.get(code) ?? 'problems') === check)
+      .map(({ code, text, remedy }) => {
+        const same = all.filter((other) => other.code === code && other.text === text)
+        const [since] = same.map((other) => other.since).toSorted()
+        return { status: 'error', detail: `${text} (${code}, since ${since})`, advice: remedy }
+      }),
+  )
+}
+
+function unknownProblems(_: readonly Report[], answers: readonly NodeAnswer[]): readonly Finding[] {
+  return merged(answers, ({ report }) => (report?.problems === undefined ? [NOT_REPORTED] : []))
 }
 
 /** Nodes that another one does not see; a node that left is not missed. */
@@ -105,7 +131,9 @@ function differentVersions(answers: readonly NodeAnswer[]): readonly Finding[] {
   return versions.length > 1 ? versions : []
 }
 
+/** The doctor's own comparison, unless a node has said it. Nodes before 0.4.0 compare no clocks. */
 function clockSkew(reports: readonly Report[]): Finding[] {
+  if (problemsOf(reports, 'clocks').length > 0) return []
   const byClock = [...reports].sort((a, b) => a.aheadMs - b.aheadMs)
   const [slowest, fastest] = [byClock[0] as Report, byClock.at(-1) as Report]
   const skewMs = fastest.aheadMs - slowest.aheadMs
@@ -148,19 +176,6 @@ function openNetworks(reports: readonly Report[]): readonly Finding[] {
         status: 'warning',
         detail: `anyone who reaches the proxy port can connect to the targets of ${someOf(names)}`,
         advice: 'add a rule to proxy.access: allow [token], or allow [] to use services only',
-      },
-    ]
-  })
-}
-
-function invalidRules(reports: readonly Report[]): readonly Finding[] {
-  return merged(reports, ({ invalid_rules: names = [] }): Finding[] => {
-    if (names.length === 0) return []
-    return [
-      {
-        status: 'error',
-        detail: `invalid rules of access admit nobody: ${someOf(names)}`,
-        advice: '"piko status access" says why; use "piko admin set-rule" or "delete-rule"',
       },
     ]
   })

@@ -82,6 +82,8 @@ export interface PikoEvent {
     | 'node.draining'
     | 'node.uninformed'
     | 'node.left'
+    | 'problem.raised'
+    | 'problem.cleared'
     | 'endpoint.online'
     | 'endpoint.offline'
     | 'tunnel.connected'

@@ -1,3 +1,5 @@
+import type { ProblemReport } from '../problems/problem-list.ts'
+
 /** The values that the admin port shows, ready for JSON. */
 export interface StatusSource {
   /** This node's version, clock and protection. */
@@ -30,8 +32,8 @@ export interface NodeReport {
   readonly open_networks?: readonly string[] | undefined
   /** Rules that admit more than they seem to. Nodes before 0.4.0 do not report them. */
   readonly rule_warnings?: readonly string[] | undefined
-  /** The names of the stored rules of access that the node refuses; since 0.4.0. */
-  readonly invalid_rules?: readonly string[] | undefined
+  /** What is wrong with the node now. Nodes before 0.4.0 do not report it. */
+  readonly problems?: readonly ProblemReport[] | undefined
   /** The lengths of the HMAC keys, by the setting that has them. */
   readonly hmac_keys: readonly { readonly auth: string; readonly bytes: number }[]
   /** `file` is the path of a certificate for certain host names. */

@@ -11,6 +11,8 @@ export const EVENT_TYPES = {
   'node.draining': 'A node was told to stop, and sends its agents to other nodes.',
   'node.uninformed': 'A node began to serve without the records of the cluster.',
   'node.left': 'A node stopped in order.',
+  'problem.raised': 'A node has a problem that an operator has to mend.',
+  'problem.cleared': 'A problem of a node is over.',
   'endpoint.online': 'An endpoint has an agent: requests for it are served.',
   'endpoint.offline': 'An endpoint has had no agent on any node for `events.settle`.',
   'tunnel.connected': 'An agent or SDK program opened a tunnel to a node.',

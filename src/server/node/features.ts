@@ -30,6 +30,7 @@ import { endpointList } from '../features/presence/endpoint-view.ts'
 import { tunnelList } from '../features/presence/tunnel-view.ts'
 import { forwardAuth } from '../features/forward-auth/forward-auth.ts'
 import { passwords } from '../features/passwords/passwords.ts'
+import { problems } from '../features/problems/problems.ts'
 import { revocations } from '../features/revocations/revocations.ts'
 import { services } from '../features/services/services.ts'
 import { shares } from '../features/shares/shares.ts'
@@ -45,6 +46,7 @@ const FEATURES: readonly Feature[] = [
   // First: it refuses requests until it has started, and others may take long to start.
   backup,
   cluster,
+  problems,
   addresses,
   nodeActions,
   endpointList,

@@ -13,7 +13,7 @@ import { measureCluster } from '../peers/cluster-metrics.ts'
 import { ClusterStatus } from '../peers/cluster-status.ts'
 import { StreamKind } from '../peers/gossip-port.ts'
 import { Membership, type Announcer } from '../peers/membership.ts'
-import { ProblemList } from '../problems/problem-list.ts'
+import { ProblemList, reportOf } from '../problems/problem-list.ts'
 import { measureRecords } from '../records/record-metrics.ts'
 import type { ServerConfig } from '../settings.ts'
 import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
@@ -78,6 +78,8 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     relays.calls.handle(...this.records.handlers)
     measureRecords(this.metrics, this.records)
     this.problems.watch(() => this.records.faults())
+    this.problems.watch(() => membership.faults())
+    this.problems.watch(() => this.accessRules.faults)
     this.configuration = new EffectiveConfig(config, {
       valueSources,
       hasWorkers: pool !== undefined,
@@ -145,7 +147,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
         nodeReport: async () => ({
           ...nodeReport(this.exposure.settings, this),
           open_networks: await openNetworks(this.exposure.settings, this),
-          invalid_rules: this.accessRules.all.flatMap(({ invalid }) => invalid?.name ?? []),
+          problems: this.problems.current().map(reportOf),
         }),
         upstreamEndpoints: () => endpointCounts(table.localNode),
         upstreamDetails: async () => upstreamDetails(this.calls, this.nodeId),

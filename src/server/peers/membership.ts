@@ -19,6 +19,7 @@ import { errorCode } from '../../std/errors.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { RELAY_VERSION } from '../relay/preamble.ts'
+import type { Fault } from '../problems/problem-list.ts'
 import { ClusterJoin } from './cluster-join.ts'
 import { SEAL_BYTES } from './datagram-seal.ts'
 import { Isolation } from './isolation.ts'
@@ -33,6 +34,18 @@ import { NodeVisits } from './node-visits.ts'
 import type { GossipPlace } from './own-addresses.ts'
 import type { ClusterConfig } from './settings.ts'
 import { SyncTally, runSync } from './sync-stream.ts'
+
+const UNINFORMED: Fault = {
+  code: 'uninformed',
+  text: 'the node serves without the records of the cluster, so it may admit revoked tokens',
+  remedy: 'make each address of cluster.join answer, or remove it; the log names the silent ones',
+}
+
+const ISOLATED: Fault = {
+  code: 'isolated',
+  text: 'other nodes live, but no datagram reaches the gossip port, so the node is not ready',
+  remedy: 'open the gossip port for UDP between the nodes',
+}
 
 interface MembershipOptions extends MembershipEventsOptions {
   readonly nodeId: string
@@ -107,6 +120,10 @@ export class Membership implements GossipHost {
   /** Whether this node began to serve without the state of the cluster, and still lacks it. */
   get isUnsynced(): boolean {
     return this.started?.join.isUnsynced === true
+  }
+
+  faults(): readonly Fault[] {
+    return [...(this.isUnsynced ? [UNINFORMED] : []), ...(this.isIsolated ? [ISOLATED] : [])]
   }
 
   /** Begins to gossip. A join address without a port gets the port of the advertised address. */

@@ -1,5 +1,6 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { endpointPattern } from '../../balancing/endpoint-pattern.ts'
+import type { Fault } from '../../problems/problem-list.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { AccessMethod } from '../access-method.ts'
 import { type AccessRule, reachOf } from './settings.ts'
@@ -22,6 +23,8 @@ export class AccessRules {
   readonly methods = new Map<string, AccessMethod>()
   /** Those that were made at run time; `setMade` changes them. */
   made: readonly AccessRule[] = []
+  /** One for each stored rule that is invalid. */
+  faults: readonly Fault[] = []
   private ofFile: readonly AccessRule[]
   private rules: readonly AccessRule[] = []
   /** Rules for one endpoint, by its id in lower case. */
@@ -47,6 +50,14 @@ export class AccessRules {
   /** Replaces the rules that follow those of the file. */
   setMade(made: readonly AccessRule[]): void {
     this.made = made
+    this.faults = made
+      .flatMap(({ invalid }) => invalid?.name ?? [])
+      .map((name) => ({
+        code: 'invalid-rule',
+        subject: name,
+        text: `the rule of access ${name} is invalid and admits nobody`,
+        remedy: '"piko status access" says why; use "piko admin set-rule" or "delete-rule"',
+      }))
     this.index()
   }
 

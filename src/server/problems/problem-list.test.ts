@@ -1,0 +1,58 @@
+import { expect, test } from 'vitest'
+import { OF_CODE_MAX, ProblemList, TEXT_CHARACTERS_MAX } from './problem-list.ts'
+
+const DISK = { code: 'disk-unwritable', text: 'full', remedy: 'free space' }
+const rules = (count) =>
+  Array.from({ length: count }, (_, i) => ({ ...DISK, code: 'invalid-rule', subject: `r${i}` }))
+
+function scene() {
+  const world = { nowMs: 1_000, faults: [] }
+  const list = new ProblemList(() => world.nowMs)
+  list.watch(() => world.faults)
+  return { world, list }
+}
+
+test('ProblemList: a problem keeps its beginning while its text changes', () => {
+  const { world, list } = scene()
+  world.faults = [DISK]
+  expect(list.takeChanges()).toEqual({ raised: [{ ...DISK, sinceMs: 1_000 }], cleared: [] })
+  Object.assign(world, { nowMs: 2_000, faults: [{ ...DISK, text: 'read-only' }] })
+  expect(list.takeChanges()).toEqual({ raised: [], cleared: [] })
+  world.faults = []
+  const cleared = [{ ...DISK, text: 'read-only', sinceMs: 1_000 }]
+  expect(list.takeChanges()).toEqual({ raised: [], cleared })
+  world.faults = [DISK]
+  expect(list.current()).toMatchObject([{ sinceMs: 2_000 }])
+})
+
+test('ProblemList: a reader of the list takes no change away', () => {
+  const { world, list } = scene()
+  world.faults = [DISK]
+  list.current()
+  expect(list.takeChanges().raised).toHaveLength(1)
+  world.faults = []
+  list.current()
+  expect(list.takeChanges().cleared).toHaveLength(1)
+})
+
+test('ProblemList: the faults of one code beyond the limit are counted, and hide no other', () => {
+  const { world, list } = scene()
+  world.faults = rules(OF_CODE_MAX)
+  expect(list.current().map(({ subject }) => subject)).toEqual(world.faults.map((f) => f.subject))
+  world.faults = [...rules(OF_CODE_MAX + 1), DISK]
+  expect(list.current().slice(OF_CODE_MAX)).toMatchObject([
+    { code: 'invalid-rule', text: '1 more of this kind', remedy: DISK.remedy },
+    DISK,
+  ])
+  list.takeChanges()
+  world.faults = [...rules(10_000), DISK]
+  expect(list.current()).toHaveLength(OF_CODE_MAX + 2)
+  expect(list.takeChanges()).toEqual({ raised: [], cleared: [] })
+})
+
+test('ProblemList: a text beyond the limit is cut', () => {
+  const { world, list } = scene()
+  const longest = 'x'.repeat(TEXT_CHARACTERS_MAX)
+  world.faults = [{ ...DISK, text: longest, remedy: `${longest}x` }]
+  expect(list.current()).toMatchObject([{ text: longest, remedy: `${longest}…` }])
+})
