@@ -166,7 +166,7 @@ function addLaterRecord(folder: string): void {
   const path = join(folder, 'records.json')
   const saved = JSON.parse(readFileSync(path, 'utf8')) as { records: object[] }
   saved.records.push({ kind: 'later', key: 'a', counter: Date.now(), nodeId: 'n9', value: {} })
-  writeFileSync(path, JSON.stringify(saved))
+  writeFileSync(path, JSON.stringify({ ...saved, checksum: undefined }))
 }
 
 async function digestOf(node: NodeProcess): Promise<string> {

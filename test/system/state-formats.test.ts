@@ -66,7 +66,7 @@ test('a directory of format 1 opens whole, and stays one of format 1', async () 
     endpoints: [{ tenant_id: 'acme', endpoint_id: 'orders', requests: 3 }],
   })
   await node.stop()
-  expect(savedIn(folder)).toEqual({ ...saved, format: 1, history: { sinceMs: 0 } })
+  expect(savedIn(folder)).toMatchObject({ ...saved, format: 1, history: { sinceMs: 0 } })
 })
 
 test('a directory of format 2 opens whole, and is one of format 1 after a stop', async () => {

@@ -1,9 +1,12 @@
-import { open, rm, stat } from 'node:fs/promises'
+import { randomBytes } from 'node:crypto'
+import { open, rm, stat, writeFile } from 'node:fs/promises'
 import { constants } from 'node:fs'
 import { join } from 'node:path'
 import type { Logger } from '../../log/logger.ts'
+import { errorCode } from '../../std/errors.ts'
 import { jsonOf, shaped } from '../../std/shape.ts'
-import { parseHistory } from './history.ts'
+import { endsWithChecksum, hasRightChecksum, withChecksum } from './checksum.ts'
+import { type History, parseHistory } from './history.ts'
 import type { RecordStorage, SavedRecords } from './record-saver.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
 import type { RecordParser, SharedRecord } from './record.ts'
@@ -11,8 +14,21 @@ import { StateFile, OWNER_ONLY, syncFolderOf } from './state-file.ts'
 
 /** A log of up to this size is not compacted, however small the snapshot is. */
 const LOG_BYTES_MIN = 1024 * 1024
+/** More than a file system stores inside an inode, so that the probe needs a free block. */
+const PROBE_BYTES = 4096
 
-const parseEntry = shaped({ atMs: 'integer', records: 'list' })
+const REMEDY =
+  'restore the directory from a backup, or move records.json and records.log away to begin with ' +
+  'the records of the other nodes'
+
+const parseEntry = shaped({
+  atMs: 'integer',
+  records: 'list',
+  generation: 'integer?',
+  line: 'integer?',
+  history: 'object?',
+  checksum: 'text?',
+})
 
 /**
  * Stores the records in two files of `state_dir`:
@@ -27,25 +43,39 @@ const parseEntry = shaped({ atMs: 'integer', records: 'list' })
  * the partial line.
  *
  * Any other damage makes `read` reject. A node that started without one of its records might admit
- * a revoked token, and its next snapshot would erase the record for good.
+ * a revoked token, and its next snapshot would erase the record for good. Three members reveal it.
+ * 0.2.0 and 0.3.0 neither read nor write them, so each is checked only where it is present:
+ *
+ *     checksum     of the snapshot, and of each line           a changed byte
+ *     line         the number of a line                        a missing or repeated line
+ *     generation   counts snapshots; a line names its own      a snapshot that is too old
+ *
+ * Nothing reveals that the end of the log is missing: it looks like an earlier crash.
  *
  * Call `replace` before the first `append`, which would otherwise overwrite the existing log.
  */
 export class RecordFiles implements RecordStorage {
   readonly path: string
   private readonly snapshot: StateFile
+  private readonly log: StateFile
   private readonly logPath: string
+  private readonly probePath: string
   private readonly logger: Logger
   /** The length of the log's complete lines. After a failed write the file may be longer. */
   private logBytes = 0
+  private logLines = 0
   private snapshotBytes = 0
-  /** Whether another program has truncated or removed the log. Only a snapshot repairs that. */
+  /** The highest generation in either file. */
+  private generation = 0
+  /** Whether another program has cut or removed a file. Only a snapshot repairs that. */
   private isCut = false
 
   constructor(folder: string, logger: Logger) {
     this.path = join(folder, 'records.json')
     this.logPath = join(folder, 'records.log')
-    this.snapshot = new StateFile(this.path)
+    this.probePath = join(folder, 'probe')
+    this.snapshot = new StateFile(this.path, { hasChecksum: true, remedy: REMEDY })
+    this.log = new StateFile(this.logPath, { remedy: REMEDY })
     this.logger = logger
   }
 
@@ -61,9 +91,18 @@ export class RecordFiles implements RecordStorage {
   async read(parse: RecordParser): Promise<SavedRecords | undefined> {
     const saved = await this.readSnapshot(parse)
     const logged = await this.readLog(parse)
-    const loggedAtMs = logged.at(-1)?.atMs
-    if (loggedAtMs === undefined) return saved
-    if (saved !== undefined && saved.savedAtMs - loggedAtMs > DELETIONS_KEPT_MS) {
+    const last = logged.at(-1)
+    this.generation = Math.max(saved?.generation ?? 0, last?.generation ?? 0)
+    if (last === undefined) return saved
+    if (saved === undefined) throw this.log.damaged('its snapshot records.json is missing')
+    if ((saved.generation ?? this.generation) < this.generation) {
+      throw this.log.damaged('it continues a later snapshot than records.json')
+    }
+    const isLogNewer =
+      last.generation === undefined
+        ? last.atMs >= saved.savedAtMs
+        : last.generation === saved.generation
+    if (!isLogNewer && saved.savedAtMs - last.atMs > DELETIONS_KEPT_MS) {
       // Only 0.2.0 writes a snapshot and leaves the log in place. It has run for so long that it
       // may have forgotten deletions, and the log would bring those records back.
       this.logger.warn('log of records ignored: far older than the snapshot', {
@@ -72,21 +111,19 @@ export class RecordFiles implements RecordStorage {
       return saved
     }
     return {
-      savedAtMs: Math.max(loggedAtMs, saved?.savedAtMs ?? 0),
-      // A log without its snapshot is only a part of the set, so it must not count as a witness.
-      history: saved?.history ?? { sinceMs: loggedAtMs },
-      records: [saved?.records ?? [], ...logged.map(({ records }) => records)].flat(),
+      savedAtMs: Math.max(last.atMs, saved.savedAtMs),
+      history: (isLogNewer ? last.history : undefined) ?? saved.history,
+      records: [saved.records, ...logged.map(({ records }) => records)].flat(),
     }
   }
 
-  async append(records: readonly SharedRecord[], atMs: number): Promise<void> {
-    const line = Buffer.from(`${JSON.stringify({ atMs, records })}\n`)
+  async append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void> {
+    await this.noticeCut()
+    if (this.isCut) throw new Error('another program has removed or cut the files')
+    const entry = { atMs, generation: this.generation, line: this.logLines + 1, history, records }
+    const line = Buffer.from(`${withChecksum(JSON.stringify(entry))}\n`)
     const file = await open(this.logPath, constants.O_WRONLY | constants.O_CREAT, OWNER_ONLY.file)
     try {
-      if ((await file.stat()).size < this.logBytes) {
-        this.isCut = true
-        this.logBytes = 0
-      }
       await file.truncate(this.logBytes)
       const { bytesWritten } = await file.write(line, 0, line.length, this.logBytes)
       if (bytesWritten < line.length) throw new Error('no space left on the device')
@@ -96,20 +133,42 @@ export class RecordFiles implements RecordStorage {
     }
     if (this.logBytes === 0) await syncFolderOf(this.logPath)
     this.logBytes += line.length
+    this.logLines += 1
   }
 
   async replace(content: SavedRecords): Promise<void> {
-    await this.snapshot.write(() => content)
+    await this.snapshot.write(() => ({ generation: this.generation + 1, ...content }))
+    this.generation += 1
     await rm(this.logPath, { force: true })
     this.logBytes = 0
+    this.logLines = 0
     this.isCut = false
     this.snapshotBytes = (await stat(this.path)).size
   }
 
-  private async readSnapshot(parse: RecordParser): Promise<SavedRecords | undefined> {
+  /**
+   * Writes a new file, because a full disk may still take an append into the log's last block. The
+   * bytes are random, because some file systems compress. The file is not synced: the space is
+   * reserved by the time it is closed, and so the probe rarely reaches the device.
+   */
+  async probe(): Promise<void> {
+    try {
+      await writeFile(this.probePath, randomBytes(PROBE_BYTES), { mode: OWNER_ONLY.file })
+    } finally {
+      await rm(this.probePath, { force: true }).catch(() => {})
+    }
+    await this.noticeCut()
+  }
+
+  private async noticeCut(): Promise<void> {
+    const [snapshotBytes, logBytes] = await Promise.all([sizeOf(this.path), sizeOf(this.logPath)])
+    this.isCut ||= snapshotBytes === 0 || logBytes < this.logBytes
+  }
+
+  private async readSnapshot(parse: RecordParser): Promise<Snapshot | undefined> {
     const content = await this.snapshot.read()
     if (content === undefined) return undefined
-    const { savedAtMs, history, records } = content
+    const { savedAtMs, history, records, generation } = content
     if (!Array.isArray(records)) throw this.snapshot.damaged('it has no list of records')
     if (typeof savedAtMs !== 'number') throw this.snapshot.damaged('it has no time savedAtMs')
     const parsed = records.map((written, index) => {
@@ -117,27 +176,60 @@ export class RecordFiles implements RecordStorage {
       if (record !== undefined) return record
       throw this.snapshot.damaged(`record ${index + 1} of ${records.length} is damaged`)
     })
-    return { savedAtMs, history: parseHistory(history) ?? { sinceMs: 0 }, records: parsed }
+    return {
+      savedAtMs,
+      history: parseHistory(history) ?? { sinceMs: 0 },
+      records: parsed,
+      generation: Number.isSafeInteger(generation) ? (generation as number) : undefined,
+    }
   }
 
   private async readLog(parse: RecordParser): Promise<LogEntry[]> {
-    const log = new StateFile(this.logPath)
-    const lines = ((await log.readText()) ?? '').split('\n').filter((line) => line !== '')
+    const lines = ((await this.log.readText()) ?? '').split(/\r?\n/).filter((line) => line !== '')
     return lines.flatMap((line, index) => {
       const json = jsonOf(line)
-      if (json === undefined && index === lines.length - 1) {
+      if (json === undefined && index === lines.length - 1 && isTorn(line)) {
         this.logger.warn('torn last entry of the log of records dropped', { path: this.logPath })
         return []
       }
+      const place = `line ${index + 1} of ${lines.length}`
       const entry = parseEntry(json)
       const records = entry?.records.flatMap((written) => parse(written) ?? []) ?? []
-      if (entry?.records.length === records.length) return { atMs: entry.atMs, records }
-      throw log.damaged(`line ${index + 1} of ${lines.length} is damaged`)
+      const isChanged = entry?.checksum !== undefined && !hasRightChecksum(line)
+      if (entry?.records.length !== records.length || isChanged) {
+        throw this.log.damaged(`${place} is damaged`)
+      }
+      if (entry.line !== undefined && entry.line !== index + 1) {
+        throw this.log.damaged(`${place} was written as line ${entry.line}`)
+      }
+      const { atMs, generation, history } = entry
+      return { atMs, generation, history: parseHistory(history), records }
     })
   }
 }
 
+interface Snapshot extends SavedRecords {
+  readonly generation: number | undefined
+}
+
 interface LogEntry {
   readonly atMs: number
+  readonly generation: number | undefined
+  readonly history: History | undefined
   readonly records: readonly SharedRecord[]
+}
+
+/** A crash leaves a line without its end, or with blocks of zeros that were never written. */
+function isTorn(line: string): boolean {
+  return !endsWithChecksum(line) || line.includes('\0')
+}
+
+/** 0 for a missing file. */
+async function sizeOf(path: string): Promise<number> {
+  try {
+    return (await stat(path)).size
+  } catch (error) {
+    if (errorCode(error) === 'ENOENT') return 0
+    throw error
+  }
 }

@@ -6,13 +6,9 @@ test('RecordSaver: a save that failed is repeated after 2 s, without a new chang
   const append = vi.fn(async () => {}).mockRejectedValueOnce(new Error('the disk is full'))
   const storage = { path: 'records', needsSnapshot: false, append }
   const logger = new LogWatch()
+  const history = { sinceMs: 0 }
   let nowMs = 0
-  const saver = new RecordSaver({
-    history: () => ({ sinceMs: 0 }),
-    storage,
-    logger,
-    nowMs: () => nowMs,
-  })
+  const saver = new RecordSaver({ storage, logger, history: () => history, nowMs: () => nowMs })
   const record = { kind: 'block', key: 'shop', counter: 1, nodeId: 'n1', value: {} }
   expect(await saver.save([record])).toBe(false)
   for (nowMs of [1_999, 2_000]) {
@@ -20,8 +16,8 @@ test('RecordSaver: a save that failed is repeated after 2 s, without a new chang
     await new Promise(setImmediate)
   }
   expect(append.mock.calls).toEqual([
-    [[record], 0, { sinceMs: 0 }],
-    [[record], 2_000, { sinceMs: 0 }],
+    [[record], 0, history],
+    [[record], 2_000, history],
   ])
   expect([saver.unsavedCount, logger.count('shared records saved again')]).toEqual([0, 1])
 })

@@ -1,6 +1,6 @@
 import type { Logger } from '../../log/logger.ts'
 import { describeError } from '../../std/errors.ts'
-import { CoalescedWrites } from '../../std/serial-queue.ts'
+import { CoalescedWrites, SerialQueue } from '../../std/serial-queue.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import type { History } from './history.ts'
 import { type SharedRecord, type RecordParser, idOf } from './record.ts'
@@ -25,6 +25,8 @@ export interface RecordStorage {
   append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void>
   /** Replaces everything that was saved with a snapshot. */
   replace(content: SavedRecords): Promise<void>
+  /** Rejects if the storage could not take a write now. It changes nothing that was saved. */
+  probe(): Promise<void>
 }
 
 interface RecordSaverOptions {
@@ -36,6 +38,8 @@ interface RecordSaverOptions {
 }
 
 const RETRY_MS = 2_000
+/** How often the storage is probed, so that an idle node reports a full disk before a write. */
+const PROBE_MS = 10_000
 /** How often an idle node saves the time, so that a restart can tell how long it was stopped. */
 const ALIVE_MS = 3_600_000
 
@@ -49,20 +53,36 @@ const ALIVE_MS = 3_600_000
  */
 export class RecordSaver {
   failureCount = 0
-  /** Set from a write that fails until one succeeds. */
-  fault: Fault | undefined
   private readonly options: RecordSaverOptions
   private readonly writes = new CoalescedWrites<boolean>()
+  /** Keeps writes and probes from overlapping. */
+  private readonly calls = new SerialQueue()
   /** The newest version of each record that the storage lacks. */
   private readonly unsaved = new Map<string, SharedRecord>()
   private isSnapshotDue = false
   private isCompacting = false
-  private isFailing = false
+  /** Why the last write and the last probe failed; undefined if they succeeded. */
+  private writeError: string | undefined
+  private probeError: string | undefined
   private triedMs: number
+  /** Undefined while a probe is running. */
+  private probedMs: number | undefined
 
   constructor(options: RecordSaverOptions) {
     this.options = options
     this.triedMs = options.nowMs()
+    this.probedMs = this.triedMs
+  }
+
+  /** Set while writes or probes fail. */
+  get fault(): Fault | undefined {
+    const reason = this.writeError ?? this.probeError
+    if (reason === undefined) return undefined
+    return {
+      code: 'disk-unwritable',
+      text: `changes cannot be saved in ${this.options.storage.path}: ${reason}`,
+      remedy: 'free space on the disk of state_dir, or make it writable',
+    }
   }
 
   get unsavedCount(): number {
@@ -72,7 +92,7 @@ export class RecordSaver {
   /** Resolves with whether these records, and all earlier ones, are saved. Never rejects. */
   async save(records: readonly SharedRecord[]): Promise<boolean> {
     for (const record of records) this.unsaved.set(idOf(record), record)
-    return this.writes.run(async () => this.write())
+    return this.writes.run(async () => this.calls.run(async () => this.write()))
   }
 
   /** Writes a snapshot. A log cannot express that a record was dropped or the history changed. */
@@ -81,13 +101,26 @@ export class RecordSaver {
     return this.save([])
   }
 
-  /** Starts what is due: a retry, a compaction, or the hourly note that the node is running. */
+  /** Starts what is due: a probe, a retry, a compaction, or the hourly note that the node runs. */
   tick(): void {
     const { storage, nowMs } = this.options
+    const pauseMs = this.probeError === undefined ? PROBE_MS : RETRY_MS
+    if (Math.abs(nowMs() - (this.probedMs ?? nowMs())) >= pauseMs) void this.probe()
     const waitedMs = Math.abs(nowMs() - this.triedMs)
     if (waitedMs < RETRY_MS && this.isFailing) return
     if (storage.needsSnapshot) void this.compact()
     else if (this.isFailing || waitedMs >= ALIVE_MS) void this.save([])
+  }
+
+  private get isFailing(): boolean {
+    return this.writeError !== undefined
+  }
+
+  private async probe(): Promise<void> {
+    const { storage, nowMs } = this.options
+    this.probedMs = undefined
+    this.probeError = await failureOf(this.calls.run(async () => storage.probe()))
+    this.probedMs = nowMs()
   }
 
   private async compact(): Promise<void> {
@@ -100,12 +133,13 @@ export class RecordSaver {
   private async write(): Promise<boolean> {
     const { storage, content, history, nowMs } = this.options
     const records = [...this.unsaved.values()]
-    const { isSnapshotDue } = this
+    let { isSnapshotDue } = this
     this.isSnapshotDue = false
     this.triedMs = nowMs()
     // Append even if a snapshot follows: a disk without room for a second copy of all records may
     // still have room for these.
     const appendError = await failureOf(storage.append(records, nowMs(), history()))
+    isSnapshotDue ||= appendError !== undefined && storage.needsSnapshot
     const replaceError = isSnapshotDue ? await failureOf(storage.replace(content())) : appendError
     if (isSnapshotDue && replaceError !== undefined) this.isSnapshotDue = true
     this.report(replaceError)
@@ -125,14 +159,7 @@ export class RecordSaver {
     } else if (reason === undefined && this.isFailing) {
       logger.info('shared records saved again', { path })
     }
-    this.isFailing = reason !== undefined
-    this.fault = this.isFailing
-      ? {
-          code: 'disk-unwritable',
-          text: `changes cannot be saved in ${path}: ${reason}`,
-          remedy: 'free space on the disk of state_dir, or make it writable',
-        }
-      : undefined
+    this.writeError = reason
   }
 }
 

@@ -201,7 +201,9 @@ test('RecordStore: a write that fails on this disk succeeds if another node save
 
 const REVOCATION = { kind: 'revocation', key: 'k', counter: 1, nodeId: 'a', value: { sinceMs: 1 } }
 const LATER = { kind: 'certificate', key: 'shop', counter: 2, nodeId: 'a', value: { pem: '…' } }
-const MOVE_IT = 'cannot be read; move it away to begin without it, or restore it from a backup'
+const MOVE_IT =
+  'cannot be read; restore the directory from a backup, or move records.json and records.log ' +
+  'away to begin with the records of the other nodes'
 
 const fileWith = (...records: object[]) => JSON.stringify({ savedAtMs: Date.now(), records })
 

@@ -3,6 +3,7 @@ import { dirname } from 'node:path'
 import { CodedError, errorCode } from '../../std/errors.ts'
 import { CoalescedWrites } from '../../std/serial-queue.ts'
 import { jsonOf } from '../../std/shape.ts'
+import { hasRightChecksum, withChecksum } from './checksum.ts'
 
 /** The modes of files and folders in `state_dir`, which may hold the keys of tenants. */
 export const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
@@ -19,20 +20,30 @@ export class StateFileError extends CodedError<'unreadable' | 'damaged' | 'newer
   override readonly name = 'StateFileError'
 }
 
+interface StateFileOptions {
+  /** Whether `write` adds a checksum. `read` verifies one in any file that has it. */
+  readonly hasChecksum?: boolean
+  /** What the operator can do about damage. */
+  readonly remedy?: string
+}
+
 /**
  * A JSON file in `state_dir` that is replaced atomically. The new content is written to a temporary
  * file, synced to the disk, and renamed. So after a crash or on a full disk, the file has either
  * its old content or its new content, never a mix. Writes that arrive during a write are batched
  * into the next one.
  *
- * Nothing locks the file: only one StateFile of one process may write it.
+ * Only one StateFile may write a file. Other processes are kept out by the lock of the directory
+ * (cli/state-dir-lock.ts).
  */
 export class StateFile {
   private readonly path: string
+  private readonly options: StateFileOptions
   private readonly writes = new CoalescedWrites()
 
-  constructor(path: string) {
+  constructor(path: string, options: StateFileOptions = {}) {
     this.path = path
+    this.options = options
   }
 
   /**
@@ -45,11 +56,14 @@ export class StateFile {
     const parsed = jsonOf(text)
     if (parsed === undefined) throw this.damaged('it is not JSON')
     if (typeof parsed !== 'object' || parsed === null) throw this.damaged('it is not an object')
-    const { format = 1, ...content } = parsed as Record<string, unknown>
+    const { format = 1, checksum, ...content } = parsed as Record<string, unknown>
     if (typeof format !== 'number' || !Number.isSafeInteger(format) || format < 1) {
       throw this.damaged('its format is not a number from 1')
     }
-    if (format <= STATE_FORMAT) return content
+    if (format <= STATE_FORMAT) {
+      if (checksum === undefined || hasRightChecksum(text.trimEnd())) return content
+      throw this.damaged('its checksum is wrong (if you edited it, remove the member "checksum")')
+    }
     throw new StateFileError(
       'newer-format',
       `the state file ${this.path} has format ${format}, and this release reads format ` +
@@ -59,11 +73,10 @@ export class StateFile {
 
   /** Returns the error for invalid content. `error` must not quote it, as it may hold keys. */
   damaged(error: string): StateFileError {
-    return new StateFileError(
-      'damaged',
-      `the state file ${this.path} cannot be read; move it away to begin without it, or restore ` +
-        `it from a backup: ${error}`,
-    )
+    const { remedy = 'move it away to begin without it, or restore it from a backup' } =
+      this.options
+    const text = `the state file ${this.path} cannot be read; ${remedy}: ${error}`
+    return new StateFileError('damaged', text)
   }
 
   /**
@@ -71,9 +84,10 @@ export class StateFile {
    * first one, so it must return the state as it is when the write begins.
    */
   async write(content: () => object): Promise<void> {
-    return this.writes.run(async () =>
-      this.replace(JSON.stringify({ ...content(), format: STATE_FORMAT })),
-    )
+    return this.writes.run(async () => {
+      const json = JSON.stringify({ ...content(), format: STATE_FORMAT })
+      return this.replace(this.options.hasChecksum === true ? withChecksum(json) : json)
+    })
   }
 
   /**

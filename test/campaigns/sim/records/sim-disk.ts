@@ -43,6 +43,7 @@ export class SimDisk {
           this.log.push(...records)
           this.snapshot &&= { ...this.snapshot, savedAtMs, history }
         }),
+      probe: async () => write(() => {}),
       replace: async (content) =>
         write(() => {
           this.snapshot = content

@@ -1,0 +1,109 @@
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { stateFolder } from '../../../test/support/state-folder.ts'
+import { RecordFiles } from './record-files.ts'
+import { parseRecord } from './record.ts'
+
+const YEAR_MS = 365 * 86_400_000
+const record = (key) => ({ kind: 'block', key, counter: 17, nodeId: 'a', value: { n: 1 } })
+const content = (savedAtMs, sinceMs) => ({
+  savedAtMs,
+  history: { sinceMs },
+  records: [record('a')],
+})
+
+/** A snapshot with the record a, and a log with b, c and d. */
+async function written(savedAtMs = 1_000) {
+  const folder = stateFolder()
+  const files = new RecordFiles(folder, new RecordingLogger())
+  await files.replace(content(savedAtMs, 0))
+  for (const [index, key] of ['b', 'c', 'd'].entries()) {
+    await files.append([record(key)], 2_000, { sinceMs: index + 1 })
+  }
+  const [snapshot, log] = [join(folder, 'records.json'), join(folder, 'records.log')]
+  const read = async () => {
+    const saved = await new RecordFiles(folder, new RecordingLogger()).read(parseRecord)
+    return `${saved.records.map(({ key }) => key).join('')} since ${saved.history.sinceMs}`
+  }
+  return { folder, files, snapshot, log, read }
+}
+
+const edit = (path, change) => writeFileSync(path, change(readFileSync(path, 'utf8')))
+
+test.each(['snapshot', 'log'])('RecordFiles: no flipped bit in the %s is misread', async (name) => {
+  const { read, [name]: path } = await written()
+  const bytes = readFileSync(path)
+  let refused = 0
+  // The ending of the last line is left out: damage there looks like a torn write.
+  const length = bytes.length - (name === 'log' ? 32 : 0)
+  for (let at = 0; at < length; at++) {
+    writeFileSync(path, bytes.with(at, bytes[at] ^ 1))
+    const outcome = await read().catch(({ code }) => code)
+    expect(['damaged', 'abcd since 3']).toContain(outcome)
+    if (outcome === 'damaged') refused += 1
+  }
+  // Only a flip in the name of a checksum is harmless.
+  expect(length - refused).toBe((name === 'log' ? 2 : 1) * 'checksum'.length)
+})
+
+test.each([
+  [[1, 2], 'line 1 of 2 was written as line 2'],
+  [[0, 2], 'line 2 of 2 was written as line 3'],
+  [[0, 1, 1, 2], 'line 3 of 4 was written as line 2'],
+])('RecordFiles: a log with the lines %j is refused', async (kept, message) => {
+  const { log, read } = await written()
+  edit(log, (text) => kept.map((index) => `${text.split('\n')[index]}\n`).join(''))
+  await expect(read()).rejects.toThrow(message)
+})
+
+test('RecordFiles: a log needs its own snapshot, or a later one', async () => {
+  const { files, snapshot, log, read } = await written()
+  const [oldSnapshot, oldLog] = [readFileSync(snapshot), readFileSync(log)]
+  await files.replace(content(1_500, 7))
+  await files.append([record('e')], 3_000, { sinceMs: 8 })
+  const newSnapshot = readFileSync(snapshot)
+  writeFileSync(snapshot, oldSnapshot)
+  await expect(read()).rejects.toThrow('it continues a later snapshot')
+  rmSync(snapshot)
+  await expect(read()).rejects.toThrow(/restore the directory .* records.json is missing/)
+  writeFileSync(snapshot, newSnapshot)
+  writeFileSync(log, oldLog)
+  expect(await read()).toBe('abcd since 7')
+})
+
+test('RecordFiles: the log counts although the clock was set back after the snapshot', async () => {
+  expect(await (await written(2 * YEAR_MS)).read()).toBe('abcd since 3')
+})
+
+test('RecordFiles: files that were edited open without their checksums', async () => {
+  const { snapshot, log, read } = await written()
+  for (const path of [snapshot, log]) edit(path, (text) => text.replace(/"key":"."/, '"key":"x"'))
+  await expect(read()).rejects.toThrow('remove the member "checksum"')
+  for (const path of [snapshot, log]) edit(path, (text) => text.replace(/,"checksum":"\w+"/, ''))
+  expect(await read()).toBe('xxcd since 3')
+})
+
+test('RecordFiles: a crash in the first snapshot after an older release is no damage', async () => {
+  const { folder, snapshot, log, read } = await written()
+  writeFileSync(snapshot, JSON.stringify({ savedAtMs: 5_000, records: [] }))
+  cpSync(log, `${log}.kept`)
+  const files = new RecordFiles(folder, new RecordingLogger())
+  await files.read(parseRecord)
+  await files.replace(content(6_000, 9))
+  cpSync(`${log}.kept`, log)
+  expect(await read()).toBe('abcd since 9')
+})
+
+test('RecordFiles: a probe leaves no file, and notices a removed snapshot', async () => {
+  const { folder, files, snapshot } = await written()
+  await files.probe()
+  expect([readdirSync(folder), files.needsSnapshot]).toEqual([
+    ['records.json', 'records.log'],
+    false,
+  ])
+  rmSync(snapshot)
+  await files.probe()
+  expect(files.needsSnapshot).toBe(true)
+})
