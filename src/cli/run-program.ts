@@ -12,6 +12,7 @@ import { describeError } from '../std/errors.ts'
 import type { CommandContext } from './command.ts'
 import { ExitCode } from './exit-code.ts'
 import { fitHeapToContainer } from './heap-limit.ts'
+import type { StateDirLock } from './state-dir-lock.ts'
 import { stopSignal } from './stop-signal.ts'
 
 /** A program that runs until `shutdown` is called: a server, an agent or a forward. */
@@ -44,24 +45,49 @@ export interface ProgramOptions<Root extends Section, Config> {
   readonly context: CommandContext
 }
 
+/** The settings that every program has, and the directory that it alone may use. */
+interface ProgramConfig {
+  readonly log: LogConfig
+  readonly stateDir?: string
+}
+
 /** Runs a program until a signal ends it or it fails; resolves with the exit code. */
-export async function runProgram<Root extends Section, Config extends { readonly log: LogConfig }>(
+export async function runProgram<Root extends Section, Config extends ProgramConfig>(
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
   fitHeapToContainer()
   const config = options.read(options.config)
   const log = openLog(config.log)
+  let lock: StateDirLock | undefined
   try {
-    return await serve(await options.create(config, log.logger), log, options)
+    lock = await lockOf(config, log.logger)
+    const served = serve(await options.create(config, log.logger), log, options, lock)
+    // No graceful stop follows a lost lock: it would write into the directory of another process.
+    const end = await Promise.race([served, ...(lock ? [lock.lost] : [])])
+    if (end instanceof Error) throw end
+    return end
   } finally {
     await log.close()
+    lock?.release()
   }
+}
+
+/** Workers need no lock of their own: they never write to the directory. */
+async function lockOf(config: ProgramConfig, logger: Logger): Promise<StateDirLock | undefined> {
+  const { stateDir: folder = '' } = config
+  if (folder === '') return undefined
+  const { StateDirLock } = await import('./state-dir-lock.ts')
+  const program = 'listeners' in config ? 'agent' : 'server'
+  const lock = new StateDirLock({ folder, program, logger })
+  await lock.acquire()
+  return lock
 }
 
 async function serve<Root extends Section, Config extends { readonly log: LogConfig }>(
   program: Program<Config>,
   log: ProgramLog,
   options: ProgramOptions<Root, Config>,
+  lock: StateDirLock | undefined,
 ): Promise<number> {
   const stopping = stopSignal()
   const reloading = watchConfig(program, log, options)
@@ -76,6 +102,7 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   void showSummary(program, options.context)
   const end = await Promise.race([stopping, ...(program.failed ? [program.failed] : [])])
   reloading.close()
+  lock?.stopping()
   if (end instanceof Error) log.logger.error('cannot continue', { reason: describeError(end) })
   else log.logger.info('received signal', { signal: end, ...HINTS[end] })
   await program.shutdown()

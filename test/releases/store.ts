@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -123,6 +131,9 @@ async function writeLog(joinKey: string): Promise<void> {
   await challenged
   await node.child.stop('SIGKILL')
   await agent.stop('SIGKILL')
+  // The socket of a killed owner is no state, and git cannot hold it.
+  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+  for (const name of names) if (/\bowner\./.test(name)) rmSync(join(folder, name))
 }
 
 /** The third run reads a copy of the directory, fills the database, and tells what it holds. */
