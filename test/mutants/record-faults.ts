@@ -92,9 +92,17 @@ export const RECORD_FAULTS: readonly Fault[] = [
   {
     name: 'own-writes-dropped',
     file: 'src/server/records/history.ts',
-    search: 'Math.min(absence.toMs, ownFromMs, nowMs',
-    replace: 'Math.min(absence.toMs, nowMs',
+    search: 'isOld && covers(replacedOf(witness, nowMs), record)',
+    replace: 'isOld',
     why: 'A node that ran alone loses what it acknowledged meanwhile.',
+    tests: [HISTORY],
+  },
+  {
+    name: 'counter-goes-back',
+    file: 'src/server/records/own-history.ts',
+    search: 'agreedAtMs, lastCounter + 1)',
+    replace: 'agreedAtMs)',
+    why: 'After a fast clock, what a node wrote alone passes for deleted.',
     tests: [HISTORY],
   },
   {

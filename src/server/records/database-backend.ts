@@ -264,9 +264,9 @@ export class DatabaseBackend implements RecordBackend {
       .flatMap(({ kind, key, hasRow }) =>
         hasRow === true ? [] : (host.set.latest(kind, key) ?? []),
       )
-      .filter((record) => mayBeDeleted(record, own, nowMs))
+      .filter((record) => mayBeDeleted(record, { absent: own, witness: theirs }, nowMs))
     host.drop(dropped)
-    host.history.agree(theirs, this.unconfirmed.size === 0)
+    host.history.agree(theirs)
   }
 
   /**

@@ -7,6 +7,7 @@ import {
   FakeCluster,
   TENANT,
   keysOf,
+  kindOf,
   passTime,
   ticks,
 } from '../../../test/support/record-cluster.ts'
@@ -101,6 +102,27 @@ test('History: what a node wrote alone outlasts a witness, also by way of a new 
   await run('ac', live(40))
   await run('bn')
   expect(await run('na')).toEqual(['own', 'own'])
+})
+
+test('History: what two nodes wrote just after they were cut off outlasts a witness', async () => {
+  const { run } = await machines()
+  await run('abcd', put('gone'))
+  await run('bc', put('theirs'))
+  await run('ad', remove('gone'))
+  await run('ad', live(40))
+  expect(await run('bca')).toEqual(Array(3).fill('theirs'))
+})
+
+test('History: a write after a fast clock is not taken for one that was deleted', async () => {
+  const { run } = await machines()
+  const rule = kindOf('rule')
+  const options = { kinds: [TENANT, rule] }
+  await run('abc')
+  await run('b', (b) => b.put(rule, 'early', {}), { ...options, clock: { aheadMs: 5 * DAY_MS } })
+  await run('abc', (a) => a.delete(rule, 'early'), options)
+  await run('b', put('own'))
+  await run('ac', live(45))
+  expect(await run('ba')).toEqual(['own', 'own'])
 })
 
 test('History: a cluster that was off is a witness for a node that stays away', async () => {

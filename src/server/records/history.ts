@@ -2,6 +2,13 @@ import { DAY_MS } from '../../std/duration.ts'
 import { shaped } from '../../std/shape.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
 import type { SharedRecord } from './record.ts'
+import {
+  type ReplacedVersions,
+  allUntil,
+  covers,
+  joined,
+  parseReplaced,
+} from './replaced-versions.ts'
 
 /** A period in which a set was in touch with no other, for longer than deletions are kept. */
 interface Absence {
@@ -23,9 +30,9 @@ interface Absence {
  *     a new node                        ──    lacks it, because it never had it
  *
  * So a node that returns keeps serving its old records until it meets a witness, and then drops
- * those that the witness lacks, except what it wrote while it was alone. A node that copies another
- * node's records also inherits its history, so that old records do not become trusted by being
- * copied.
+ * those that the witness lacks, except what cannot have reached it (`replaced`). A node that copies
+ * another node's records also inherits its history, so that old records do not become trusted by
+ * being copied.
  *
  * Of two nodes that lost touch with each other, neither is a witness. Therefore a set that is out
  * of touch does not forget its deletions (`keepsDeletions`).
@@ -39,8 +46,8 @@ export interface History {
   readonly isLone?: true | undefined
   /** When it last had all changes of the others. An older release and the database mean "now". */
   readonly agreedAtMs?: number | undefined
-  /** The lowest counter of the versions that those in touch may never have had. */
-  readonly ownFromMs?: number | undefined
+  /** Which versions the set may have seen replaced. Undefined means any. */
+  readonly replaced?: ReplacedVersions | undefined
   /** An absence that no witness has cleared up yet. */
   readonly absence?: Absence | undefined
   /** This node's own; others ignore it. */
@@ -75,9 +82,9 @@ export function advanced(horizon: Horizon | undefined, elapsedMs: number, nowMs:
  */
 const TOGETHER_MS = 2 * 3_600_000
 
-/** Whether the set has agreed with another one a short time ago. */
+/** Whether the set has agreed with another a short time ago, by a clock that has not jumped. */
 export function isInTouch({ agreedAtMs }: History, nowMs: number): boolean {
-  return agreedAtMs !== undefined && nowMs - agreedAtMs <= TOGETHER_MS
+  return agreedAtMs !== undefined && Math.abs(nowMs - agreedAtMs) <= TOGETHER_MS
 }
 
 /** Whether a node may return that lacks this set's deletions, and finds no witness in it. */
@@ -106,13 +113,21 @@ export function isWitness(witness: History, { absence: missed }: History): boole
 }
 
 /**
- * Whether a record that a witness lacks was deleted during the set's absence. A young record was
- * not: the witness would still have the deletion.
+ * Whether a record of an absent set was deleted, given that its witness lacks it. A young record
+ * was not, nor one with an end: the witness would still have the deletion.
  */
-export function mayBeDeleted({ counter }: SharedRecord, history: History, nowMs: number): boolean {
-  const { absence, ownFromMs = Number.POSITIVE_INFINITY } = history
-  if (absence === undefined) return false
-  return counter < Math.min(absence.toMs, ownFromMs, nowMs - DELETIONS_KEPT_MS)
+export function mayBeDeleted(
+  record: SharedRecord,
+  { absent, witness }: { readonly absent: History; readonly witness: History },
+  nowMs: number,
+): boolean {
+  if (absent.absence === undefined || record.keptUntilMs !== undefined) return false
+  const isOld = record.counter < Math.min(absent.absence.toMs, nowMs - DELETIONS_KEPT_MS)
+  return isOld && covers(replacedOf(witness, nowMs), record)
+}
+
+function replacedOf({ replaced }: History, nowMs: number): ReplacedVersions {
+  return replaced ?? allUntil(nowMs)
 }
 
 /**
@@ -131,14 +146,11 @@ export function mergedHistory(
   const times = [own, other].flatMap(({ isLone, agreedAtMs = nowMs }) => (isLone ? [] : agreedAtMs))
   const lastMs = times.length === 0 ? nowMs : Math.max(...times)
   const isApart = nowMs - lastMs > TOGETHER_MS && !hasStayed
-  const absence = remaining(mergedAbsence(own, other), nowMs)
-  // Those in touch know nothing of what either set has written alone, or will write from now on.
-  const unknownFromMs = Math.min(own.ownFromMs ?? nowMs, other.ownFromMs ?? nowMs, nowMs)
   return {
     sinceMs: Math.min(own.sinceMs, other.sinceMs),
     agreedAtMs: isApart ? lastMs : nowMs,
-    ownFromMs: isApart || absence !== undefined ? unknownFromMs : own.ownFromMs,
-    absence,
+    replaced: joined(replacedOf(own, nowMs), replacedOf(other, nowMs)),
+    absence: remaining(mergedAbsence(own, other), nowMs),
     horizon: own.horizon,
   }
 }
@@ -161,7 +173,7 @@ function remaining(absence: Absence | undefined, nowMs: number): Absence | undef
 const parseMembers = shaped({
   sinceMs: 'integer',
   agreedAtMs: 'integer?',
-  ownFromMs: 'integer?',
+  replaced: 'object?',
   absence: 'object?',
   horizon: 'object?',
 })
@@ -172,12 +184,12 @@ const parseHorizon = shaped({ certainMs: 'integer', lowestMs: 'integer', ranMs: 
 export function parseHistory(value: unknown): History | undefined {
   const members = parseMembers(value)
   if (members === undefined) return undefined
-  const { sinceMs, agreedAtMs, ownFromMs, absence, horizon } = members
+  const { sinceMs, agreedAtMs, replaced, absence, horizon } = members
   return {
     sinceMs,
     isLone: (value as History).isLone === true ? true : undefined,
     agreedAtMs,
-    ownFromMs,
+    replaced: parseReplaced(replaced),
     absence: parseAbsence(absence),
     horizon: parseHorizon(horizon),
   }

@@ -4,11 +4,13 @@ import { type ClusterClock, SKEW_MAX_MS } from './cluster-clock.ts'
 import { type History, advanced, asOf, isInTouch, mergedHistory } from './history.ts'
 import { DELETIONS_KEPT_MS } from './record-set.ts'
 import type { SharedRecord } from './record.ts'
+import { allUntil, covers, joined } from './replaced-versions.ts'
 
 /** Sets that were all out of touch count as a cluster again after running together for so long. */
 const STAYED_MS = 3_600_000
 
 interface OwnHistoryOptions {
+  readonly nodeId: string
   readonly clock: Pick<ClusterClock, 'read'>
   readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
   readonly logger: Logger
@@ -24,11 +26,13 @@ export class OwnHistory {
   /** In monotonic time: the last tick, and the first meeting that left the set out of touch. */
   private tickedMs: number
   private metMs: number | undefined
+  /** The highest counter of this node's versions without an end. */
+  private ownCounter = 0
 
   constructor(options: OwnHistoryOptions) {
     this.options = options
     this.tickedMs = options.timers.nowMs()
-    this.value = { sinceMs: options.timers.dateMs(), isLone: true }
+    this.value = { sinceMs: options.timers.dateMs(), isLone: true, replaced: allUntil(0) }
   }
 
   /**
@@ -56,7 +60,7 @@ export class OwnHistory {
   /** Takes over a saved history. Older releases noted only when they last ran. */
   resume(saved: History, savedAtMs: number): void {
     const agreedAtMs = saved.isLone === true ? undefined : (saved.agreedAtMs ?? savedAtMs)
-    this.value = { ...saved, agreedAtMs }
+    this.value = { ...saved, agreedAtMs, replaced: saved.replaced ?? allUntil(savedAtMs) }
     // A lone node has no other way to tell its operator that its clock may be wrong.
     const stoppedMs = this.options.timers.dateMs() - savedAtMs
     if (stoppedMs >= -SKEW_MAX_MS && stoppedMs <= DELETIONS_KEPT_MS) return
@@ -73,35 +77,44 @@ export class OwnHistory {
     this.value = { ...this.value, horizon }
   }
 
-  /**
-   * The set has merged all of another one. `isEqual`: and the other one has all of this one, so
-   * nothing is this node's alone any more.
-   */
-  agree(other: History, isEqual = false): void {
+  /** The set has merged all of another one. */
+  agree(other: History): void {
     const { nowMs } = this
     const runningMs = this.options.timers.nowMs()
     const hasStayed = runningMs - (this.metMs ?? runningMs) >= STAYED_MS
     const merged = mergedHistory(asOf(this.value, nowMs), other, { nowMs, hasStayed })
-    const isBack = isInTouch(merged, nowMs)
-    this.metMs = isBack ? undefined : (this.metMs ?? runningMs)
-    const isShared = isEqual && isBack && merged.absence === undefined
+    this.metMs = isInTouch(merged, nowMs) ? undefined : (this.metMs ?? runningMs)
     const before = this.outline(nowMs)
-    this.value = isShared ? { ...merged, ownFromMs: undefined } : merged
+    this.value = merged
     if (this.outline(nowMs) !== before) void this.options.save()
   }
 
-  /** Notes that no other node has received these new versions. Resolves when that is saved. */
-  async wroteAlone(records: readonly SharedRecord[]): Promise<void> {
-    const { ownFromMs: before = Number.POSITIVE_INFINITY } = this.value
-    const ownFromMs = records.reduce((least, { counter }) => Math.min(least, counter), before)
-    if (ownFromMs === before) return
-    this.value = { ...this.value, ownFromMs }
-    await this.options.save()
+  /** The set has taken a version, in place of `previous` if it had one. */
+  took(record: SharedRecord, previous: SharedRecord | undefined): void {
+    if (record.nodeId === this.options.nodeId && record.keptUntilMs === undefined) {
+      this.ownCounter = Math.max(this.ownCounter, record.counter)
+    }
+    const { replaced } = this.value
+    if (previous === undefined || previous.keptUntilMs !== undefined) return
+    if (replaced === undefined || covers(replaced, previous)) return
+    this.value = { ...this.value, replaced: joined(replaced, { floor: 0, writers: [previous] }) }
+  }
+
+  /**
+   * The time for a new version. It does not go back with the clock: not behind the last agreement,
+   * and for a version without an end not behind this node's earlier ones (ReplacedVersions).
+   */
+  versionMs(hasEnd: boolean): number {
+    const { agreedAtMs = 0, replaced } = this.value
+    const own = replaced?.writers.find(({ nodeId }) => nodeId === this.options.nodeId)
+    const lastCounter = hasEnd ? 0 : Math.max(this.ownCounter, own?.counter ?? 0)
+    return Math.max(this.nowMs, agreedAtMs, lastCounter + 1)
   }
 
   /** The history without the times that move all the while. */
   private outline(nowMs: number): string {
-    const { sinceMs, isLone, ownFromMs, absence } = this.value
-    return [sinceMs, isLone, ownFromMs, absence?.fromMs, isInTouch(this.value, nowMs)].join()
+    const { sinceMs, isLone, replaced, absence } = this.value
+    const isBack = isInTouch(this.value, nowMs)
+    return JSON.stringify([sinceMs, isLone, replaced?.writers, absence?.fromMs, isBack])
   }
 }

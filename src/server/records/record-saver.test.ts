@@ -21,3 +21,16 @@ test('RecordSaver: a save that failed is repeated after 2 s, without a new chang
   ])
   expect([saver.unsavedCount, logger.count('shared records saved again')]).toEqual([0, 1])
 })
+
+test('RecordSaver: a history that follows a drop is saved only with the snapshot', async () => {
+  const append = vi.fn(async () => {})
+  const storage = { append, replace: async () => Promise.reject(new Error('the disk is full')) }
+  const absent = { sinceMs: 0, absence: { fromMs: 1, toMs: 2 } }
+  let history = absent
+  const parts = { storage, logger: new LogWatch(), content: () => ({}), nowMs: () => 0 }
+  const saver = new RecordSaver({ ...parts, history: () => history })
+  history = { sinceMs: 0 }
+  await saver.saveAll()
+  await saver.save([])
+  expect(append.mock.calls.map((call) => call[2])).toEqual([absent, absent])
+})

@@ -61,6 +61,8 @@ export class RecordSaver {
   private readonly unsaved = new Map<string, SharedRecord>()
   private isSnapshotDue = false
   private isCompacting = false
+  /** The last one that fits the records in the storage. */
+  private savedHistory: History
   /** Why the last write and the last probe failed; undefined if they succeeded. */
   private writeError: string | undefined
   private probeError: string | undefined
@@ -70,6 +72,7 @@ export class RecordSaver {
 
   constructor(options: RecordSaverOptions) {
     this.options = options
+    this.savedHistory = options.history()
     this.triedMs = options.nowMs()
     this.probedMs = this.triedMs
   }
@@ -95,7 +98,7 @@ export class RecordSaver {
     return this.writes.run(async () => this.calls.run(async () => this.write()))
   }
 
-  /** Writes a snapshot. A log cannot express that a record was dropped or the history changed. */
+  /** Writes a snapshot. A log cannot express that a record was dropped. */
   async saveAll(): Promise<boolean> {
     this.isSnapshotDue = true
     return this.save([])
@@ -137,8 +140,9 @@ export class RecordSaver {
     this.isSnapshotDue = false
     this.triedMs = nowMs()
     // Append even if a snapshot follows: a disk without room for a second copy of all records may
-    // still have room for these.
-    const appendError = await failureOf(storage.append(records, nowMs(), history()))
+    // still have room for these. The new history must wait, as it would vouch for dropped records.
+    if (!isSnapshotDue) this.savedHistory = history()
+    const appendError = await failureOf(storage.append(records, nowMs(), this.savedHistory))
     isSnapshotDue ||= appendError !== undefined && storage.needsSnapshot
     const replaceError = isSnapshotDue ? await failureOf(storage.replace(content())) : appendError
     if (isSnapshotDue && replaceError !== undefined) this.isSnapshotDue = true

@@ -77,6 +77,9 @@ interface KindIndex {
 /** A write of this node that has no version yet. Without a value, it is a deletion. */
 type NewRecord = Pick<SharedRecord, 'kind' | 'key' | 'nodeId' | 'value' | 'expiresAtMs'>
 
+/** Is told of each version that a merge stores, and of the one that it replaces. */
+type Took = (record: SharedRecord, previous: SharedRecord | undefined) => void
+
 /** A part of the records that one node pulls from another. */
 export interface RecordPage {
   readonly records: readonly SharedRecord[]
@@ -110,6 +113,11 @@ export class RecordSet {
   private nextEndMs = Number.POSITIVE_INFINITY
   /** The highest counter that this set has ever held in a record of the first kinds. */
   highestCounter = 0
+  private readonly took: Took
+
+  constructor(took: Took = () => {}) {
+    this.took = took
+  }
 
   /** Returns a record if it is in force. */
   get(kind: string, key: string, nowMs: number): SharedRecord | undefined {
@@ -211,6 +219,7 @@ export class RecordSet {
       const record = known === undefined ? sent : winnerOf(known, sent, nowMs)
       if (record === known) continue
       this.set(entryOf(record, nowMs))
+      this.took(record, known)
       taken.push(record)
     }
     return taken

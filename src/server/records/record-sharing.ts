@@ -177,7 +177,7 @@ export class RecordSharing {
     const before = this.differing
     this.differing = new Map()
     const peers = this.peers().filter(({ records }) => records !== '')
-    if (isInTouch && peers.some((node) => this.hasAll(node))) history.agree(history.current, true)
+    if (isInTouch && peers.some((node) => this.hasAll(node))) history.agree(history.current)
     for (const { id, records } of peers.filter((node) => !isInTouch || this.differsFrom(node))) {
       const count = (before.get(id) ?? 0) + 1
       this.differing.set(id, count)
@@ -209,12 +209,14 @@ export class RecordSharing {
     let { records } = theirs
     if (isWitness(own, history)) {
       const isLacking = ({ kind, key }: SharedRecord) => host.set.latest(kind, key) === undefined
-      records = records.filter((sent) => !isLacking(sent) || !mayBeDeleted(sent, history, nowMs))
+      const sets = { absent: history, witness: own }
+      records = records.filter((sent) => !isLacking(sent) || !mayBeDeleted(sent, sets, nowMs))
     }
     if (isWitness(history, own)) {
       if (!isWhole) throw new Error('the history has changed meanwhile')
       const ids = new Set(records.map(idOf))
-      const old = [...host.set.all()].filter((held) => mayBeDeleted(held, own, nowMs))
+      const sets = { absent: own, witness: history }
+      const old = [...host.set.all()].filter((held) => mayBeDeleted(held, sets, nowMs))
       host.drop(old.filter((held) => !ids.has(idOf(held))))
     }
     host.history.agree(history)
@@ -243,7 +245,6 @@ export class RecordSharing {
       }),
     )
     const isFirstKind = records.every(({ kind }) => FIRST_KINDS.includes(kind))
-    if (!isReceived) await this.host.history.wroteAlone(records)
     if (!isReceived && isFirstKind) await this.untilFetched()
     for (const node of this.others().filter(({ id }) => !targets.includes(id))) {
       const error = this.whyMissing(node, isFirstKind)

@@ -67,7 +67,7 @@ export interface RecordStoreOptions extends SharingOptions {
  */
 export class RecordStore {
   private readonly options: RecordStoreOptions
-  private readonly set = new RecordSet()
+  private readonly set = new RecordSet((record, previous) => this.history.took(record, previous))
   private readonly sharing: RecordSharing
   private readonly backend: RecordBackend
   private readonly database: DatabaseBackend | undefined
@@ -433,7 +433,7 @@ export class RecordStore {
     { value, expiresAtMs }: Replacement<object>,
   ): SharedRecord {
     const { set, history, options } = this
-    const nowMs = Math.max(history.nowMs, history.value.agreedAtMs ?? 0)
+    const nowMs = history.versionMs(value === undefined || expiresAtMs !== undefined)
     if (set.liveCount(kind) >= budget) this.expire()
     const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
     return asStored({ ...set.draft(record, nowMs, budget), value: record.value }, this.parse)
