@@ -216,6 +216,23 @@ test('export and import need the write scope, and are audited', async () => {
 })
 
 test.each([
+  [100, 'cannot be stored: it is nested more than 64'],
+  [101, 'the body is nested more than 100'],
+  [100_000, 'the body is nested more than 100'],
+])('an import that is %i levels deep gets a 400', async (depth, error) => {
+  const { addresses } = await startServer()
+  // The body, its list, the record and its value are four levels.
+  const nested = '['.repeat(depth - 4) + ']'.repeat(depth - 4)
+  const json = JSON.stringify({ records: [recordOf('later', 'a', { value: { deep: 0 } })] })
+  const response = await fetch(`http://127.0.0.1:${addresses.admin.port}/api/v1/records/import`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: json.replace('"deep":0', `"deep":${nested}`),
+  })
+  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining(error)])
+})
+
+test.each([
   [400, { value: { sinceMs: 'never' } }],
   [400, { value: undefined, keptUntilMs: 9e12 }],
   [413, { value: { sinceMs: 1, reason: 'x'.repeat(65_536) } }],

@@ -10,6 +10,7 @@ import {
 } from '../../../net/http/request-origin.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import { describeError } from '../../../std/errors.ts'
+import { jsonOf } from '../../../std/shape.ts'
 import { API_PREFIX, ApiRoutes, type FoundOperation } from './api-routes.ts'
 import { EVENT_FIELDS, EventStream } from './event-stream.ts'
 import {
@@ -30,6 +31,8 @@ export interface ApiOptions {
 
 /** A shared record of 64 KiB fits, with every character escaped. */
 const BODY_BYTES_MAX = 512 * 1024
+/** `JSON.parse` reads any depth, but `JSON.stringify` throws when the call stack is full. */
+const BODY_DEPTH_MAX = 100
 
 type AuditFields = Readonly<Record<string, string>>
 
@@ -161,11 +164,15 @@ async function readJson(request: LocalRequest): Promise<unknown> {
     return new ApiError(413, `the body is longer than ${BODY_BYTES_MAX} bytes`)
   }
   const text = body.toString()
-  try {
-    return text.trim() === '' ? {} : (JSON.parse(text) as unknown)
-  } catch {
-    return new ApiError(400, 'the body is not valid JSON')
-  }
+  const value = text.trim() === '' ? {} : jsonOf(text)
+  if (value === undefined) return new ApiError(400, 'the body is not valid JSON')
+  if (!isDeeper(value, BODY_DEPTH_MAX)) return value
+  return new ApiError(400, `the body is nested more than ${BODY_DEPTH_MAX} levels deep`)
+}
+
+function isDeeper(value: unknown, levels: number): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return levels === 0 || Object.values(value).some((member) => isDeeper(member, levels - 1))
 }
 
 function routeRefusal(asked: string, methods: readonly string[]): Reply {
