@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { hashOf } from './record.ts'
 
 /**
@@ -12,20 +13,25 @@ const ENDING_LENGTH = ',"checksum":""}'.length + 16
 
 /** Adds a checksum to the JSON of an object that has members. */
 export function withChecksum(json: string): string {
-  const covered = json.slice(0, -1)
-  return `${covered},"checksum":"${checksumOf(covered)}"}`
+  return [...closedWithChecksum([json.slice(0, -1)])].join('')
+}
+
+/** The same for pieces of such JSON that lack its last brace. */
+export function* closedWithChecksum(covered: Iterable<string>): Generator<string> {
+  const hash = createHash('sha256')
+  for (const piece of covered) {
+    hash.update(piece)
+    yield piece
+  }
+  yield `,"checksum":"${hash.digest().toString('hex', 0, 8)}"}`
 }
 
 /** Whether the text ends as `withChecksum` ends it, and the checksum is right. */
 export function hasRightChecksum(text: string): boolean {
   const [, checksum] = ENDING.exec(text.slice(-ENDING_LENGTH)) ?? []
-  return checksum === checksumOf(text.slice(0, -ENDING_LENGTH))
+  return checksum === hashOf(text.slice(0, -ENDING_LENGTH)).toString('hex', 0, 8)
 }
 
 export function endsWithChecksum(text: string): boolean {
   return ENDING.test(text.slice(-ENDING_LENGTH))
-}
-
-function checksumOf(text: string): string {
-  return hashOf(text).toString('hex', 0, 8)
 }

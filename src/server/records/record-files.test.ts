@@ -32,6 +32,13 @@ async function written(savedAtMs = 1_000) {
 
 const edit = (path, change) => writeFileSync(path, change(readFileSync(path, 'utf8')))
 
+test.each([0, 250, 251, 500, 501])('RecordFiles: %i records are read again', async (length) => {
+  const files = new RecordFiles(stateFolder(), new RecordingLogger())
+  const records = Array.from({ length }, (_, index) => record(`😀${index}`))
+  await files.replace({ ...content(1_000, 0), records })
+  expect((await files.read(parseRecord)).records).toEqual(records)
+})
+
 test.each(['snapshot', 'log'])('RecordFiles: no flipped bit in the %s is misread', async (name) => {
   const { read, [name]: path } = await written()
   const bytes = readFileSync(path)

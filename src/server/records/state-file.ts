@@ -1,9 +1,9 @@
-import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { CodedError, errorCode } from '../../std/errors.ts'
 import { CoalescedWrites } from '../../std/serial-queue.ts'
 import { jsonOf } from '../../std/shape.ts'
-import { hasRightChecksum, withChecksum } from './checksum.ts'
+import { closedWithChecksum, hasRightChecksum } from './checksum.ts'
 
 /** The modes of files and folders in `state_dir`, which may hold the keys of tenants. */
 export const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
@@ -14,6 +14,9 @@ export const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
  * reason.
  */
 const STATE_FORMAT = 1
+
+/** How many items of a list are written at a time. */
+const PIECE_ITEMS = 250
 
 /** A state file cannot be used, and an operator has to decide what to do with it. */
 export class StateFileError extends CodedError<'unreadable' | 'damaged' | 'newer-format'> {
@@ -81,12 +84,14 @@ export class StateFile {
 
   /**
    * Resolves when the content is on the disk. Calls that are batched share the `content` of the
-   * first one, so it must return the state as it is when the write begins.
+   * first one, so it must return the state as it is when the write begins. Its lists are read
+   * while the write goes on, and must not change.
    */
   async write(content: () => object): Promise<void> {
     return this.writes.run(async () => {
-      const json = JSON.stringify({ ...content(), format: STATE_FORMAT })
-      return this.replace(this.options.hasChecksum === true ? withChecksum(json) : json)
+      const pieces = openJsonOf({ ...content(), format: STATE_FORMAT })
+      const { hasChecksum = false } = this.options
+      return this.replace(hasChecksum ? closedWithChecksum(pieces) : [...pieces, '}'])
     })
   }
 
@@ -109,12 +114,12 @@ export class StateFile {
     }
   }
 
-  private async replace(text: string): Promise<void> {
+  private async replace(pieces: Iterable<string>): Promise<void> {
     const temporary = `${this.path}.new`
     try {
       const file = await open(temporary, 'w', OWNER_ONLY.file)
       try {
-        await file.writeFile(text)
+        await writeFile(file, pieces)
       } finally {
         await syncAndClose(file)
       }
@@ -126,6 +131,28 @@ export class StateFile {
     }
     await syncFolderOf(this.path)
   }
+}
+
+/**
+ * The JSON of an object without its last brace, in pieces. As one text, a long list of records
+ * would stop the node for a second and take its size in memory several times.
+ */
+function* openJsonOf(content: object): Generator<string> {
+  let text = '{'
+  const members = Object.entries(content).filter(([, value]) => value !== undefined)
+  for (const [index, [name, value]] of members.entries()) {
+    text += `${index === 0 ? '' : ','}${JSON.stringify(name)}:`
+    if (!Array.isArray(value) || value.length <= PIECE_ITEMS) {
+      text += JSON.stringify(value)
+      continue
+    }
+    for (let at = 0; at < value.length; at += PIECE_ITEMS) {
+      const items = JSON.stringify(value.slice(at, at + PIECE_ITEMS)).slice(1, -1)
+      yield `${at === 0 ? `${text}[` : ','}${items}`
+    }
+    text = ']'
+  }
+  yield text
 }
 
 /** Syncs the folder of a file, so that the file's name survives a power loss. */
