@@ -31,8 +31,10 @@ export async function connect(
   const { sslmode = 'prefer' } = values
   return dial(tlsOf(values)).catch(async (error: unknown) => {
     const lacksTls = errorCode(error) === undefined && toError(error).message === NO_TLS
-    if (!lacksTls || (sslmode !== 'prefer' && sslmode !== 'allow')) throw error
-    return dial(false)
+    if (!lacksTls) throw error
+    if (sslmode === 'prefer' || sslmode === 'allow') return dial(false)
+    const remedy = 'give the database TLS: state_url or PGSSLMODE demands it'
+    throw new DatabaseError('no-tls', NO_TLS, remedy)
   })
 }
 
