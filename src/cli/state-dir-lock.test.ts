@@ -28,7 +28,7 @@ test.each(['short', 'long'.repeat(60)])('StateDirLock: path %# has one owner', a
   await lockOf(folder).acquire()
 })
 
-test('StateDirLock: processes that start together own the directory one after another', async () => {
+test('StateDirLock: processes that start together own the directory in turn', async () => {
   const folder = stateFolder()
   const seen = []
   let owners = 0

@@ -81,7 +81,8 @@ describe('as root', () => {
     const first = start('first')
     await first.line(/node started/)
     const second = start('second')
-    await second.line(/waiting for state_dir.*piko server \(process 1 on first\)/)
+    const { input: waiting } = await second.line(/waiting for state_dir/)
+    expect(waiting).toContain('piko server (process 1 on first)')
     await first.stop('SIGKILL')
     await second.line(/node started/)
   })
@@ -94,7 +95,7 @@ describe('as root', () => {
     return { folder, remount }
   }
 
-  test('an idle node reports a full, read-only or removed directory until it is mended', async () => {
+  test('an idle node reports a full, read-only or removed directory while it lasts', async () => {
     const disk = smallDisk()
     const [folder, filler] = [join(disk.folder, 'state'), join(disk.folder, 'filler')]
     const store = await new FakeCluster().start('a', { folder })
@@ -103,7 +104,7 @@ describe('as root', () => {
     const faults = async () => {
       passTime(10_000)
       await ticks(1)
-      return store.faults().map(({ code, text }) => `${code} ${/E[A-Z]{4,}/.exec(text)}`)
+      return store.faults().map(({ code, text }) => [code, /E[A-Z]{4,}/.exec(text)?.[0]])
     }
     for (const [code, harm, mend] of [
       [
@@ -117,7 +118,7 @@ describe('as root', () => {
       // This write also waits for a probe that the last poll has started.
       await store.lease('orders', 'a', 3_600_000)
       harm()
-      await expect.poll(faults).toEqual([`disk-unwritable ${code}`])
+      await expect.poll(faults).toEqual([['disk-unwritable', code]])
       mend()
       await expect.poll(faults).toEqual([])
     }
