@@ -88,6 +88,9 @@ export const NODE_FEATURES = {
     'Responds to the calls `records.push` and `records.hand-over`, and divides buckets among the ' +
     'pages of `records.pull`.',
   'tells-time': 'Responds to the call `clock` with its time in milliseconds since 1970.',
+  votes:
+    'Without `state_url`, responds to the calls `majority.poll`, `majority.accept` and ' +
+    '`majority.review`, and reads `exclusion` in `records.read` and `records.swap`.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

@@ -163,7 +163,7 @@ export class Server implements Reloadable<ServerConfig> {
     const departure = () => ({ hasOthers, withinMs: deadlineMs - performance.now() })
     const cut = setTimeout(() => this.cut(), gracePeriodMs)
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({ ...traffic.load }))
-    features.leave()
+    const featuresLeft = features.leave()
     // First of all, so that load balancers look elsewhere, and clients connect anew.
     admin.draining()
     parts.rebalancer.stop()
@@ -179,6 +179,8 @@ export class Server implements Reloadable<ServerConfig> {
     if (!hasOthers) await clientsGone
     await traffic.sendListenersAway(departure())
     await clientsGone
+    // The node stops counting for a majority while the other nodes can still call it.
+    await featuresLeft
     await traffic.close()
     await parts.redirect?.close()
     clearTimeout(cut)

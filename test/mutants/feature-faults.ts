@@ -37,8 +37,8 @@ export const FEATURE_FAULTS: readonly Fault[] = [
   {
     name: 'unfinished-enrollment-ignored',
     file: 'src/server/features/agents/enrollment/enrollment-ledger.ts',
-    search: ' || last?.entries.some((entry) => this.isUnfinished(entry))',
-    replace: '',
+    search: 'const { value: last, nowMs } = ledger',
+    replace: 'const { nowMs } = ledger, last = undefined',
     why: 'A use of a join key that a killed node had given away is given away again.',
     tests: ['test/system/enrollment.test.ts'],
   },

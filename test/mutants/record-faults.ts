@@ -244,8 +244,8 @@ export const RECORD_FAULTS: readonly Fault[] = [
   {
     name: 'coordinator-does-not-compare',
     file: 'src/server/records/embedded-backend.ts',
-    search: 'host.parse(sent.seen))',
-    replace: 'host.set.latest(record.kind, record.key))',
+    search: 'this.hasChanged(record, seen) ? null',
+    replace: 'false ? null',
     why: 'Two nodes get the same lease from the coordinating node.',
     tests: [BACKEND],
   },

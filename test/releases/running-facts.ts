@@ -65,6 +65,8 @@ const ADMIN_COMMANDS = [
   'server doctor',
   'admin rebalance n1',
   'admin undrain n1',
+  'status members',
+  'admin forget-members',
   'status events',
 ]
 

@@ -52,6 +52,8 @@ test('every operation responds as the document says, from any node', async () =>
 
   const node = { params: { id: 'n2' } }
   expect(await api.get('rebalanceNode', node)).toEqual({ id: 'n2', moving: 0 })
+  expect(await api.get('listMembers')).toMatchObject({ decided_by: 'nodes' })
+  expect(await api.get('forgetMembers')).toMatchObject({ forgotten: [] })
 
   const endpoint = { id: ENDPOINT, tenant_id: '', state: 'online', tunnels: 1, nodes: ['n2'] }
   const agent = { name: 'vm1', labels: { region: 'eu' } }

@@ -99,6 +99,8 @@ export interface PrimaryServices {
   readonly isIsolated: () => boolean
   /** Whether the node serves although it has not received the records of the cluster. */
   readonly isUnsynced: () => boolean
+  /** Whether the node has reason to think that there are nodes which it has never heard. */
+  readonly mayMissNodes: () => boolean
   /** The tunnels of all workers. */
   readonly tunnels: NodeTunnels
   /** The values with which the node works, and each setting with its source. */
@@ -166,8 +168,11 @@ export interface FeatureParts extends SoleHooks {
   /** The node has joined the cluster, and does not wait for this. Primary process only. */
   start?(): Promise<void>
   reload?(config: ServerConfig): void
-  /** The node was told to stop. Primary process only. */
-  leave?(): void
+  /**
+   * The node was told to stop. It answers calls at least until this has resolved. Must not reject.
+   * Primary process only.
+   */
+  leave?(): void | Promise<void>
   /** The last requests are over, and other nodes can still be called. */
   flush?(): Promise<void>
   /** Primary process only. */

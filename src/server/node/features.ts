@@ -23,6 +23,7 @@ import { limits } from '../features/limits/limits.ts'
 import { login } from '../features/login/login.ts'
 import { addresses } from '../features/nodes/addresses.ts'
 import { cluster } from '../features/nodes/cluster-view.ts'
+import { members } from '../features/nodes/member-operations.ts'
 import { nodeActions } from '../features/nodes/node-actions.ts'
 import { shownConfig } from '../features/nodes/shown-config.ts'
 import { oauth } from '../features/oauth/oauth.ts'
@@ -49,6 +50,7 @@ const FEATURES: readonly Feature[] = [
   problems,
   addresses,
   nodeActions,
+  members,
   endpointList,
   tunnelList,
   agentDirectory,
@@ -153,8 +155,8 @@ export class Features {
     for (const feature of this.all) feature.reload?.(config)
   }
 
-  leave(): void {
-    for (const feature of this.all) feature.leave?.()
+  async leave(): Promise<void> {
+    await Promise.all(this.all.map(async (feature) => feature.leave?.()))
   }
 
   async flush(): Promise<void> {

@@ -48,6 +48,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly redirect: LocalServer | undefined
   readonly isIsolated = (): boolean => this.membership.isIsolated
   readonly isUnsynced = (): boolean => this.membership.isUnsynced
+  readonly mayMissNodes = (): boolean => this.membership.mayMissNodes
 
   constructor(
     config: ServerConfig,

@@ -69,6 +69,11 @@ export class ClusterJoin {
     return this.state === 'unsynced'
   }
 
+  /** Whether the node is unsynced, or is meant to join others and has never met one. */
+  get mayMissNodes(): boolean {
+    return this.isUnsynced || (this.options.config.join.length > 0 && this.readiness.mustMeet)
+  }
+
   /** Whether the node is still fetching the state of the cluster. */
   get isVisiting(): boolean {
     return this.state === 'waiting' || this.isUnsynced
@@ -91,7 +96,7 @@ export class ClusterJoin {
 
   /** Notes that gossip has reported another node at this address. */
   met(address: string): void {
-    if (this.state === 'done') return
+    if (this.state === 'done' && this.readiness.hasMet) return
     this.readiness.met(address)
     this.review()
   }

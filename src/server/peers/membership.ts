@@ -126,6 +126,11 @@ export class Membership implements GossipHost {
     return [...(this.isUnsynced ? [UNINFORMED] : []), ...(this.isIsolated ? [ISOLATED] : [])]
   }
 
+  /** Whether this node has reason to think that there are nodes which it has never heard. */
+  get mayMissNodes(): boolean {
+    return this.isIsolated || this.started?.join.mayMissNodes === true
+  }
+
   /** Begins to gossip. A join address without a port gets the port of the advertised address. */
   start(place: GossipPlace): void {
     const { config, table, logger } = this.options

@@ -131,13 +131,18 @@ export class Readiness {
     return this.peers.size > 0
   }
 
+  /** Whether the node cannot be the first of its cluster, and has met no other node. */
+  get mustMeet(): boolean {
+    return !this.hasMet && this.addresses().every((address) => this.findingAt(address) !== 'own')
+  }
+
   decide(nowMs: number): StartVerdict {
     const { abortIfJoinFails, needsRecords } = this.config
     if ([...this.findings.values()].includes('serving')) return { kind: 'synced' }
     const findings = new Set(this.addresses().map((address) => this.findingAt(address)))
     const waiting = { kind: 'wait', untilMs: this.deadlineMs } as const
     const isOverdue = nowMs >= this.deadlineMs
-    if (abortIfJoinFails && !this.hasMet && !findings.has('own')) {
+    if (abortIfJoinFails && this.mustMeet) {
       return isOverdue ? { kind: 'fail' } : waiting
     }
     if (this.areNamesResolved && this.toVisit.length === 0) return { kind: 'cold' }

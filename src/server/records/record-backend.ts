@@ -18,6 +18,13 @@ export interface WrittenRecords extends Written {
 }
 
 /**
+ * How far conditional writes exclude each other where there is no database. An `exact` one needs a
+ * majority of the nodes. One that is `best-effort` succeeds on both sides of a partition, so it is
+ * only for work that may be done twice.
+ */
+export type Exclusion = 'exact' | 'best-effort'
+
+/**
  * Decides which writes succeed, and stores them. The backend is either the nodes themselves
  * (embedded-backend.ts) or PostgreSQL (database-backend.ts).
  * `test/infrastructure/record-backend.test.ts` checks this contract for both.
@@ -28,7 +35,8 @@ export interface WrittenRecords extends Written {
  *
  * Methods reject with a RecordError, and a rejection does not always mean that nothing was written.
  * After `not-saved` the write is in force but on no disk. After `not-confirmed` the outcome is
- * unknown: the write may have been applied and only its confirmation lost.
+ * unknown: the write may have been applied and only its confirmation lost. After `minority` nothing
+ * was written.
  */
 export interface RecordBackend {
   /** The calls that this backend answers for other nodes. */
@@ -39,12 +47,16 @@ export interface RecordBackend {
    */
   write(draft: () => readonly SharedRecord[]): Promise<WrittenRecords>
   /** Fetches the backend's version of a record, and resolves with the backend's current time. */
-  refresh(id: RecordId): Promise<number>
+  refresh(id: RecordId, exclusion: Exclusion): Promise<number>
   /**
    * Writes a record, unless the backend has a newer version than `seen`. In that case it writes
    * nothing and resolves with undefined.
    */
-  swap(record: SharedRecord, seen: SharedRecord | undefined): Promise<Written | undefined>
+  swap(
+    record: SharedRecord,
+    seen: SharedRecord | undefined,
+    exclusion: Exclusion,
+  ): Promise<Written | undefined>
 }
 
 export function writtenOf(durable: boolean, missing: readonly MissingNode[]): Written {

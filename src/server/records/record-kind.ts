@@ -31,6 +31,11 @@ export interface LiveRecord<Value> {
 export interface Replacement<Value> {
   readonly value?: Value
   readonly expiresAtMs?: number | undefined
+  /**
+   * Makes the version follow the previous one by this much, whatever the time. Of two changes that
+   * nodes make to the same version, the larger step wins, and not the later clock.
+   */
+  readonly step?: number | undefined
 }
 
 /** The part of a process that enforces a kind of record. */

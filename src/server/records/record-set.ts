@@ -40,6 +40,7 @@ export type RecordErrorCode =
   | 'not-saved'
   | 'not-confirmed'
   | 'wrong-clock'
+  | 'minority'
 
 /** A write was refused, or no disk, database or coordinator has confirmed it. */
 export class RecordError extends CodedError<RecordErrorCode> {

@@ -9,8 +9,9 @@ import { type ClusterTime, ClusterClock } from './cluster-clock.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { EmbeddedBackend } from './embedded-backend.ts'
 import { keepsDeletions } from './history.ts'
+import type { Majority } from './majority.ts'
 import { OwnHistory } from './own-history.ts'
-import type { WrittenRecords, RecordBackend, Written } from './record-backend.ts'
+import type { Exclusion, WrittenRecords, RecordBackend, Written } from './record-backend.ts'
 import {
   type LiveRecord,
   type RecordHandler,
@@ -114,6 +115,11 @@ export class RecordStore {
     return [this.clock.handler, ...this.sharing.handlers, ...this.backend.handlers]
   }
 
+  /** Undefined with a database, which decides by itself. */
+  get majority(): Majority | undefined {
+    return this.backend instanceof EmbeddedBackend ? this.backend.majority : undefined
+  }
+
   /** Whether a starting node must get its records from peers, because no database has them. */
   get needsPeers(): boolean {
     return this.options.isShared && this.database?.isFilled !== true
@@ -154,6 +160,11 @@ export class RecordStore {
 
   list<Value extends object>(kind: RecordKind<Value>): readonly LiveRecord<Value>[] {
     return [...this.set.list(kind.name, this.nowMs)] as LiveRecord<Value>[]
+  }
+
+  /** Whether a record is in force or has expired, so whatever the clock says. */
+  has({ name }: RecordKind<object>, key: string): boolean {
+    return this.set.latest(name, key)?.value !== undefined
   }
 
   /** Works like `get`, also for a kind that this node does not know. */
@@ -226,7 +237,7 @@ export class RecordStore {
    * Reads the backend's value of a record, and writes what `replace` makes of it, unless the record
    * changes in between. `replace` also gets the backend's time, and returns undefined to leave the
    * record as it is. Resolves with undefined if nothing was written; it does not retry after a
-   * conflict. Rejects like `put`.
+   * conflict. Rejects like `put`, and in a minority unless `exclusion` is `best-effort`.
    *
    * `put` and `delete` do not compare, so they can overwrite a conditional write at any time.
    */
@@ -234,13 +245,29 @@ export class RecordStore {
     kind: RecordKind<Value>,
     key: string,
     replace: (value: Value | undefined, nowMs: number) => Replacement<Value> | undefined,
+    exclusion: Exclusion = 'exact',
   ): Promise<Written | undefined> {
+    const { value, nowMs, swap } = await this.readForSwap(kind, key, exclusion)
+    const change = replace(value, nowMs)
+    return change && swap(change)
+  }
+
+  /** The first half of `compareAndSet`, and `swap`, the second, for a caller with work between. */
+  async readForSwap<Value extends object>(
+    kind: RecordKind<Value>,
+    key: string,
+    exclusion: Exclusion = 'exact',
+  ) {
     this.checkSharing()
-    const nowMs = await this.backend.refresh({ kind: kind.name, key })
+    const nowMs = await this.backend.refresh({ kind: kind.name, key }, exclusion)
     const seen = this.set.latest(kind.name, key)
-    const change = replace(this.set.get(kind.name, key, nowMs)?.value as Value | undefined, nowMs)
-    if (change && hasEnd(change) && this.clock.isFarOff) await this.clock.confirmOrRefuse()
-    return change && this.backend.swap(this.draft(kind, key, change), seen)
+    const value = this.set.get(kind.name, key, nowMs)?.value as Value | undefined
+    const swap = async (change: Replacement<Value>) => {
+      const isTimed = hasEnd(change) && kind.takesAccessAway !== true
+      if (isTimed && this.clock.isFarOff) await this.clock.confirmOrRefuse()
+      return this.backend.swap(this.draft(kind, key, change), seen, exclusion)
+    }
+    return { value, nowMs, swap }
   }
 
   /**
@@ -254,13 +281,18 @@ export class RecordStore {
    * one, each side of a partition can grant it, so the guarded work must tolerate running twice.
    */
   async lease(name: string, holder: string, durationMs: number): Promise<boolean> {
-    const written = await this.compareAndSet(LEASE, name, (held, nowMs) => {
-      if (held !== undefined && held.holder !== holder && held.untilMs > nowMs) return undefined
-      const untilMs = nowMs + Math.ceil(durationMs)
-      // Each node expires records by its own clock. The extra day keeps a node whose clock is fast
-      // from ending the lease early.
-      return { value: { holder, untilMs }, expiresAtMs: untilMs + DAY_MS }
-    })
+    const written = await this.compareAndSet(
+      LEASE,
+      name,
+      (held, nowMs) => {
+        if (held !== undefined && held.holder !== holder && held.untilMs > nowMs) return undefined
+        const untilMs = nowMs + Math.ceil(durationMs)
+        // Each node expires records by its own clock. The extra day keeps a node whose clock is
+        // fast from ending the lease early.
+        return { value: { holder, untilMs }, expiresAtMs: untilMs + DAY_MS }
+      },
+      'best-effort',
+    )
     return written !== undefined
   }
 
@@ -272,6 +304,8 @@ export class RecordStore {
     this.checkSharing()
     // A fast clock would skip records as expired.
     if (this.clock.isFarOff) await this.clock.confirmOrRefuse()
+    // Overwriting undoes removals, which is not for a minority to decide.
+    if (overwrites) await this.readForSwap(LEASE, 'restore')
     const { set, options, kinds } = this
     const budgetOf = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
     // Report the skips of the first plan. If the backend drafts again, the next plan counts the
@@ -328,6 +362,7 @@ export class RecordStore {
   async close(): Promise<void> {
     if (this.isSharing) await this.sharing.handOver()
     this.state = 'closed'
+    await this.majority?.voter.close()
     await this.database?.close()
     await this.saver?.saveAll()
   }
@@ -430,13 +465,16 @@ export class RecordStore {
   private draft(
     { name: kind, budget }: RecordKind<object>,
     key: string,
-    { value, expiresAtMs }: Replacement<object>,
+    { value, expiresAtMs, step }: Replacement<object>,
   ): SharedRecord {
     const { set, history, options } = this
     const nowMs = history.versionMs(value === undefined || expiresAtMs !== undefined)
     if (set.liveCount(kind) >= budget) this.expire()
     const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
-    return asStored({ ...set.draft(record, nowMs, budget), value: record.value }, this.parse)
+    const previous = set.latest(kind, key)
+    const drafted = { ...set.draft(record, nowMs, budget), value: record.value }
+    if (step !== undefined && previous !== undefined) drafted.counter = previous.counter + step
+    return asStored(drafted, this.parse)
   }
 
   /** Refuses a write in a cluster without a secret, where it would never reach the other nodes. */

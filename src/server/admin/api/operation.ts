@@ -150,6 +150,7 @@ const RECORD_STATUS = {
   'not-saved': 503,
   'not-confirmed': 503,
   'wrong-clock': 503,
+  minority: 503,
 } as const satisfies Record<RecordErrorCode, number>
 
 /** The response to a write or a call that failed. Any other error is thrown again. */

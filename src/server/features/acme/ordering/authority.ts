@@ -42,8 +42,11 @@ export class Authority {
     const id = hashOf(config.acme.directory).toString('hex')
     if (records.get(ACCOUNT, id) === undefined) {
       this.keyCreation ??= records
-        .compareAndSet(ACCOUNT, id, (held) =>
-          held === undefined ? { value: { key: newPrivateKey() } } : undefined,
+        .compareAndSet(
+          ACCOUNT,
+          id,
+          (held) => (held === undefined ? { value: { key: newPrivateKey() } } : undefined),
+          'best-effort',
         )
         .finally(() => (this.keyCreation = undefined))
       await this.keyCreation

@@ -112,8 +112,8 @@ export class NameOrders {
     const { records, config } = this.node
     const { name, source, tenantId } = wanted
     const { directory } = config.acme
-    await records.compareAndSet(PROGRESS, name, () => undefined)
-    await records.compareAndSet(CERTIFICATE, name, () => undefined)
+    await records.compareAndSet(PROGRESS, name, () => undefined, 'best-effort')
+    await records.compareAndSet(CERTIFICATE, name, () => undefined, 'best-effort')
     const [certificate, saved] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
     const status = statusOf(directory, certificate?.value, saved?.value)
     const renewed = status.isRenewal ? status.certificate : undefined

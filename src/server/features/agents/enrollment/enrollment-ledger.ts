@@ -47,13 +47,6 @@ const ROUNDS_MAX = 5
 /** For each applicant that was decided, in order: its refusal, or undefined if it is enrolled. */
 type Outcomes = readonly (Refusal | undefined)[]
 
-interface SwapResult {
-  /** The batch that was in the ledger before the swap. */
-  readonly last?: Batch | undefined
-  /** Undefined if this node was not ready to decide, or another node changed the ledger first. */
-  readonly decision?: { readonly outcomes: Outcomes; readonly entries: Entry[] } | undefined
-}
-
 /**
  * Decides enrollments so that no name, endpoint or use of a join key is given away twice.
  *
@@ -71,8 +64,7 @@ interface SwapResult {
  *   again.
  * - If a node crashes before its swap, nothing has happened. If it crashes after the swap, the next
  *   node that enrolls an agent finishes the batch. The agent asks again and finds itself enrolled.
- * - Without a database, each side of a partition has a ledger of its own, so both may give away the
- *   same thing. The Registrar prevents that only while gossip still lists the other side's nodes.
+ * - In a partition, only the side with the database or a majority can read or swap the ledger.
  */
 export class EnrollmentLedger {
   private readonly node: NodeServices
@@ -91,39 +83,21 @@ export class EnrollmentLedger {
    * keep winning the swap; a batch that is in the ledger by then still counts.
    */
   async enroll(applicants: readonly Applicant[]): Promise<Outcomes> {
-    // With a database, each compare-and-set first reads all that other nodes have written.
-    let hasCaughtUp = this.primary.database !== undefined
+    const { records, nodeId } = this.node
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      const { last, decision } = await this.swap(applicants, hasCaughtUp)
-      if (decision !== undefined) {
-        await this.finish(decision.entries)
-        return decision.outcomes
-      }
-      if (!hasCaughtUp) await this.catchUp()
-      hasCaughtUp = true
+      const ledger = await records.readForSwap(ENROLLMENT_LEDGER, 'last')
+      const { value: last, nowMs } = ledger
+      if (last?.nodeId !== nodeId) await this.catchUpWithOlder()
       await this.finish(last?.entries ?? [])
+      if (last?.entries.some((entry) => this.isUnfinished(entry)) === true) continue
+      const { outcomes, entries } = this.decide(applicants, nowMs)
+      if (entries.length === 0) return outcomes
+      const batch = { value: { nodeId, entries }, expiresAtMs: nowMs + KEPT_MS }
+      if ((await ledger.swap(batch)) === undefined) continue
+      await this.finish(entries)
+      return outcomes
     }
     throw new RecordError('not-confirmed', 'another node enrolls agents at the same time')
-  }
-
-  /**
-   * Decides and writes the new batch, in one compare-and-set. A decision that accepts nobody needs
-   * no write. The roster is known to be current only after a catch-up, or if this node wrote the
-   * last batch itself.
-   */
-  private async swap(applicants: readonly Applicant[], hasCaughtUp: boolean): Promise<SwapResult> {
-    const { records, nodeId } = this.node
-    let result: SwapResult = {}
-    const written = await records.compareAndSet(ENROLLMENT_LEDGER, 'last', (last, nowMs) => {
-      const isCurrent = hasCaughtUp || last?.nodeId === nodeId
-      const mustWait = !isCurrent || last?.entries.some((entry) => this.isUnfinished(entry))
-      result = { last, decision: mustWait === true ? undefined : this.decide(applicants, nowMs) }
-      const entries = result.decision?.entries ?? []
-      if (entries.length === 0) return undefined
-      return { value: { nodeId, entries }, expiresAtMs: nowMs + KEPT_MS }
-    })
-    const isValid = written !== undefined || result.decision?.entries.length === 0
-    return isValid ? result : { last: result.last }
   }
 
   /** Applies `admit` to one applicant after the other. A known key pair needs no new entry. */
@@ -160,9 +134,12 @@ export class EnrollmentLedger {
     return tenants.get(id) && !tenants.isReplaced(id, tenantIncarnation) ? key : undefined
   }
 
-  /** Whether the AGENT record is still to be written. A cleared agent must not come back. */
+  /**
+   * Whether the AGENT record is still to be written. A cleared agent must not come back, even if
+   * the clock has just jumped past the end of its mark.
+   */
   private isUnfinished(entry: Entry): boolean {
-    const isCleared = this.node.records.get(CLEARED, enrollmentId(entry)) !== undefined
+    const isCleared = this.node.records.has(CLEARED, enrollmentId(entry))
     return !isCleared && this.roster.get(entry.key) === undefined
   }
 
@@ -183,8 +160,12 @@ export class EnrollmentLedger {
     await Promise.all(entries.filter((entry) => this.isUnfinished(entry)).map(write))
   }
 
-  /** Fetches the records of all reachable nodes, in case this one has missed an enrollment. */
-  private async catchUp(): Promise<void> {
-    await Promise.all(this.primary.order.peers().map(async (id) => this.node.records.catchUp(id)))
+  /** Nodes before 0.4.0 enroll without a majority, so only they may have all of their agents. */
+  private async catchUpWithOlder(): Promise<void> {
+    const { records, table } = this.node
+    if (this.primary.database !== undefined) return
+    const isOlder = (id: string) => table.node(id)?.features.has('votes') === false
+    const older = this.primary.order.peers().filter(isOlder)
+    await Promise.all(older.map(async (id) => records.catchUp(id)))
   }
 }

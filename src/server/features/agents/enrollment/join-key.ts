@@ -54,6 +54,7 @@ export const CLEARED = defineRecordKind({
   name: 'cleared-agent',
   parse: shaped({ joinKeyId: 'text' }),
   budget: 200_000,
+  takesAccessAway: true,
 })
 
 const ID_CHARACTERS = 16

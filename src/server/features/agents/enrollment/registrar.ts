@@ -1,7 +1,7 @@
-import { type ClusterNode, reportedStatus } from '../../../../cluster/node.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { shaped } from '../../../../std/shape.ts'
 import { type CallHandler, defineCall, handler } from '../../../calls/call.ts'
+import { RecordError } from '../../../records/record-set.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import { type Applicant, temporaryRefusal, type Refusal } from './admission.ts'
@@ -18,8 +18,13 @@ interface Forwarded {
   readonly hops?: number | undefined
 }
 
+/** The registrar cannot tell whether a join key has expired, but the node that asks may. */
+interface WrongClock extends Refusal {
+  readonly hasWrongClock: true
+}
+
 /** Asks the registrar to enroll an agent. For a known key pair it returns the enrollment. */
-export const ENROLL = defineCall<Applicant & Forwarded, Enrolled | Refusal>({
+export const ENROLL = defineCall<Applicant & Forwarded, Enrolled | Refusal | WrongClock>({
   name: 'agents.enroll',
   parse: shaped({
     name: 'text',
@@ -47,6 +52,16 @@ const ENROLL_TIMEOUT_MS = 20_000
  */
 const WAITING_MAX = 128
 
+const MINORITY = temporaryRefusal(
+  503,
+  'this node reaches no majority of its cluster, so it enrolls no new agent',
+)
+
+const WRONG_CLOCK: WrongClock = {
+  ...temporaryRefusal(503, 'the clock of this node is wrong, so it enrolls no new agent'),
+  hasWrongClock: true,
+}
+
 export const NEEDS_STORAGE =
   'enrollment needs state_dir or state_url: without them, a restart would lock all agents out'
 
@@ -65,7 +80,7 @@ interface Waiting {
  *
  * Choosing one node keeps nodes from competing for the ledger; it is the ledger that prevents
  * conflicts. Whenever a decision is not possible, the agent gets a 503 with Retry-After and asks
- * again.
+ * again. If the clock of the registrar is wrong, each node decides for the agents that ask it.
  *
  * The same node is told of each token that is issued, for its DuplicateDetector.
  */
@@ -87,7 +102,9 @@ export class Registrar {
       handler(ENROLL, async ({ hops = 0, ...applicant }) => {
         if (this.isThisNode) return this.enroll(applicant)
         if (hops > 0) return unavailable('another node takes over the enrollments')
-        return node.calls.call(this.nodeId, ENROLL, { ...applicant, hops: 1 }, ENROLL_TIMEOUT_MS)
+        const forwarded = { ...applicant, hops: 1 }
+        const outcome = await node.calls.call(this.nodeId, ENROLL, forwarded, ENROLL_TIMEOUT_MS)
+        return 'hasWrongClock' in outcome ? this.enroll(applicant) : outcome
       }),
       handler(TOKEN_ISSUED, async ({ hops = 0, ...issued }) => {
         if (this.isThisNode) duplicates.note(issued, performance.now())
@@ -129,40 +146,18 @@ export class Registrar {
   }
 
   private async decide(applicants: readonly Applicant[]) {
-    const reason = this.reasonNotToDecide()
-    if (reason !== undefined) return applicants.map(() => unavailable(reason))
+    const { config, records } = this.node
+    if (!hasDurableStorage(config)) return applicants.map(() => unavailable(NEEDS_STORAGE))
+    // A fast clock would call a good join key expired, and its agent would give up.
+    if ((await records.time()).status === 'far-off') return applicants.map(() => WRONG_CLOCK)
     return this.ledger.enroll(applicants).catch((error: unknown) => {
+      const isMinority = error instanceof RecordError && error.code === 'minority'
+      if (isMinority) return applicants.map(() => MINORITY)
       const about = { agents: applicants.length, reason: describeError(error) }
       this.node.logger.child('enrollment').warn('enrollments not decided; agents retry', about)
       return applicants.map(() => unavailable('the nodes cannot store an enrollment now'))
     })
   }
-
-  /**
-   * Undefined if this node may decide. With a database a partition does no harm, because both sides
-   * swap the same ledger. Without one, a node that may be on the smaller side must wait.
-   */
-  private reasonNotToDecide(): string | undefined {
-    const { node, primary } = this
-    if (!hasDurableStorage(node.config)) return NEEDS_STORAGE
-    if (!this.isThisNode) return 'another node takes over the enrollments'
-    if (primary.database !== undefined) return undefined
-    const isCutOff =
-      primary.isIsolated() || primary.isUnsynced() || !hasMajority([...node.table.nodes()])
-    return isCutOff ? 'this node is cut off from its cluster' : undefined
-  }
-}
-
-/**
- * Whether this node reaches more than half of the nodes that have not left. Of two equal halves,
- * the one with the lowest node id wins. Gossip forgets unreachable nodes after a minute, so in a
- * longer partition both sides have a majority.
- */
-export function hasMajority(nodes: readonly ClusterNode[]): boolean {
-  const members = nodes.filter((node) => reportedStatus(node) !== 'left')
-  const [lowest] = members.toSorted((a, b) => (a.id < b.id ? -1 : 1))
-  const lead = 2 * members.filter(({ status }) => status === 'reachable').length - members.length
-  return lead > 0 || (lead === 0 && lowest?.status === 'reachable')
 }
 
 function unavailable(error: string): Refusal {

@@ -1,0 +1,45 @@
+import { expect, test } from 'vitest'
+import { isQuorum, nextMembers } from './members.ts'
+
+/** `a` serves, `a>b` was a and is b; then `?` starts, `!` stops, `0` is empty, `~` has no disk. */
+const votesOf = (words) =>
+  words.split(' ').map((word) => {
+    const ids = word.match(/[a-z]/g)
+    const running = word.includes('?') ? 'starting' : 'serving'
+    const phase = word.includes('!') ? 'stopping' : running
+    const accepted = word.includes('0') ? undefined : {}
+    return { nodeId: ids.at(-1), ids, phase, accepted, hasDisk: !word.includes('~') }
+  })
+
+test.each([
+  ['abc', '', 'b c', true],
+  ['abc', '', 'a d e', false],
+  ['ab', '', 'a', true],
+  ['ab', '', 'b', false],
+  ['abc', '', 'a>x b>y', true],
+  ['abc', '', 'c>x c>y', false],
+  ['abc', '', 'a>b', false],
+  ['abc', '', 'a b0', false],
+  ['abc', '', 'a b0 c0', true],
+  ['a', 'abc', 'a', false],
+  ['a', 'abc', 'b c', false],
+  ['a', 'abc', 'a c', true],
+])('isQuorum: of %s, formerly "%s", the votes %s are %s', (members, former, votes, expected) => {
+  const decision = { members: members.split(''), former: former ? former.split('') : undefined }
+  expect(isQuorum(decision, votesOf(votes))).toBe(expected)
+})
+
+test.each([
+  ['b', 'a b c?', 'ba'],
+  ['abc', 'a b', 'abc'],
+  ['abc', 'a b? d', 'abd'],
+  ['abc', 'a>x b c', 'xbc'],
+  ['abc', 'a! b! c', 'c'],
+  ['abc', 'a! b! c!', 'abc'],
+  ['abc', 'a b!', 'a'],
+  ['a', 'a a>x a>y', 'axy'],
+  ['ab', 'a~ b~ c', 'c'],
+  ['a', 'a~ b~', 'ab'],
+])('nextMembers: %s with the votes %s become %s', (members, votes, expected) => {
+  expect(nextMembers(members.split(''), votesOf(votes)).join('')).toBe(expected)
+})
