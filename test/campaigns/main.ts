@@ -11,6 +11,7 @@ import { OAUTH2_PROXY } from './oauth2-proxy/command.ts'
 import { PRESENCE } from './presence/command.ts'
 import { SIM } from './sim/command.ts'
 import { SIM_FIGURES } from './sim/figures-command.ts'
+import { SIM_ENROLLMENT } from './sim/enrollment/command.ts'
 import { SIM_ABSENCES, SIM_RECORDS } from './sim/records/command.ts'
 import { SOAK } from './soak/command.ts'
 import { SOAK_SPREAD } from './soak/spread-command.ts'
@@ -31,6 +32,7 @@ const CAMPAIGNS = [
   SIM_FIGURES,
   SIM_RECORDS,
   SIM_ABSENCES,
+  SIM_ENROLLMENT,
   SOAK,
   SOAK_SPREAD,
   STORM,

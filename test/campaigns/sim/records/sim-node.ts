@@ -9,6 +9,7 @@ import { EventBus } from '../../../../src/server/events/event-bus.ts'
 import { lastEventsSent } from '../../../../src/server/events/last-events.ts'
 import { EventLog } from '../../../../src/server/features/event-feed/event-log.ts'
 import { EventSharing } from '../../../../src/server/features/event-feed/event-sharing.ts'
+import type { FeatureParts } from '../../../../src/server/features/feature.ts'
 import { webhookKey } from '../../../../src/server/features/webhooks/webhook.ts'
 import { Webhooks } from '../../../../src/server/features/webhooks/webhooks.ts'
 import { ClusterJoin, JoinError } from '../../../../src/server/peers/cluster-join.ts'
@@ -72,6 +73,10 @@ export class SimNode {
   isOver = false
   private onEnd: (nothing: undefined) => void = () => {}
   readonly ended = new Promise<undefined>((resolve) => (this.onEnd = resolve))
+  /** Further features, which a subclass adds. */
+  protected readonly features: FeatureParts[] = []
+  protected readonly calls: Calls
+  protected readonly order: NodeOrder
   private readonly sim: RecordWorld
   private readonly machine: Machine
   private readonly watch: NodeWatch
@@ -92,7 +97,10 @@ export class SimNode {
     this.disk = disk
     this.timers = timers
     const calls: Calls = {
-      call: async (to, { name }, body, ms) => sim.call(this, { to, name, body }, ms),
+      call: async (to, { name }, body, ms) =>
+        to === id
+          ? (this.respond(name, body, id) as never)
+          : sim.call(this, { to, name, body }, ms),
     }
     const nodes = () => this.started?.process.table.nodes() ?? []
     const pause = async () => timers.wait(20 * sim.random())
@@ -113,6 +121,8 @@ export class SimNode {
     this.records.handle(...KINDS.map((kind) => recordHandler(kind, changed)))
     const startOf = (nodeId: string) => this.process.gossiper.cluster.node(nodeId)?.generation
     const order = new NodeOrder({ nodeId: id, nodes, startOf })
+    this.calls = calls
+    this.order = order
     this.bus = new EventBus(id, timers)
     this.log = new EventLog(id)
     const shared = { calls, order, timers, bus: this.bus }
@@ -141,6 +151,10 @@ export class SimNode {
     return this.started?.join.isUnsynced === true
   }
 
+  protected get mayMissNodes(): boolean {
+    return this.started?.join.mayMissNodes === true
+  }
+
   /** `join` has the addresses of all machines. A node whose disk is full ends. */
   async start(join: readonly string[]): Promise<void> {
     const { sim, timers } = this
@@ -151,6 +165,7 @@ export class SimNode {
       return this.end()
     }
     await this.webhooks.load()
+    for (const feature of this.features) await feature.load?.()
     try {
       await this.join(join)
     } catch (error) {
@@ -158,7 +173,8 @@ export class SimNode {
       this.watch.givesUp(this)
       return this.end()
     }
-    await Promise.race([this.webhooks.restore(), timers.wait(RESTORE_MS)])
+    const restored = [this.webhooks, ...this.features].map(async (one) => one.restore?.())
+    await Promise.race([Promise.all(restored), timers.wait(RESTORE_MS)])
     timers.every(CATCH_UP_TICK_MS, () => void this.sharing.shared.tick())
     this.sharing.start()
     this.watch.serves(this)
@@ -171,6 +187,7 @@ export class SimNode {
   async flush(): Promise<void> {
     this.state = 'stopping'
     this.advertise(LEAVING_KEY, 'true')
+    for (const feature of this.features) await feature.leave?.()
     const sent = lastEventsSent(() => !this.sharing.shared.news.isBusy, this.timers)
     await Promise.all([sent, this.webhooks.flush()])
   }
@@ -191,7 +208,8 @@ export class SimNode {
   }
 
   async respond(name: string, body: unknown, nodeId: string): Promise<unknown> {
-    const known = this.handlers.find((handler) => handler.name === name)
+    const all = [...this.handlers, ...this.features.flatMap(({ handlers = [] }) => handlers)]
+    const known = all.find((handler) => handler.name === name)
     assert(known !== undefined, `a handler for ${name}`)
     return known.run(body, { nodeId })
   }
