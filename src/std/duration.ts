@@ -1,5 +1,8 @@
 export const DAY_MS = 86_400_000
 
+/** Timers of Node hold 31 bits of milliseconds, and fire at once when they are given more. */
+export const TIMER_MAX_MS = 2 ** 31 - 1
+
 const UNIT_MS: Readonly<Record<string, number>> = {
   ns: 1e-6,
   us: 1e-3,

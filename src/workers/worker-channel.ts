@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { TIMER_MAX_MS } from '../std/duration.ts'
 import { CodedError, describeError } from '../std/errors.ts'
 
 /** One end of the connection between two processes: Node's IPC. */
@@ -24,9 +25,6 @@ export const READ_MS = 5_000
 export type Api<Methods> = {
   readonly [Name in keyof Methods]: (body: never, socket?: Socket) => unknown
 }
-
-/** Node runs a longer timer at once. */
-const TIMER_MAX_MS = 2 ** 31 - 1
 
 type Body<Method> = Method extends (body: infer Argument) => unknown ? Argument : never
 type Result<Method> = Method extends (body: never) => infer Value ? Awaited<Value> : never

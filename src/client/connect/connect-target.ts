@@ -1,14 +1,12 @@
 import { ClientTls } from '../../net/tls/client-tls.ts'
 import type { ClientTlsOptions } from '../../net/tls/client-tls.ts'
+import { TIMER_MAX_MS } from '../../std/duration.ts'
 import type { ConnectTarget } from './connect.ts'
 import type { ConnectOptions } from './connect-options.ts'
 import { PikoError } from './piko-error.ts'
 import { parseProxyUrl } from './piko-url.ts'
 
 const CONNECT_TIMEOUT_MS = 30_000
-
-/** Timers of Node hold 31 bits of milliseconds, and fire at once when they are given more. */
-const TIMER_MAX_MS = 2 ** 31 - 1
 
 /** How to connect to Piko, and the endpoint to listen at or to dial. */
 export interface EndpointTarget extends ConnectTarget {

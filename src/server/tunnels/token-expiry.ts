@@ -1,3 +1,5 @@
+import { TIMER_MAX_MS } from '../../std/duration.ts'
+
 /** Handles the end of a token. */
 export interface TokenExpiryHandler {
   /** The token expires soon: it is time for a fresh one. */
@@ -14,9 +16,6 @@ const LEAD_SHARE = 0.2
 const LEAD_MIN_MS = 1_500
 const LEAD_MAX_MS = 30_000
 const LEAD_SHARE_MAX = 0.6
-
-/** Timers of Node hold 31 bits of milliseconds. */
-const TIMER_MAX_MS = 2 ** 31 - 1
 
 /** The times of a token, in milliseconds since 1970; infinite for a token without an end. */
 export interface TokenTerm {

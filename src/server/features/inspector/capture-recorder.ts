@@ -5,6 +5,7 @@ import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { BodyObserver, Outcome } from '../../routing/client-exchange.ts'
 import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
+import { TIMER_MAX_MS } from '../../../std/duration.ts'
 import { CaptureLog } from './capture-log.ts'
 import type { CapturedBodyDocument } from './capture-operations.ts'
 import { RequestDocuments } from './request-documents.ts'
@@ -52,7 +53,8 @@ export class CaptureRecorder implements RequestWatcher {
   set(routeKey: RouteKey, terms: CaptureTerms): void {
     const known = this.recordings.get(routeKey)
     clearTimeout(known?.expiry)
-    const expiry = setTimeout(() => this.delete(routeKey), terms.keptUntilMs - Date.now()).unref()
+    const keptMs = Math.min(terms.keptUntilMs - Date.now(), TIMER_MAX_MS)
+    const expiry = setTimeout(() => this.delete(routeKey), keptMs).unref()
     const log = known?.terms.id === terms.id ? known.log : new CaptureLog()
     this.recordings.set(routeKey, { terms, log, expiry })
     this.isActive = true
