@@ -67,7 +67,7 @@ export const RECORD_FAULTS: readonly Fault[] = [
   },
   {
     name: 'forgotten-deletion-in-log',
-    file: 'src/server/records/record-store.ts',
+    file: 'src/server/records/replica.ts',
     search: 'this.set.merge(records, 0, false)',
     replace: 'this.set.merge(records, this.nowMs, false)',
     why: 'A crash and a long stop bring back a deleted tenant.',
@@ -107,7 +107,7 @@ export const RECORD_FAULTS: readonly Fault[] = [
   },
   {
     name: 'deletions-forgotten-alone',
-    file: 'src/server/records/record-store.ts',
+    file: 'src/server/records/replica.ts',
     search: 'moved.length > 0 && keepsDeletions(history.value, nowMs)',
     replace: 'false',
     why: 'The second of two nodes returns after a month, and revives deleted records.',
@@ -123,7 +123,7 @@ export const RECORD_FAULTS: readonly Fault[] = [
   },
   {
     name: 'purge-by-the-clock',
-    file: 'src/server/records/record-store.ts',
+    file: 'src/server/records/replica.ts',
     search: 'if (history.certainMs > this.purgedMs) set.purge(history.certainMs)',
     replace: 'set.purge(nowMs)',
     why: 'One start with a fast clock erases revocations.',
@@ -252,7 +252,7 @@ export const RECORD_FAULTS: readonly Fault[] = [
   {
     name: 'restored-database-not-noticed',
     file: 'src/server/records/database-backend.ts',
-    search: 'if (isReset) this.changed([...host.set.all()])',
+    search: 'if (isReset) this.changed([...replica.set.all()])',
     replace: '',
     why: 'A revocation that a failover has lost lapses with the next stop of all nodes.',
     tests: [BACKEND],

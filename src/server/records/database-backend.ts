@@ -12,9 +12,10 @@ import {
   writtenOf,
 } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
-import type { RecordSharing, SharingHost, SharingOptions } from './record-sharing.ts'
+import type { RecordSharing, SharingOptions } from './record-sharing.ts'
 import { type Cursor, type RecordTable, NO_CURSOR, ROWS_MAX } from './record-table.ts'
 import { type RecordId, type SharedRecord, idOf, isNewerThan } from './record.ts'
+import type { Replica } from './replica.ts'
 
 /** The pause between two rounds while the database is up, and while it is down. */
 const POLL_MS = 250
@@ -29,7 +30,7 @@ const FRESH_MS = 10_000
 
 interface DatabaseBackendOptions extends Pick<SharingOptions, 'nodeId' | 'nodes'> {
   readonly table: RecordTable
-  readonly host: SharingHost
+  readonly replica: Replica
   readonly sharing: Pick<RecordSharing, 'push'>
   readonly timers: Pick<Timers, 'dateMs' | 'wait'>
   readonly logger: Logger
@@ -121,7 +122,7 @@ export class DatabaseBackend implements RecordBackend {
         await this.readChanges()
         const drafted = draft()
         const taken = await this.options.table.put(drafted, this.cursor)
-        void this.options.host.merge(taken, false)
+        void this.options.replica.merge(taken, false)
         written.push(...taken)
         if (taken.length === drafted.length) return written
       }
@@ -136,7 +137,7 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   async swap(record: SharedRecord, seen: SharedRecord | undefined): Promise<Written | undefined> {
-    const { set } = this.options.host
+    const { set } = this.options.replica
     const { records, ...written } = await this.write(() =>
       isNewerThan(set.latest(record.kind, record.key), seen) ? [] : [record],
     )
@@ -203,19 +204,19 @@ export class DatabaseBackend implements RecordBackend {
 
   /** Reads the changes and uploads one batch. Resolves with whether there may be more to upload. */
   private async readAndUpload(): Promise<boolean> {
-    const { table, host } = this.options
+    const { table, replica } = this.options
     await this.readChanges()
     if (this.state !== 'uploading') return false
     const lacking: SharedRecord[] = []
     for (const [id, { kind, key }] of this.unconfirmed) {
-      const record = host.set.latest(kind, key)
+      const record = replica.set.latest(kind, key)
       if (record === undefined) this.unconfirmed.delete(id)
       else if (lacking.push(record) === ROWS_MAX) break
     }
     if (lacking.length > 0) return (await table.put(lacking, this.cursor)).length > 0
-    const { sinceMs } = host.history.value
+    const { sinceMs } = replica.history.value
     if (sinceMs < this.cursor.sinceMs) await table.filledSince(sinceMs, this.cursor)
-    const { certainMs } = host.history
+    const { certainMs } = replica.history
     if (certainMs > this.purgedMs) await table.purge(certainMs)
     this.purgedMs = certainMs
     return false
@@ -223,16 +224,17 @@ export class DatabaseBackend implements RecordBackend {
 
   /** Merges all rows that changed after the cursor. Resolves with the time of the database. */
   private async readChanges(): Promise<number> {
-    const { table, host } = this.options
+    const { table, replica } = this.options
     for (let isWhole = false; ;) {
-      const { records, cursor, isReset, nowMs } = await table.changes(this.cursor, host.parse)
+      const { records, cursor, isReset, nowMs } = await table.changes(this.cursor, replica.parse)
       // The table may have lost commits, so every record has to be confirmed again.
-      if (isReset) this.changed([...host.set.all()])
+      if (isReset) this.changed([...replica.set.all()])
       this.noteStranger(records, nowMs)
-      void host.merge(records, false)
+      void replica.merge(records, false)
       for (const record of records) {
         const { kind, key } = record
-        if (!isNewerThan(host.set.latest(kind, key), record)) this.unconfirmed.delete(idOf(record))
+        if (!isNewerThan(replica.set.latest(kind, key), record))
+          this.unconfirmed.delete(idOf(record))
         else this.unconfirmed.set(idOf(record), { kind, key, hasRow: true })
       }
       this.cursor = cursor
@@ -240,9 +242,9 @@ export class DatabaseBackend implements RecordBackend {
       if (isReset || records.length === ROWS_MAX) continue
       this.hasRead = true
       this.isFilled = Number.isFinite(cursor.sinceMs)
-      host.clock.heard('the database', nowMs)
+      replica.clock.heard('the database', nowMs)
       // Rows that were purged during an absence are no changes. Only the whole table shows them.
-      if (!isWhole && isWitness(cursor, host.history.current)) {
+      if (!isWhole && isWitness(cursor, replica.history.current)) {
         this.cursor = NO_CURSOR
         continue
       }
@@ -256,17 +258,17 @@ export class DatabaseBackend implements RecordBackend {
    * table is a witness of that time, a record from before it that has no row was deleted.
    */
   private applyHistory(): void {
-    const { host } = this.options
-    const { nowMs, current: own } = host.history
+    const { replica } = this.options
+    const { nowMs, current: own } = replica.history
     const theirs = { sinceMs: this.cursor.sinceMs }
     const candidates = isWitness(theirs, own) ? [...this.unconfirmed.values()] : []
     const dropped = candidates
       .flatMap(({ kind, key, hasRow }) =>
-        hasRow === true ? [] : (host.set.latest(kind, key) ?? []),
+        hasRow === true ? [] : (replica.set.latest(kind, key) ?? []),
       )
       .filter((record) => mayBeDeleted(record, { absent: own, witness: theirs }, nowMs))
-    host.drop(dropped)
-    host.history.agree(theirs)
+    replica.drop(dropped)
+    replica.history.agree(theirs)
   }
 
   /**

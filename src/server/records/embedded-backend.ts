@@ -12,8 +12,9 @@ import {
   writtenOf,
 } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
-import type { RecordSharing, SharingHost } from './record-sharing.ts'
+import type { RecordSharing } from './record-sharing.ts'
 import { type RecordId, type SharedRecord, idOf, isNewerThan, recordText } from './record.ts'
+import type { Replica } from './replica.ts'
 import type { Stamp } from './voter.ts'
 
 const NOT_SAVED =
@@ -63,7 +64,7 @@ interface EmbeddedBackendOptions extends MajorityOptions {
   /** Returns the id of the node that decides conditional writes, which may be this node. */
   readonly coordinator: () => string
   readonly hasDisk: boolean
-  readonly host: Pick<SharingHost, 'set' | 'parse' | 'merge' | 'isSettled'>
+  readonly replica: Pick<Replica, 'set' | 'parse' | 'merge' | 'isSettled'>
   readonly sharing: Pick<RecordSharing, 'push' | 'pull'>
 }
 
@@ -98,7 +99,7 @@ export class EmbeddedBackend implements RecordBackend {
   private decided: Stamp | undefined
 
   constructor(options: EmbeddedBackendOptions) {
-    const { host, nodeId, coordinator, nowMs } = options
+    const { replica, nodeId, coordinator, nowMs } = options
     this.options = options
     this.majority = new Majority(options)
     this.handlers = [
@@ -108,10 +109,10 @@ export class EmbeddedBackend implements RecordBackend {
         const outcome = isExact ? await this.decide({}) : null
         if (isRefused(outcome)) return outcome
         const stamp = isExact ? this.decided : undefined
-        return { record: host.set.latest(kind, key), nowMs: nowMs(), stamp }
+        return { record: replica.set.latest(kind, key), nowMs: nowMs(), stamp }
       }),
       handler(SWAP, async (sent) => {
-        const [record, seen] = [host.parse(sent.record), host.parse(sent.seen)]
+        const [record, seen] = [replica.parse(sent.record), replica.parse(sent.seen)]
         if (record === undefined) throw new Error('the record is malformed')
         if (coordinator() !== nodeId) throw new Error('another node coordinates')
         if (sent.exclusion === 'exact') return this.decide({ record, seen })
@@ -127,15 +128,15 @@ export class EmbeddedBackend implements RecordBackend {
   }
 
   async refresh({ kind, key }: RecordId, exclusion: Exclusion): Promise<number> {
-    const { host, coordinator } = this.options
+    const { replica, coordinator } = this.options
     const id = coordinator()
     const timeoutMs = exclusion === 'exact' ? SWAP_TIMEOUT_MS : undefined
     const read = await this.ask(id, READ, { kind, key, exclusion }, timeoutMs)
     if (read.stamp !== undefined) {
       await this.majority.voter.catchUp(id, read.stamp).catch(notConfirmedBy(id))
     }
-    const record = host.parse(read.record)
-    if (record !== undefined) void host.merge([record])
+    const record = replica.parse(read.record)
+    if (record !== undefined) void replica.merge([record])
     return read.nowMs
   }
 
@@ -144,20 +145,20 @@ export class EmbeddedBackend implements RecordBackend {
     seen: SharedRecord | undefined,
     exclusion: Exclusion,
   ): Promise<Written | undefined> {
-    const { host, nodeId, coordinator } = this.options
+    const { replica, nodeId, coordinator } = this.options
     const sent = { record, seen, exclusion }
     const written = await this.ask(coordinator(), SWAP, sent, SWAP_TIMEOUT_MS)
     if (written === null) return undefined
-    const durable = await host.merge([record], false)
+    const durable = await replica.merge([record], false)
     const missing = (written.missing_nodes ?? []).filter(({ id }) => id !== nodeId)
     return writtenOf(durable, missing)
   }
 
   /** Puts records into force here, and sends them to the disk and the other nodes. */
   private async spread(records: readonly SharedRecord[]): Promise<Written> {
-    const { host, sharing, hasDisk } = this.options
+    const { replica, sharing, hasDisk } = this.options
     const [durable, { isSaved, missing }] = await Promise.all([
-      host.merge(records, false),
+      replica.merge(records, false),
       sharing.push(records),
     ])
     if (hasDisk && !durable && !isSaved) throw new RecordError('not-saved', NOT_SAVED)
@@ -174,7 +175,7 @@ export class EmbeddedBackend implements RecordBackend {
   }
 
   private hasChanged({ kind, key }: RecordId, seen: SharedRecord | undefined): boolean {
-    return isNewerThan(this.options.host.set.latest(kind, key), seen)
+    return isNewerThan(this.options.replica.set.latest(kind, key), seen)
   }
 
   /** Resolves with null if nothing was written. Writes that wait together share a decision. */

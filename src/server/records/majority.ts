@@ -4,8 +4,8 @@ import { shaped } from '../../std/shape.ts'
 import { type Calls, defineCall, handler } from '../calls/call.ts'
 import { absentOf, isMajority, isQuorum, nextMembers } from './members.ts'
 import { RecordError } from './record-set.ts'
-import type { SharingHost } from './record-sharing.ts'
 import type { SharedRecord } from './record.ts'
+import type { Replica } from './replica.ts'
 import {
   type Decision,
   type Stamp,
@@ -51,7 +51,7 @@ export interface MajorityOptions {
   readonly nodes: () => Iterable<ClusterNode>
   readonly isShared: boolean
   readonly nowMs: () => number
-  readonly host: Pick<SharingHost, 'parse' | 'merge' | 'isSettled'>
+  readonly replica: Pick<Replica, 'parse' | 'merge' | 'isSettled'>
   readonly sharing: { pull(nodeId: string): Promise<unknown> }
 }
 
@@ -144,7 +144,7 @@ export class Majority {
 
   /** Asks the nodes where they stand, and changes nothing there. Never rejects. */
   async poll(ids = this.voters()): Promise<Poll> {
-    if (this.isJoining && this.options.host.isSettled()) this.noteNeighbours()
+    if (this.isJoining && this.options.replica.isSettled) this.noteNeighbours()
     const answers = await this.ask(ids, undefined)
     const reachable = this.voters()
     for (const id of this.silent) if (!reachable.includes(id)) this.silent.delete(id)
@@ -166,7 +166,7 @@ export class Majority {
       if (round !== undefined && records.length > 0) {
         await this.propose(round, { members: round.last.members, records })
       }
-      void this.options.host.merge(records, false)
+      void this.options.replica.merge(records, false)
       return records
     })
   }
@@ -280,12 +280,12 @@ export class Majority {
   }
 
   private pollOf(answers: readonly Vote[]): Poll {
-    const { nodeId, nodes, host } = this.options
+    const { nodeId, nodes, replica } = this.options
     const latest = latestOf(answers.map(({ accepted }) => accepted))
     const left = new Set([...nodes()].filter(({ status }) => status === 'left').map(({ id }) => id))
     this.heard = latest?.members ?? this.heard.filter((id) => !left.has(id))
     const members = this.heard.length > 0 ? this.heard : [nodeId]
-    const mayBegin = host.isSettled() && answers.every(({ isInDoubt }) => !isInDoubt)
+    const mayBegin = replica.isSettled && answers.every(({ isInDoubt }) => !isInDoubt)
     const isEnough = (latest !== undefined || mayBegin) && isQuorum(latest ?? { members }, answers)
     return { votes: answers, latest, members, hasMajority: isEnough && this.agreesWithOlder() }
   }
@@ -309,7 +309,7 @@ export class Majority {
     const { voter, options } = this
     if (stamp !== undefined) await voter.promise(stamp)
     const { accepted } = voter.saved
-    const running = options.host.isSettled() ? 'serving' : 'starting'
+    const running = options.replica.isSettled ? 'serving' : 'starting'
     return {
       ...voter.saved,
       accepted: stamp

@@ -6,11 +6,10 @@ import { defineCall, noBody, type Calls, handler } from '../calls/call.ts'
 import { type MissingNode, gather } from '../calls/gather.ts'
 import { readPages } from '../calls/peer-pages.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import type { ClusterClock } from './cluster-clock.ts'
 import { type History, asOf, isWitness, mayBeDeleted, parseHistory } from './history.ts'
-import type { OwnHistory } from './own-history.ts'
-import { type RecordPage, type RecordSet, EMPTY_DIGEST, DELETIONS_KEPT_MS } from './record-set.ts'
-import { type RecordParser, type SharedRecord, idOf, isNewerThan, FIRST_KINDS } from './record.ts'
+import { type RecordPage, EMPTY_DIGEST, DELETIONS_KEPT_MS } from './record-set.ts'
+import { type SharedRecord, idOf, isNewerThan, FIRST_KINDS } from './record.ts'
+import type { Replica } from './replica.ts'
 
 /**
  * After this many ticks with a different digest, a node is pulled from even if its highest counter
@@ -76,25 +75,6 @@ export interface SharingOptions {
   readonly logger: Logger
 }
 
-/** This node's records, as the RecordStore offers them to sharing and to the backend. */
-export interface SharingHost {
-  readonly set: RecordSet
-  readonly parse: RecordParser
-  readonly clock: ClusterClock
-  readonly history: OwnHistory
-  /** Whether this release knows the kind, so that its records have an effect here. */
-  enforces(kind: string): boolean
-  /** Whether the node has finished `RecordStore.settle`. */
-  isSettled(): boolean
-  /**
-   * Puts newer versions into force before it returns, and resolves with whether they are on the
-   * disk. `isBounded` is that of `RecordSet.merge`. Never rejects.
-   */
-  merge(records: readonly SharedRecord[], isBounded?: boolean): Promise<boolean>
-  /** Drops records whose deletions this node has missed. */
-  drop(records: readonly SharedRecord[]): void
-}
-
 /** How far a pushed write has come. */
 interface PushResult {
   /** Whether another node has it on its disk. */
@@ -121,34 +101,34 @@ interface PushResult {
 export class RecordSharing {
   readonly handlers = [
     handler(PULL, ({ buckets, firstBucket, after }) => {
-      const history = this.host.history.current
-      const page = this.host.set.pageFor(buckets, firstBucket, after)
-      const isInformed = this.host.isSettled()
+      const history = this.replica.history.current
+      const page = this.replica.set.pageFor(buckets, firstBucket, after)
+      const isInformed = this.replica.isSettled
       return { ...page, history, isStale: history.absence !== undefined, isInformed }
     }),
     handler(PUSH, async ({ records: sent }) => {
-      const { host } = this
-      const records = sent.flatMap((record) => host.parse(record) ?? [])
+      const { replica } = this
+      const records = sent.flatMap((record) => replica.parse(record) ?? [])
       if (records.length < sent.length) throw new Error('the record is malformed')
-      const isSaved = await host.merge(records)
+      const isSaved = await replica.merge(records)
       const isLacking = (record: SharedRecord) =>
-        isNewerThan(record, host.set.latest(record.kind, record.key))
+        isNewerThan(record, replica.set.latest(record.kind, record.key))
       if (records.some(isLacking)) throw new Error('the node has not taken it')
-      return { isSaved, isEnforced: records.every(({ kind }) => host.enforces(kind)) }
+      return { isSaved, isEnforced: records.every(({ kind }) => replica.kinds.has(kind)) }
     }),
     handler(HAND_OVER, async (_, { nodeId }) => void (await this.pull(nodeId))),
   ]
   private readonly options: SharingOptions
-  private readonly host: SharingHost
+  private readonly replica: Replica
   /** The nodes that `tick` is pulling from right now. */
   private readonly pulls = new Set<string>()
   /** For how many ticks in a row each node's digest has differed from this node's. */
   private differing = new Map<string, number>()
   private readonly advertised = new Map([[LATER_RECORDS_KEY, '']])
 
-  constructor(options: SharingOptions, host: SharingHost) {
+  constructor(options: SharingOptions, replica: Replica) {
     this.options = options
-    this.host = host
+    this.replica = replica
   }
 
   /** The other nodes that are reachable. */
@@ -158,7 +138,7 @@ export class RecordSharing {
 
   /** Gossips the digests that have changed. The key `records` also carries the highest counter. */
   advertise(): void {
-    const { digest, laterDigest, highestCounter } = this.host.set
+    const { digest, laterDigest, highestCounter } = this.replica.set
     // The later kinds go first, so that a node which has received the second key has both.
     const keys = { [LATER_RECORDS_KEY]: laterDigest, [RECORDS_KEY]: `${digest} ${highestCounter}` }
     for (const [key, value] of Object.entries(keys)) {
@@ -172,7 +152,7 @@ export class RecordSharing {
    * digests count as an agreement, unless this node was out of touch: then it needs the history.
    */
   tick(): void {
-    const { set, history } = this.host
+    const { set, history } = this.replica
     const { isInTouch } = history
     const before = this.differing
     this.differing = new Map()
@@ -194,21 +174,24 @@ export class RecordSharing {
    * node's history changes during the pull; nothing is merged then.
    */
   async pull(nodeId: string): Promise<boolean> {
-    const { host } = this
+    const { replica } = this
     // Whether a set was absent must not depend on one clock.
     const [differences] = await Promise.all([
-      this.fetch(nodeId, host.set.bucketDigests()),
-      host.clock.ask(nodeId),
+      this.fetch(nodeId, replica.set.bucketDigests()),
+      replica.clock.ask(nodeId),
     ])
     // To see which records a witness lacks, this node needs its whole set, not only the
     // differences.
-    const isWhole = isWitness(asOf(differences.history, host.history.nowMs), host.history.current)
+    const isWhole = isWitness(
+      asOf(differences.history, replica.history.nowMs),
+      replica.history.current,
+    )
     const theirs = isWhole ? await this.fetch(nodeId, []) : differences
-    const { nowMs, current: own } = host.history
+    const { nowMs, current: own } = replica.history
     const history = asOf(theirs.history, nowMs)
     let { records } = theirs
     if (isWitness(own, history)) {
-      const isLacking = ({ kind, key }: SharedRecord) => host.set.latest(kind, key) === undefined
+      const isLacking = ({ kind, key }: SharedRecord) => replica.set.latest(kind, key) === undefined
       const sets = { absent: history, witness: own }
       records = records.filter((sent) => !isLacking(sent) || !mayBeDeleted(sent, sets, nowMs))
     }
@@ -216,11 +199,11 @@ export class RecordSharing {
       if (!isWhole) throw new Error('the history has changed meanwhile')
       const ids = new Set(records.map(idOf))
       const sets = { absent: own, witness: history }
-      const old = [...host.set.all()].filter((held) => mayBeDeleted(held, sets, nowMs))
-      host.drop(old.filter((held) => !ids.has(idOf(held))))
+      const old = [...replica.set.all()].filter((held) => mayBeDeleted(held, sets, nowMs))
+      replica.drop(old.filter((held) => !ids.has(idOf(held))))
     }
-    host.history.agree(history)
-    await host.merge(records)
+    replica.history.agree(history)
+    await replica.merge(records)
     return theirs.isInformed
   }
 
@@ -258,7 +241,7 @@ export class RecordSharing {
    * holds are not lost. It is a best effort: it also resolves if no node answers in time.
    */
   async handOver(): Promise<void> {
-    if (this.host.set.digest === EMPTY_DIGEST && this.host.set.laterDigest === '') return
+    if (this.replica.set.digest === EMPTY_DIGEST && this.replica.set.laterDigest === '') return
     const { results } = await gather(this.options.calls, this.pushTargets(), HAND_OVER, null)
     if (results.length === 0) await this.untilFetched()
   }
@@ -295,12 +278,12 @@ export class RecordSharing {
    * because the counter stays when its record is forgotten.
    */
   private hasSameDigest({ records }: ClusterNode): boolean {
-    return records.startsWith(`${this.host.set.digest} `)
+    return records.startsWith(`${this.replica.set.digest} `)
   }
 
   /** Whether the node holds the same versions as this one, as far as its release can. */
   private hasAll(node: ClusterNode): boolean {
-    const hasLater = isLegacy(node) || node.laterRecords === this.host.set.laterDigest
+    const hasLater = isLegacy(node) || node.laterRecords === this.replica.set.laterDigest
     return hasLater && this.hasSameDigest(node)
   }
 
@@ -310,7 +293,7 @@ export class RecordSharing {
    */
   private differsFrom(node: ClusterNode): boolean {
     if (!this.hasSameDigest(node)) return true
-    return node.laterRecords !== '' && node.laterRecords !== this.host.set.laterDigest
+    return node.laterRecords !== '' && node.laterRecords !== this.replica.set.laterDigest
   }
 
   private async tryPull(nodeId: string): Promise<void> {
@@ -334,7 +317,7 @@ export class RecordSharing {
       timeoutMs: BATCH_TIMEOUT_MS,
     })
     const records = pages.flatMap((page) =>
-      page.records.flatMap((sent) => this.host.parse(sent) ?? []),
+      page.records.flatMap((sent) => this.replica.parse(sent) ?? []),
     )
     // Use the history of the first page. If the node meets a witness between two pages, its new
     // history would vouch for records of earlier pages that it has dropped since.
@@ -348,7 +331,7 @@ export class RecordSharing {
    * and without one as new.
    */
   private legacyHistory(nodeId: string, isStale: boolean): History {
-    const { nowMs } = this.host.history
+    const { nowMs } = this.replica.history
     if (isStale) return { sinceMs: 0, absence: { fromMs: nowMs - DELETIONS_KEPT_MS, toMs: nowMs } }
     const { records = '' } = this.peers().find(({ id }) => id === nodeId) ?? {}
     return { sinceMs: records === '' || records.startsWith(EMPTY_DIGEST) ? nowMs : 0 }

@@ -1,4 +1,3 @@
-import { assert } from '../../std/assert.ts'
 import { DAY_MS } from '../../std/duration.ts'
 import { shaped } from '../../std/shape.ts'
 import type { CallHandler } from '../calls/call.ts'
@@ -8,9 +7,7 @@ import { asStored } from './as-stored.ts'
 import { type ClusterTime, ClusterClock } from './cluster-clock.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { EmbeddedBackend } from './embedded-backend.ts'
-import { keepsDeletions } from './history.ts'
 import type { Majority } from './majority.ts'
-import { OwnHistory } from './own-history.ts'
 import type { Exclusion, WrittenRecords, RecordBackend, Written } from './record-backend.ts'
 import {
   type LiveRecord,
@@ -20,18 +17,16 @@ import {
   defineRecordKind,
   recordHandler,
 } from './record-kind.ts'
-import { type RecordStorage, RecordSaver } from './record-saver.ts'
-import { RecordSet, RecordError } from './record-set.ts'
-import { type SharingHost, type SharingOptions, RecordSharing } from './record-sharing.ts'
+import type { RecordStorage } from './record-saver.ts'
+import { RecordError } from './record-set.ts'
+import { type SharingOptions, RecordSharing } from './record-sharing.ts'
 import { RecordTable } from './record-table.ts'
-import { type SharedRecord, type RecordValue, type RecordParser, parseRecord } from './record.ts'
+import type { RecordParser, SharedRecord } from './record.ts'
+import { type Follower, Replica } from './replica.ts'
 import { type RestorePlan, planRestore } from './restore-plan.ts'
 
 /** How often the store expires records, compares digests, and checks for saves that are due. */
 const TICK_MS = 250
-
-/** How long workers keep the deletion that tells them of a dropped record. */
-const DROP_KEPT_MS = 60_000
 
 const UNSHARED = 'nodes share this only if all of them have the same cluster.secret'
 
@@ -59,7 +54,7 @@ export interface RecordStoreOptions extends SharingOptions {
  * they can be stale on a node that has missed a write. RecordBackend says what a write promises,
  * and RecordSharing how nodes catch up.
  *
- *     put ──▶ RecordBackend ─▶ RecordSet ─┬─▶ the handlers of the kind, and the workers
+ *     put ──▶ RecordBackend ──▶ Replica ──┬─▶ the handlers of the kind, and the workers
  *                  ▲               ▲      ├─▶ RecordSaver ──▶ storage
  *       database ◀─┘               └──────┴─ RecordSharing ◀─▶ other nodes
  *
@@ -68,44 +63,31 @@ export interface RecordStoreOptions extends SharingOptions {
  */
 export class RecordStore {
   private readonly options: RecordStoreOptions
-  private readonly set = new RecordSet((record, previous) => this.history.took(record, previous))
+  private readonly replica: Replica
   private readonly sharing: RecordSharing
   private readonly backend: RecordBackend
   private readonly database: DatabaseBackend | undefined
-  private readonly kinds = new Map<string, RecordHandler>()
-  private readonly followers: ((records: readonly SharedRecord[]) => void)[] = []
-  /** Set only after `load` has read the storage, so that a damaged file is never overwritten. */
-  private saver: RecordSaver | undefined
   private readonly clock: ClusterClock
-  private readonly history: OwnHistory
-  /** The time of the last `expire`, and the bound of the last purge. */
-  private expiredMs = 0
-  private purgedMs = 0
   private state: 'new' | 'running' | 'closed' = 'new'
-  private isSettled = false
 
   constructor(options: RecordStoreOptions) {
     this.options = options
     this.clock = new ClusterClock(options)
-    const save = async () => this.saver?.save([])
-    this.history = new OwnHistory({ ...options, clock: this.clock, save })
-    const host: SharingHost = {
-      set: this.set,
-      parse: this.parse,
+    const replica = new Replica({
+      ...options,
       clock: this.clock,
-      history: this.history,
-      enforces: (kind) => this.kinds.has(kind),
-      isSettled: () => this.isSettled,
-      merge: async (records, isBounded) =>
-        this.publish(this.set.merge(records, this.nowMs, isBounded)),
-      drop: (records) => this.drop(records),
-    }
-    this.sharing = new RecordSharing(options, host)
-    const parts = { ...options, host, sharing: this.sharing }
+      changed: (records) => {
+        this.advertise()
+        this.database?.changed(records)
+      },
+    })
+    this.replica = replica
+    this.sharing = new RecordSharing(options, replica)
+    const parts = { ...options, replica, sharing: this.sharing }
     const table = options.database && new RecordTable(options.database)
     this.database = table && new DatabaseBackend({ ...parts, table })
     const hasDisk = options.storage !== undefined
-    const nowMs = () => (this.clock.isFarOff ? this.history.nowMs : this.nowMs)
+    const nowMs = () => (this.clock.isFarOff ? replica.history.nowMs : this.nowMs)
     this.backend = this.database ?? new EmbeddedBackend({ ...parts, hasDisk, nowMs })
     this.declare(LEASE)
   }
@@ -127,7 +109,7 @@ export class RecordStore {
 
   /** What ended before this time may be destroyed: no wrong clock has made it (history.ts). */
   get certainMs(): number {
-    return this.history.certainMs
+    return this.replica.history.certainMs
   }
 
   /** What time it is by the clocks of the cluster, for a write that must not trust this one. */
@@ -142,57 +124,48 @@ export class RecordStore {
 
   /** Makes kinds known, before `load`. A kind may have several handlers. */
   handle(...handlers: readonly RecordHandler[]): void {
-    for (const added of handlers) {
-      const { kind } = added
-      const earlier = this.kinds.get(kind.name)
-      assert(earlier === undefined || earlier.kind === kind, `one kind named ${kind.name}`)
-      const both = recordHandler(kind, (key, record) => {
-        earlier?.changed(key, record)
-        added.changed(key, record)
-      })
-      this.kinds.set(kind.name, both)
-    }
+    this.replica.handle(...handlers)
   }
 
   get<Value extends object>(kind: RecordKind<Value>, key: string): LiveRecord<Value> | undefined {
-    return this.set.get(kind.name, key, this.nowMs) as LiveRecord<Value> | undefined
+    return this.replica.set.get(kind.name, key, this.nowMs) as LiveRecord<Value> | undefined
   }
 
   list<Value extends object>(kind: RecordKind<Value>): readonly LiveRecord<Value>[] {
-    return [...this.set.list(kind.name, this.nowMs)] as LiveRecord<Value>[]
+    return [...this.replica.set.list(kind.name, this.nowMs)] as LiveRecord<Value>[]
   }
 
   /** Whether a record is in force or has expired, so whatever the clock says. */
   has({ name }: RecordKind<object>, key: string): boolean {
-    return this.set.latest(name, key)?.value !== undefined
+    return this.replica.set.latest(name, key)?.value !== undefined
   }
 
   /** Works like `get`, also for a kind that this node does not know. */
   inForce({ kind, key }: Pick<SharedRecord, 'kind' | 'key'>): SharedRecord | undefined {
-    return this.set.get(kind, key, this.nowMs)
+    return this.replica.set.get(kind, key, this.nowMs)
   }
 
   /** Returns the newest version of every record, including deletions and expired records. */
   all(): readonly SharedRecord[] {
-    return [...this.set.all()]
+    return [...this.replica.set.all()]
   }
 
   hasPrivateKeys({ kind }: SharedRecord): boolean {
-    return this.kinds.get(kind)?.kind.hasPrivateKeys === true
+    return this.replica.kinds.get(kind)?.kind.hasPrivateKeys === true
   }
 
   /** Calls `follower` with each new version of a record, deletions included. */
-  follow(follower: (records: readonly SharedRecord[]) => void): void {
-    this.followers.push(follower)
+  follow(follower: Follower): void {
+    this.replica.follow(follower)
   }
 
   /** In a worker: merges versions from the primary process, which alone talks to other nodes. */
   receive(records: readonly SharedRecord[]): void {
-    this.notify(this.set.expire(this.nowMs))
-    this.notify(this.set.merge(records, this.nowMs, false))
-    // The primary process keeps what is forgotten, and sends it again if the clock goes back.
-    this.set.purge(this.nowMs)
+    this.replica.receive(records)
   }
+
+  /** Validates a record from outside this process, and also its value if the kind is known. */
+  readonly parse: RecordParser = (parsed) => this.replica.parse(parsed)
 
   /**
    * Writes a record. Resolves when the backend has stored it and the reachable nodes have answered.
@@ -222,8 +195,10 @@ export class RecordStore {
     const isTimed = takesAccessAway || changes.some(([, change]) => hasEnd(change))
     if (isTimed && !takesAccessAway && this.clock.isFarOff) await this.clock.confirmOrRefuse()
     const { records: _, ...written } = await this.backend.write(() => {
-      const batch = Array.from(new Map(changes), ([key, change]) => this.draft(kind, key, change))
-      this.set.checkRoom(kind.name, batch, kind.budget)
+      const batch = Array.from(new Map(changes), ([key, change]) =>
+        this.replica.draft(kind, key, change),
+      )
+      this.replica.set.checkRoom(kind.name, batch, kind.budget)
       return batch
     })
     return { ...written, ...(isTimed && this.clock.doubt) }
@@ -260,12 +235,12 @@ export class RecordStore {
   ) {
     this.checkSharing()
     const nowMs = await this.backend.refresh({ kind: kind.name, key }, exclusion)
-    const seen = this.set.latest(kind.name, key)
-    const value = this.set.get(kind.name, key, nowMs)?.value as Value | undefined
+    const seen = this.replica.set.latest(kind.name, key)
+    const value = this.replica.set.get(kind.name, key, nowMs)?.value as Value | undefined
     const swap = async (change: Replacement<Value>) => {
       const isTimed = hasEnd(change) && kind.takesAccessAway !== true
       if (isTimed && this.clock.isFarOff) await this.clock.confirmOrRefuse()
-      return this.backend.swap(this.draft(kind, key, change), seen, exclusion)
+      return this.backend.swap(this.replica.draft(kind, key, change), seen, exclusion)
     }
     return { value, nowMs, swap }
   }
@@ -306,14 +281,14 @@ export class RecordStore {
     if (this.clock.isFarOff) await this.clock.confirmOrRefuse()
     // Overwriting undoes removals, which is not for a minority to decide.
     if (overwrites) await this.readForSwap(LEASE, 'restore')
-    const { set, options, kinds } = this
+    const { set, kinds } = this.replica
     const budgetOf = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
     // Report the skips of the first plan. If the backend drafts again, the next plan counts the
     // records that are already written as unchanged.
     let first: RestorePlan | undefined
     const kept = await this.backend.write(() => {
-      const target = { set, nodeId: options.nodeId, nowMs: this.nowMs, budgetOf }
-      this.expire()
+      const target = { set, nodeId: this.options.nodeId, nowMs: this.nowMs, budgetOf }
+      this.replica.expire()
       const plan = planRestore(backup, overwrites, target)
       first ??= plan
       return plan.records.map((record) => asStored(record, this.parse))
@@ -326,7 +301,7 @@ export class RecordStore {
    * database that is down is not an error: it is retried in the background.
    */
   async load(): Promise<void> {
-    await this.loadStorage()
+    await this.replica.load()
     await this.database?.start()
   }
 
@@ -354,7 +329,7 @@ export class RecordStore {
       if (tries === 0) options.logger.warn('waiting for the database, or for a node that serves')
       await options.timers.wait(TICK_MS)
     }
-    this.isSettled = true
+    this.replica.isSettled = true
     await this.database?.beginUploading()
   }
 
@@ -364,18 +339,18 @@ export class RecordStore {
     this.state = 'closed'
     await this.majority?.voter.close()
     await this.database?.close()
-    await this.saver?.saveAll()
+    await this.replica.saver?.saveAll()
   }
 
   /** Returns the use of each budget and the health of the storage, for the metrics. */
   readings(): RecordReadings {
-    const kinds = Array.from(this.kinds.values(), ({ kind: { name, budget } }) => {
-      return { kind: name, budget, count: this.set.liveCount(name) }
+    const kinds = Array.from(this.replica.kinds.values(), ({ kind: { name, budget } }) => {
+      return { kind: name, budget, count: this.replica.set.liveCount(name) }
     })
     return {
       kinds,
-      unsaved: this.saver?.unsavedCount ?? 0,
-      failures: this.saver?.failureCount ?? 0,
+      unsaved: this.replica.saver?.unsavedCount ?? 0,
+      failures: this.replica.saver?.failureCount ?? 0,
       isDatabaseUp: this.database?.isUp,
       clockOffsetMs: this.clock.read().offsetMs,
     }
@@ -383,7 +358,7 @@ export class RecordStore {
 
   /** What is wrong with the disk, the database and the clock now. */
   faults(): readonly Fault[] {
-    const faults = [this.saver?.fault, this.database?.fault, this.clock.fault]
+    const faults = [this.replica.saver?.fault, this.database?.fault, this.clock.fault]
     return faults.filter((fault) => fault !== undefined)
   }
 
@@ -395,62 +370,15 @@ export class RecordStore {
     return this.options.isShared && this.state === 'running'
   }
 
-  /** Validates a record from outside this process, and also its value if the kind is known. */
-  readonly parse: RecordParser = (parsed) =>
-    parseRecord(parsed, (name) => this.kinds.get(name)?.kind)
-
-  /** Reads the storage and rewrites it, so that a full or read-only disk fails the start. */
-  private async loadStorage(): Promise<void> {
-    const { storage, logger } = this.options
-    if (storage === undefined) return
-    const saved = await storage.read(this.parse)
-    const { records = [] } = saved ?? {}
-    if (saved !== undefined) this.history.resume(saved.history, saved.savedAtMs)
-    // Merge without a size bound, because the next snapshot would erase what did not fit. Merge as
-    // of time 0, so that a deletion past its `keptUntilMs` still removes the version before it.
-    this.set.merge(records, 0, false)
-    this.expire()
-    this.notify(this.all())
-    const unknown = new Set(records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)))
-    if (unknown.size > 0) {
-      const about = { path: storage.path, kinds: [...unknown].join(', ') }
-      logger.warn('records of unknown kinds are kept, but have no effect here', about)
-    }
-    const history = () => this.history.value
-    const content = () => ({
-      savedAtMs: this.nowMs,
-      history: history(),
-      records: [...this.set.held()],
-    })
-    await storage.replace(content())
-    this.saver = new RecordSaver({ storage, content, history, nowMs: () => this.nowMs, logger })
-  }
-
   private async run(): Promise<void> {
     for (;;) {
       await this.options.timers.wait(TICK_MS)
       if (this.state !== 'running') return
       this.clock.tick()
-      this.history.tick()
-      this.expire()
-      this.saver?.tick()
+      this.replica.tick()
       this.advertise()
       if (this.isSharing) this.sharing.tick()
     }
-  }
-
-  /** Follows the clock, also when it goes back, and destroys what is certainly over. */
-  private expire(): void {
-    const { set, history, nowMs } = this
-    const moved = set.expire(nowMs)
-    this.notify(moved)
-    if (nowMs < this.expiredMs) for (const follower of this.followers) follower(moved)
-    this.expiredMs = nowMs
-    if (moved.length > 0 && keepsDeletions(history.value, nowMs)) {
-      void this.publish(set.merge(set.renewals(moved, nowMs), nowMs, false))
-    }
-    if (history.certainMs > this.purgedMs) set.purge(history.certainMs)
-    this.purgedMs = history.certainMs
   }
 
   /** Pulls from serving nodes until one of them has settled. Resolves with whether one had. */
@@ -462,65 +390,11 @@ export class RecordStore {
     return false
   }
 
-  private draft(
-    { name: kind, budget }: RecordKind<object>,
-    key: string,
-    { value, expiresAtMs, step }: Replacement<object>,
-  ): SharedRecord {
-    const { set, history, options } = this
-    const nowMs = history.versionMs(value === undefined || expiresAtMs !== undefined)
-    if (set.liveCount(kind) >= budget) this.expire()
-    const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
-    const previous = set.latest(kind, key)
-    const drafted = { ...set.draft(record, nowMs, budget), value: record.value }
-    if (step !== undefined && previous !== undefined) drafted.counter = previous.counter + step
-    return asStored(drafted, this.parse)
-  }
-
   /** Refuses a write in a cluster without a secret, where it would never reach the other nodes. */
   private checkSharing(): void {
     const { isShared, joins } = this.options
     if (!isShared && (joins || this.sharing.peers().length > 0)) {
       throw new RecordError('needs-secret', UNSHARED)
-    }
-  }
-
-  /**
-   * Passes newly merged versions on to gossip, handlers, the database, workers and the disk.
-   * Resolves with whether they, and all earlier ones, are on the disk.
-   */
-  private async publish(records: readonly SharedRecord[]): Promise<boolean> {
-    const { saver } = this
-    if (records.length > 0) {
-      this.advertise()
-      this.notify(records)
-      this.database?.changed(records)
-      for (const follower of this.followers) follower(records)
-    } else if (saver?.unsavedCount === 0) return true
-    return saver?.save(records) ?? false
-  }
-
-  private drop(dropped: readonly SharedRecord[]): void {
-    if (dropped.length === 0) return
-    const kinds = [...new Set(dropped.map(({ kind }) => kind))].join(', ')
-    const text = 'dropped records that the cluster deleted while this node was away'
-    this.options.logger.warn(text, { records: dropped.length, kinds })
-    for (const record of dropped) this.set.drop(record)
-    this.notify(dropped)
-    // Workers can only merge versions, so each dropped record reaches them as a short-lived
-    // deletion.
-    const keptUntilMs = this.nowMs + DROP_KEPT_MS
-    const deletions = dropped.map(({ kind, key, counter, nodeId }) => {
-      return { kind, key, counter: counter + 1, nodeId, keptUntilMs }
-    })
-    for (const follower of this.followers) follower(deletions)
-    void this.saver?.saveAll()
-  }
-
-  private notify(records: readonly SharedRecord[]): void {
-    for (const { kind, key } of records) {
-      const known = this.kinds.get(kind)
-      known?.changed(key, this.get(known.kind, key))
     }
   }
 

@@ -18,7 +18,7 @@ export interface ReplacedVersions {
 
 type Writer = Pick<SharedRecord, 'nodeId' | 'counter'>
 
-/** Each line of the log carries them, and a node without `node_id` is a new writer at each start. */
+/** Each line of the log carries them, and a random node id is a new writer at each start. */
 const WRITERS_MAX = 24
 
 /** Of a set that keeps no account, as the database and older releases: it may be anything. */

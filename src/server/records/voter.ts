@@ -1,5 +1,5 @@
 import { shaped } from '../../std/shape.ts'
-import type { SharingHost } from './record-sharing.ts'
+import type { Replica } from './replica.ts'
 import type { StateFile } from './state-file.ts'
 
 /** How many ids of earlier starts a `state_dir` remembers, besides those that still count. */
@@ -46,7 +46,7 @@ export type VoterFile = Pick<StateFile, 'read' | 'write' | 'damaged'>
 
 interface VoterOptions {
   readonly nodeId: string
-  readonly host: Pick<SharingHost, 'parse' | 'merge'>
+  readonly replica: Pick<Replica, 'parse' | 'merge'>
   readonly sharing: { pull(nodeId: string): Promise<unknown> }
 }
 
@@ -93,7 +93,7 @@ export class Voter {
   /** `previous` is the decision before this one, if the sender knows that it holds. */
   async accept(decision: Decision, previous: Stamp | undefined): Promise<void> {
     await this.catchUp(decision.stamp.nodeId, previous)
-    const isSaved = await this.options.host.merge([])
+    const isSaved = await this.options.replica.merge([])
     if (this.hasDisk && !isSaved) throw new Error('the node cannot save its records')
     await this.save(decision.stamp, decision)
   }
@@ -110,9 +110,9 @@ export class Voter {
 
   /** Merges the records of a decision that holds, also those that a fast clock calls forgotten. */
   async enforce(records: readonly unknown[]): Promise<void> {
-    const { host } = this.options
-    const parsed = records.flatMap((record) => host.parse(record) ?? [])
-    await host.merge(parsed, false)
+    const { replica } = this.options
+    const parsed = records.flatMap((record) => replica.parse(record) ?? [])
+    await replica.merge(parsed, false)
   }
 
   /** Ends all voting, because another process may own the directory from now on. */

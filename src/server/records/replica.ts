@@ -1,0 +1,193 @@
+import type { Logger } from '../../log/logger.ts'
+import type { Timers } from '../../net/loop/timers.ts'
+import { assert } from '../../std/assert.ts'
+import { asStored } from './as-stored.ts'
+import type { ClusterClock } from './cluster-clock.ts'
+import { keepsDeletions } from './history.ts'
+import { OwnHistory } from './own-history.ts'
+import {
+  type LiveRecord,
+  type RecordHandler,
+  type RecordKind,
+  type Replacement,
+  recordHandler,
+} from './record-kind.ts'
+import { type RecordStorage, RecordSaver } from './record-saver.ts'
+import { RecordSet } from './record-set.ts'
+import { type RecordParser, type RecordValue, type SharedRecord, parseRecord } from './record.ts'
+
+/** How long workers keep the deletion that tells them of a dropped record. */
+const DROP_KEPT_MS = 60_000
+
+export type Follower = (records: readonly SharedRecord[]) => void
+
+interface ReplicaOptions {
+  readonly nodeId: string
+  readonly storage: RecordStorage | undefined
+  readonly clock: ClusterClock
+  readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
+  readonly logger: Logger
+  /** Gets each new version, from any source, to pass it on to other nodes and the database. */
+  readonly changed: Follower
+}
+
+/**
+ * The copy of the records in this process. It puts each change into force, tells the workers, and
+ * saves it. It talks to no other node: sharing and the backends bring it their versions.
+ */
+export class Replica {
+  readonly set = new RecordSet((record, previous) => this.history.took(record, previous))
+  readonly clock: ClusterClock
+  readonly history: OwnHistory
+  readonly kinds = new Map<string, RecordHandler>()
+  /** Set only after `load` has read the storage, so that a damaged file is never overwritten. */
+  saver: RecordSaver | undefined
+  /** Whether the node has finished `RecordStore.settle`. */
+  isSettled = false
+  private readonly options: ReplicaOptions
+  private readonly followers: Follower[] = []
+  /** The time of the last `expire`, and the bound of the last purge. */
+  private expiredMs = 0
+  private purgedMs = 0
+
+  constructor(options: ReplicaOptions) {
+    this.options = options
+    this.clock = options.clock
+    this.history = new OwnHistory({ ...options, save: async () => this.saver?.save([]) })
+  }
+
+  /** Validates a record from outside this process, and also its value if the kind is known. */
+  readonly parse: RecordParser = (parsed) =>
+    parseRecord(parsed, (name) => this.kinds.get(name)?.kind)
+
+  handle(...handlers: readonly RecordHandler[]): void {
+    for (const added of handlers) {
+      const { kind } = added
+      const earlier = this.kinds.get(kind.name)
+      assert(earlier === undefined || earlier.kind === kind, `one kind named ${kind.name}`)
+      const both = recordHandler(kind, (key, record) => {
+        earlier?.changed(key, record)
+        added.changed(key, record)
+      })
+      this.kinds.set(kind.name, both)
+    }
+  }
+
+  follow(follower: Follower): void {
+    this.followers.push(follower)
+  }
+
+  /** Reads the storage and rewrites it, so that a full or read-only disk fails the start. */
+  async load(): Promise<void> {
+    const { storage, logger } = this.options
+    if (storage === undefined) return
+    const saved = await storage.read(this.parse)
+    const { records = [] } = saved ?? {}
+    if (saved !== undefined) this.history.resume(saved.history, saved.savedAtMs)
+    // Merge without a size bound, because the next snapshot would erase what did not fit. Merge as
+    // of time 0, so that a deletion past its `keptUntilMs` still removes the version before it.
+    this.set.merge(records, 0, false)
+    this.expire()
+    this.notify([...this.set.all()])
+    const unknown = new Set(records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)))
+    if (unknown.size > 0) {
+      const about = { path: storage.path, kinds: [...unknown].join(', ') }
+      logger.warn('records of unknown kinds are kept, but have no effect here', about)
+    }
+    const history = () => this.history.value
+    const content = () => ({
+      savedAtMs: this.nowMs,
+      history: history(),
+      records: [...this.set.held()],
+    })
+    await storage.replace(content())
+    this.saver = new RecordSaver({ storage, content, history, nowMs: () => this.nowMs, logger })
+  }
+
+  tick(): void {
+    this.history.tick()
+    this.expire()
+    this.saver?.tick()
+  }
+
+  /** Returns the next version of a record. Throws a RecordError if a reader would not take it. */
+  draft(
+    { name: kind, budget }: RecordKind<object>,
+    key: string,
+    { value, expiresAtMs, step }: Replacement<object>,
+  ): SharedRecord {
+    const { set, history, options } = this
+    const nowMs = history.versionMs(value === undefined || expiresAtMs !== undefined)
+    if (set.liveCount(kind) >= budget) this.expire()
+    const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
+    const previous = set.latest(kind, key)
+    const drafted = { ...set.draft(record, nowMs, budget), value: record.value }
+    if (step !== undefined && previous !== undefined) drafted.counter = previous.counter + step
+    return asStored(drafted, this.parse)
+  }
+
+  /**
+   * Puts newer versions into force before it returns, and resolves with whether they, and all
+   * earlier ones, are on the disk. `isBounded` is that of `RecordSet.merge`. Never rejects.
+   */
+  async merge(sent: readonly SharedRecord[], isBounded = true): Promise<boolean> {
+    const { saver } = this
+    const records = this.set.merge(sent, this.nowMs, isBounded)
+    if (records.length > 0) {
+      this.options.changed(records)
+      this.notify(records)
+      for (const follower of this.followers) follower(records)
+    } else if (saver?.unsavedCount === 0) return true
+    return saver?.save(records) ?? false
+  }
+
+  receive(records: readonly SharedRecord[]): void {
+    this.notify(this.set.expire(this.nowMs))
+    this.notify(this.set.merge(records, this.nowMs, false))
+    // The primary process keeps what is forgotten, and sends it again if the clock goes back.
+    this.set.purge(this.nowMs)
+  }
+
+  /** Drops records whose deletions this node has missed. */
+  drop(dropped: readonly SharedRecord[]): void {
+    if (dropped.length === 0) return
+    const kinds = [...new Set(dropped.map(({ kind }) => kind))].join(', ')
+    const text = 'dropped records that the cluster deleted while this node was away'
+    this.options.logger.warn(text, { records: dropped.length, kinds })
+    for (const record of dropped) this.set.drop(record)
+    this.notify(dropped)
+    // Workers can only merge versions, so each dropped record reaches them as a short-lived
+    // deletion.
+    const keptUntilMs = this.nowMs + DROP_KEPT_MS
+    const deletions = dropped.map(({ kind, key, counter, nodeId }) => {
+      return { kind, key, counter: counter + 1, nodeId, keptUntilMs }
+    })
+    for (const follower of this.followers) follower(deletions)
+    void this.saver?.saveAll()
+  }
+
+  /** Follows the clock, also when it goes back, and destroys what is certainly over. */
+  expire(): void {
+    const { set, history, nowMs } = this
+    const moved = set.expire(nowMs)
+    this.notify(moved)
+    if (nowMs < this.expiredMs) for (const follower of this.followers) follower(moved)
+    this.expiredMs = nowMs
+    if (moved.length > 0 && keepsDeletions(history.value, nowMs)) {
+      void this.merge(set.renewals(moved, nowMs), false)
+    }
+    if (history.certainMs > this.purgedMs) set.purge(history.certainMs)
+    this.purgedMs = history.certainMs
+  }
+
+  private get nowMs(): number {
+    return this.options.timers.dateMs()
+  }
+
+  private notify(records: readonly SharedRecord[]): void {
+    for (const { kind, key } of records) {
+      const record = this.set.get(kind, key, this.nowMs) as LiveRecord<object> | undefined
+      this.kinds.get(kind)?.changed(key, record)
+    }
+  }
+}
