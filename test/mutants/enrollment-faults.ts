@@ -61,8 +61,8 @@ export const ENROLLMENT_FAULTS: readonly Fault[] = [
   {
     name: 'last-decision-not-completed',
     file: 'src/server/records/majority.ts',
-    search: '{ ...content, records })',
-    replace: '{ ...content, records: [] })',
+    search: '{ former, records = [] } = latest ?? {}',
+    replace: '{ former } = latest ?? {}, records = []',
     why: 'What a majority has accepted is lost with the node that decided it.',
     tests: ['src/server/records/majority.test.ts'],
   },

@@ -57,6 +57,7 @@ test('Majority: a decision that is overtaken on its way is refused', async () =>
     cluster.calls.cutOff.delete('b')
     cluster.cut('a')
     await take(b, 'b')
+    cluster.calls.cutOff.delete('a')
   })
   await expect(take(a, 'a')).rejects.toMatchObject({ code: 'not-confirmed' })
   expect(c.get(TENANT, 'name').value).toEqual({ owner: 'b' })
