@@ -99,3 +99,14 @@ test.each([YEARS_MS, -YEARS_MS])(
     for (const { counter } of right.all()) expect(counter).toBeCloseTo(Date.now(), -5)
   },
 )
+
+test('ClusterClock: a fast node says that a write has no effect, and hands it on', async () => {
+  const { cluster, nodes } = await clusterWith(0, 0, YEARS_MS)
+  const written = await nodes[0].put(BAN, 'thief', {}, Date.now() + DAY_MS)
+  const error = expect.stringContaining('takes the change for ended: the clock of node n2 is 730')
+  expect(written.missing_nodes).toEqual([{ id: 'n2', error }])
+  for (const id of ['n0', 'n1']) cluster.cut(id)
+  const late = await cluster.start('n3', { kinds: [BAN] })
+  await late.catchUp('n2')
+  expect(keysOf(late, BAN)).toEqual(['thief'])
+})

@@ -80,14 +80,13 @@ interface Round {
  *
  * What is guaranteed: decisions have one order, and each is drafted from the records of all before
  * it. Its records take effect only when a majority has it on disk, so none is taken back. This
- * holds under any partition and crash, because only answers count, never gossip or time. A
+ * holds under any partition, crash and clock, because only answers count, never gossip or time. A
  * decision that fails after `accept` began may still be completed by the next one. The members
  * change by decisions too, so a minority cannot change them.
  *
  * It does not hold where the nodes cannot know better: while nodes before 0.4.0 decide, after
  * `forgetAbsent` on one side of a partition, after a `state_dir` was set back to an older copy or
- * most of them were lost, and for a node with an empty one that finds no sign of its cluster. A
- * node whose clock is far ahead also hands on no record that it takes for forgotten.
+ * most of them were lost, and for a node with an empty one that finds no sign of its cluster.
  *
  * A node that has never had a peer needs none of this, and stores nothing.
  */

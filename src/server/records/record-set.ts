@@ -52,8 +52,8 @@ export class RecordError extends CodedError<RecordErrorCode> {
  *
  *     live ── expiresAtMs ──▶ ended ── keptUntilMs ──▶ forgotten ── purge ──▶ gone
  *
- * A deletion begins as `ended`. A forgotten version is in no digest and goes to no other node. It
- * stays only in case the clock is wrong.
+ * A deletion begins as `ended`. A forgotten version stays only in case the clock is wrong. It is in
+ * no digest, and goes only to a node by whose clock it is not forgotten.
  */
 type Phase = 'live' | 'ended' | 'forgotten'
 
@@ -206,7 +206,7 @@ export class RecordSet {
 
   /**
    * Stores the versions that are newer than those in the set, and returns them. With `isBounded` it
-   * ignores new records that are forgotten already, or that it has no room for.
+   * ignores new records that it has no room for.
    *
    * A forgotten version that meets an older one which is still about has not done its work: a clock
    * is wrong, or a node was away. It is renewed, so that it reaches the other nodes again.
@@ -215,8 +215,7 @@ export class RecordSet {
     const taken: SharedRecord[] = []
     for (const sent of records) {
       const known = this.latest(sent.kind, sent.key)
-      const isWanted = this.hasRoomFor(sent.kind) && !isForgotten(sent, nowMs)
-      if (known === undefined && isBounded && !isWanted) continue
+      if (known === undefined && isBounded && !this.hasRoomFor(sent.kind)) continue
       const record = known === undefined ? sent : winnerOf(known, sent, nowMs)
       if (record === known) continue
       this.set(entryOf(record, nowMs))
@@ -282,19 +281,26 @@ export class RecordSet {
    * Returns a page of the records in the buckets whose digests differ from `theirs`. An empty
    * `theirs` selects all buckets. The page begins in `firstBucket`, after the id `after`. If
    * `after` is undefined, pages end only between buckets: the caller is then a node of 0.2.0, which
-   * cannot continue within one.
+   * cannot continue within one. `theirMs` is the time at the caller.
    */
-  pageFor(theirs: readonly unknown[], firstBucket = 0, after?: string): RecordPage {
+  pageFor(
+    theirs: readonly unknown[],
+    firstBucket = 0,
+    after?: string,
+    theirMs = Infinity,
+  ): RecordPage {
     const own = this.bucketDigests()
+    const disputed = [...this.forgotten].filter(({ record }) => !isForgotten(record, theirMs))
     const records: SharedRecord[] = []
     let byteLength = 0
     // A node of 0.2.0 has no buckets for later kinds.
     const endBucket = theirs.length === GROUP_BUCKETS ? GROUP_BUCKETS : BUCKETS
     for (let bucket = Math.max(0, firstBucket); bucket < endBucket; bucket++) {
-      if (own[bucket] === theirs[bucket]) continue
+      const extra = disputed.filter((entry) => entry.bucket === bucket)
+      if (own[bucket] === theirs[bucket] && extra.length === 0) continue
       if (byteLength >= PAGE_BYTES) return { records, nextBucket: bucket }
       const firstId = bucket === firstBucket ? (after ?? '') : ''
-      const entries = [...(this.buckets[bucket] ?? [])].filter(({ id }) => id > firstId)
+      const entries = [...(this.buckets[bucket] ?? []), ...extra].filter(({ id }) => id > firstId)
       for (const { id, record, byteLength: more } of entries.sort(byId)) {
         records.push(record)
         byteLength += more

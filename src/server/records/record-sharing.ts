@@ -26,6 +26,8 @@ interface PullRequest {
   readonly buckets: readonly unknown[]
   readonly firstBucket: number
   readonly after?: string | undefined
+  /** The time at the caller. Nodes before 0.4.0 do not send it. */
+  readonly nowMs?: number | undefined
 }
 
 interface PulledPage extends RecordPage {
@@ -40,7 +42,7 @@ interface PulledPage extends RecordPage {
 /** Asks for the records of the buckets whose digests differ from `buckets`. */
 const PULL = defineCall<PullRequest, PulledPage>({
   name: 'records.pull',
-  parse: shaped({ buckets: 'list', firstBucket: 'integer', after: 'text?' }),
+  parse: shaped({ buckets: 'list', firstBucket: 'integer', after: 'text?', nowMs: 'integer?' }),
   needsSecret: true,
   merge: 'primary',
 })
@@ -100,9 +102,9 @@ interface PushResult {
  */
 export class RecordSharing {
   readonly handlers = [
-    handler(PULL, ({ buckets, firstBucket, after }) => {
+    handler(PULL, ({ buckets, firstBucket, after, nowMs }) => {
       const history = this.replica.history.current
-      const page = this.replica.set.pageFor(buckets, firstBucket, after)
+      const page = this.replica.set.pageFor(buckets, firstBucket, after, nowMs)
       const isInformed = this.replica.isSettled
       return { ...page, history, isStale: history.absence !== undefined, isInformed }
     }),
@@ -114,6 +116,10 @@ export class RecordSharing {
       const isLacking = (record: SharedRecord) =>
         isNewerThan(record, replica.set.latest(record.kind, record.key))
       if (records.some(isLacking)) throw new Error('the node has not taken it')
+      const hasEnded = ({ expiresAtMs = Infinity }: SharedRecord) =>
+        expiresAtMs <= this.options.timers.dateMs()
+      const fault = records.some(hasEnded) ? replica.clock.fault : undefined
+      if (fault !== undefined) throw new Error(`it takes the change for ended: ${fault.text}`)
       return { isSaved, isEnforced: records.every(({ kind }) => replica.kinds.has(kind)) }
     }),
     handler(HAND_OVER, async (_, { nodeId }) => void (await this.pull(nodeId))),
@@ -310,10 +316,11 @@ export class RecordSharing {
 
   /** Fetches the records of the buckets that differ from `buckets`, and skips malformed ones. */
   private async fetch(nodeId: string, buckets: readonly string[]): Promise<Fetched> {
+    const { nowMs } = this.replica.history
     const pages = await readPages(this.options.calls, nodeId, PULL, {
-      first: { buckets, firstBucket: 0, after: '' },
+      first: { buckets, firstBucket: 0, after: '', nowMs },
       next: ({ nextBucket, after = '' }) =>
-        nextBucket === undefined ? undefined : { buckets, firstBucket: nextBucket, after },
+        nextBucket === undefined ? undefined : { buckets, firstBucket: nextBucket, after, nowMs },
       timeoutMs: BATCH_TIMEOUT_MS,
     })
     const records = pages.flatMap((page) =>
