@@ -77,7 +77,7 @@ export class StateDirLock {
   private claim: Claim | undefined
   /** Why this process could not listen. */
   private obstacle: unknown
-  private state: 'running' | 'stopping' | 'released' = 'running'
+  private state: 'claiming' | 'running' | 'stopping' | 'released' = 'claiming'
   private lose: (error: Error) => void = () => {}
 
   constructor(options: StateDirLockOptions) {
@@ -97,6 +97,7 @@ export class StateDirLock {
       if (tries === 0) logger.info('waiting for state_dir', { owner: owner.text })
       await wait(RETRY_MS * (0.5 + Math.random()))
     }
+    if (this.state === 'claiming') this.state = 'running'
     if (this.claim === undefined) {
       const isReadOnly = ['EROFS', 'EACCES'].includes(errorCode(this.obstacle) ?? '')
       const about = { path: this.folder, reason: describeError(this.obstacle) }
@@ -134,14 +135,17 @@ export class StateDirLock {
     const { claim } = this
     const others = (await this.sockets()).filter((name) => name !== claim?.name)
     let distant: string | undefined
+    // One that only tries, too, is named last: the operator needs to know the owner.
+    let rival: Owner | undefined
     for (const name of others) {
       const answer = await this.ask(name)
       if (answer === 'running' || answer === 'stopping') {
         return { text: ownerText(name), isStopping: answer === 'stopping' }
       }
+      if (answer === 'claiming') rival = { text: ownerText(name), isStopping: false }
       if (answer === 'unknown' || SOCKET_NAME.exec(name)?.[4] !== this.boot) distant = name
     }
-    if (claim === undefined) return undefined
+    if (rival !== undefined || claim === undefined) return rival
     if (distant !== undefined) await wait(WATCHES_MAX * (this.options.watchMs ?? WATCH_MS))
     // Check before and after the removal: the first check spares a living owner's socket, and the
     // second one notices a process that did the same at the same time.
@@ -193,12 +197,15 @@ export class StateDirLock {
     return { name, close }
   }
 
-  private async ask(name: string): Promise<'running' | 'stopping' | 'dead' | 'unknown'> {
+  private async ask(
+    name: string,
+  ): Promise<'claiming' | 'running' | 'stopping' | 'dead' | 'unknown'> {
     let address: SocketAddress | undefined
     try {
       address = socketAddress(this.folder, name)
       const socket = connect({ path: address.path, signal: AbortSignal.timeout(ANSWER_MS) })
-      return (await socket.toArray()).join('') === 'stopping' ? 'stopping' : 'running'
+      const state = (await socket.toArray()).join('')
+      return state === 'claiming' || state === 'stopping' ? state : 'running'
     } catch (error) {
       const code = errorCode(error) ?? ''
       // EAGAIN: the queue of a frozen owner is full.
