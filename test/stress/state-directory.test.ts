@@ -126,6 +126,25 @@ describe('as root', () => {
     expect(readFileSync(join(folder, 'records.json'), 'utf8')).toContain('orders')
   })
 
+  test('a node that has crashed starts on a full disk, but a new one does not', async () => {
+    const { folder } = smallDisk()
+    const [flags, filler] = [[`--state-dir=${folder}/old`], join(folder, 'filler')]
+    const first = await startNodeProcess('a', flags)
+    await block(first, 'shop')
+    await first.program.stop('SIGKILL')
+    expect(() => writeFileSync(filler, Buffer.alloc(1 << 20))).toThrow('ENOSPC')
+    const fresh = new RunningProgram([BUNDLE, 'server', ...PORTS, `--state-dir=${folder}/new`])
+    expect((await fresh.ended).stderr).toContain('records.json cannot be written; free space')
+    const next = await startNodeProcess('a', flags)
+    const codes = async () => (await api(next, '/api/v1/problems')).problems.map(({ code }) => code)
+    expect([await blocked(next), await codes()]).toEqual([['shop'], ['disk-unwritable']])
+    rmSync(filler)
+    await block(next, 'users')
+    await expect.poll(codes).toEqual([])
+    await next.program.stop('SIGKILL')
+    expect(await blocked(await startNodeProcess('a', flags))).toEqual(['shop', 'users'])
+  })
+
   test('an agent owns its directory, and also runs on a read-only one', async () => {
     const { folder, remount } = smallDisk()
     const node = await RawService.start()

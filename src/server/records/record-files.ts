@@ -52,7 +52,7 @@ const parseEntry = shaped({
  *
  * Nothing reveals that the end of the log is missing: it looks like an earlier crash.
  *
- * Call `replace` before the first `append`, which would otherwise overwrite the existing log.
+ * `append` rejects before the first `replace`, because it would overwrite the existing log.
  */
 export class RecordFiles implements RecordStorage {
   readonly path: string
@@ -84,7 +84,8 @@ export class RecordFiles implements RecordStorage {
    * proportion to the bytes that were appended, however many records there are.
    */
   get needsSnapshot(): boolean {
-    return this.isCut || this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
+    if (this.isCut || this.snapshotBytes === 0) return true
+    return this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
   }
 
   /** Rejects with a StateFileError. */
@@ -118,6 +119,7 @@ export class RecordFiles implements RecordStorage {
   }
 
   async append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void> {
+    if (this.snapshotBytes === 0) throw new Error('the first snapshot is not written yet')
     await this.noticeCut()
     if (this.isCut) throw new Error('another program has removed or cut the files')
     const entry = { atMs, generation: this.generation, line: this.logLines + 1, history, records }

@@ -297,7 +297,7 @@ export class RecordStore {
   }
 
   /**
-   * Reads the storage and the database. Rejects if the storage cannot be read or written. A
+   * Reads the storage and the database. Rejects if the storage cannot be read, or is read-only. A
    * database that is down is not an error: it is retried in the background.
    */
   async load(): Promise<void> {

@@ -1,6 +1,7 @@
 import type { Logger } from '../../log/logger.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { assert } from '../../std/assert.ts'
+import { errorCode } from '../../std/errors.ts'
 import { asStored } from './as-stored.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import { keepsDeletions } from './history.ts'
@@ -18,6 +19,8 @@ import { type RecordParser, type RecordValue, type SharedRecord, parseRecord } f
 
 /** How long workers keep the deletion that tells them of a dropped record. */
 const DROP_KEPT_MS = 60_000
+
+const DISK_FULL: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT'])
 
 export type Follower = (records: readonly SharedRecord[]) => void
 
@@ -77,7 +80,10 @@ export class Replica {
     this.followers.push(follower)
   }
 
-  /** Reads the storage and rewrites it, so that a full or read-only disk fails the start. */
+  /**
+   * Reads the storage and rewrites it, so that a read-only disk fails the start. A disk that has
+   * filled up under the node does not: the node would have run on, had it not been restarted.
+   */
   async load(): Promise<void> {
     const { storage, logger } = this.options
     if (storage === undefined) return
@@ -100,8 +106,16 @@ export class Replica {
       history: history(),
       records: [...this.set.held()],
     })
-    await storage.replace(content())
+    const isSaved = await storage.replace(content()).then(
+      () => true,
+      (cause: unknown) => {
+        if (saved !== undefined && DISK_FULL.has(errorCode(cause))) return false
+        const remedy = 'free space on the disk of state_dir, or make it writable'
+        throw new Error(`${storage.path} cannot be written; ${remedy}`, { cause })
+      },
+    )
     this.saver = new RecordSaver({ storage, content, history, nowMs: () => this.nowMs, logger })
+    if (!isSaved) await this.saver.saveAll()
   }
 
   tick(): void {
