@@ -245,8 +245,9 @@ test("a dump moves to another database, but not into another cluster's tables", 
   const output = await postgres.tool('psql', '-Xq', other, '-f', dump)
   await stranger.put(BLOCK, 'users', {})
   expect(keysOf(stranger, BLOCK)).toEqual(['users'])
-  await postgres.tool('psql', '-Xq', other, '-c', /first run: (.*)/.exec(output)[1], '-f', dump)
+  await postgres.tool('psql', '-Xq', other, '-c', /session with: (.*)/.exec(output)[1], '-f', dump)
   await eventually(() => expect(keysOf(stranger, BLOCK)).toEqual(['orders', 'users']))
+  await expect((await load(other)).put(BLOCK, 'x', {})).rejects.toThrow('another cluster')
 })
 
 test('an idle node reports each way in which its database fails, until that is over', async () => {

@@ -14,6 +14,8 @@ export class DatabaseError extends CodedError {
   }
 }
 
+const POOLED_DUMP = 'if a dump or a restore has gone through a pooler, restart the pooler'
+
 /** By PostgreSQL's code or class of codes, or by the code of a TLS error. */
 const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
   [/^25006$/, 'point state_url at the primary, or turn default_transaction_read_only off'],
@@ -22,7 +24,9 @@ const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
   [/^53300$/, 'raise max_connections, or close other connections to the database'],
   [/^28...$/, "correct the user and password in state_url, or the server's pg_hba.conf"],
   [/^3D000$/, 'create the database, or correct its name in state_url'],
-  [/^3F000$/, 'create the schema of search_path, and grant the user USAGE and CREATE on it'],
+  [/^3F000$/, `create the schema of search_path and grant USAGE and CREATE on it; ${POOLED_DUMP}`],
+  [/^4[02]P01$/, `wait for the restore that changes the tables; ${POOLED_DUMP}`],
+  [/^08P01$/, 'remove the parameter that the pooler does not support from state_url'],
   [/^55P03$/, 'wait for the session that locks the piko_* tables, or end it'],
   [/^XX00.$/, 'repair the database, or restore a backup'],
   [/CERT|TLS|SSL|SIGNATURE/, "correct sslrootcert in state_url, or the server's certificate"],
@@ -32,6 +36,11 @@ export function remedyFor(error: unknown): string {
   if (error instanceof DatabaseError && error.remedy !== undefined) return error.remedy
   const known = REMEDIES.find(([code]) => code.test(errorCode(error) ?? ''))
   return known?.[1] ?? 'check that the database runs, and that the node reaches it by state_url'
+}
+
+export function faultOf(error: unknown, place: string): Fault {
+  const text = `the database ${place} takes no writes: ${describeError(error)}`
+  return { code: 'database-unwritable', text, remedy: remedyFor(error) }
 }
 
 /**
@@ -48,11 +57,7 @@ export class DatabaseHealth {
   failed(error: unknown, place: string, nowMs: number): void {
     this.failing = { firstMs: this.failing?.firstMs ?? nowMs, lastMs: nowMs }
     if (nowMs - this.failing.firstMs < STEADY_MS) return
-    this.fault = {
-      code: 'database-unwritable',
-      text: `the database ${place} takes no writes: ${describeError(error)}`,
-      remedy: remedyFor(error),
-    }
+    this.fault = faultOf(error, place)
   }
 
   succeeded(nowMs: number): void {

@@ -47,10 +47,13 @@ test.each([
   ['postgres://piko:s3/cret@db/piko', 'percent-encode'],
   ['postgres://piko:53/cret@db/piko', 'percent-encode'],
   ['postgres://piko:s3#cret@db/piko', 'percent-encode'],
-  ['postgres://piko:53?sslcret=@db/piko', 'parameter number 1 is refused'],
+  ['postgres://piko@db:53?sslcret=@db/piko', 'parameter number 1 is refused'],
   ['postgres://db/piko?password=s3&sslcret', 'parameter number 2 is refused'],
   ['postgres://piko:s3cret@db1:5432,db2:5432/piko', 'name one host'],
   [`${BASE}?host=db1,db2`, 'the parameter host has several hosts'],
+  ['postgres://piko:53?cret@db/piko', 'percent-encode'],
+  [`${BASE}?application_name=a?sslmode=require`, 'application_name is not followed by &'],
+  [`${BASE}?pgbouncer=true;sslmode=require`, 'pgbouncer is not followed by &'],
   [`${BASE}?port=5432,5433`, 'port is not one number'],
   [`${BASE}?sslmode=verify_full`, 'sslmode is none of'],
   [`${BASE}?sslmode=`, 'sslmode is none of'],
@@ -81,11 +84,12 @@ test('variables fill in what the URL leaves out, and are named in mistakes and w
   expect(values).toEqual({ host: 'db', dbname: 'piko', port: '6432', sslmode: 'require' })
   expect(new DatabaseUrl(BASE, { PGREQUIRESSL: '1' }).values.sslmode).toBe('require')
   const odd = { PGSERVICE: 's', PGSSLMODE: 'no-verify', PGTZ: 'UTC' }
-  expect(new DatabaseUrl(`${BASE}?pgbouncer=true&connect_timeout=9`, odd)).toMatchObject({
+  const url = `${BASE}?pgbouncer=true&connect_timeout=9&lock_timeout=3s`
+  expect(new DatabaseUrl(url, odd)).toMatchObject({
     mistakes: [/variable PGSSLMODE is none of/, /variable PGSERVICE is refused/].map((text) =>
       expect.stringMatching(text),
     ),
-    warnings: ['pgbouncer', 'connect_timeout', 'PGTZ'].map((name) =>
+    warnings: ['pgbouncer', 'connect_timeout', 'lock_timeout', 'PGTZ'].map((name) =>
       expect.stringContaining(`${name} is ignored`),
     ),
   })

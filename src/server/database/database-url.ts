@@ -13,6 +13,9 @@ const HOST = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<por
 const PLACE = String.raw`(?<place>${HOST}(?:/(?<dbname>[^?#@]*))?)`
 const FORM = new RegExp(String.raw`^${USER}${PLACE}(?:\?(?<query>[^#]*))?$`)
 
+const MALFORMED =
+  'the URL is malformed; name one host, and percent-encode / ? # and % in the password'
+
 const AUTH_METHODS = ['password', 'md5', 'gss', 'sspi', 'scram-sha-256', 'oauth', 'none']
 const SURE_MODES: ReadonlySet<string | undefined> = new Set(['require', 'verify-ca', 'verify-full'])
 
@@ -38,9 +41,7 @@ export class DatabaseUrl {
     const parts = FORM.exec(url.trim())?.groups
     if (parts === undefined) {
       this.mistakes.push(
-        /^postgres(ql)?:\/\//.test(url)
-          ? 'the URL is malformed; name one host, and percent-encode / ? # and % in the password'
-          : 'the URL does not begin with postgres://',
+        /^postgres(ql)?:\/\//.test(url) ? MALFORMED : 'the URL does not begin with postgres://',
       )
       return
     }
@@ -67,6 +68,11 @@ export class DatabaseUrl {
       const isShown = isParameterName(name) || (!isSecret && /^[\w.-]{1,64}$/.test(name))
       const label = isShown ? `the parameter ${name}` : `parameter number ${index + 1}`
       if ((seen.get(name) ?? value) !== value) this.mistakes.push(`${label} is given twice`)
+      const swallowed = /[?;](\w+)=/.exec(pair)?.[1] ?? ''
+      if (isParameterName(swallowed)) this.mistakes.push(`${label} is not followed by &`)
+      if (!isParameterName(name) && pair.includes('@') && this.values.user === undefined) {
+        this.mistakes.push(MALFORMED)
+      }
       seen.set(name, value)
       this.take(name, value, label)
     }
@@ -84,8 +90,8 @@ export class DatabaseUrl {
 
   private take(name: string, value: string, label: string): void {
     const rule: Parameter = isParameterName(name) ? PARAMETERS[name] : unknownParameter(name)
-    const { values, refused, ignored } = rule
-    if (values?.includes(value) ?? (refused ?? ignored) === undefined) {
+    const { values, form, refused, ignored } = rule
+    if (values?.includes(value) ?? form?.test(value) ?? (refused ?? ignored) === undefined) {
       if (value !== '') this.values[name as ParameterName] = value
     } else if (ignored !== undefined) this.warnings.push(`${label} is ignored: ${ignored}`)
     else if (refused !== undefined) this.mistakes.push(`${label} is refused: ${refused}`)

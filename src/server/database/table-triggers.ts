@@ -36,13 +36,13 @@ const FUNCTION = `
         PERFORM set_config('piko.dump', 'own', false);
         RETURN NULL;
       ELSIF EXISTS (SELECT FROM piko_cluster) THEN
-        IF dump <> 'own' THEN PERFORM set_config('piko.dump', NEW.mark, false); END IF;
+        IF dump <> 'own' THEN PERFORM set_config('piko.dump', 'other', false); END IF;
         RETURN NULL;
       END IF;
       PERFORM set_config('piko.dump', 'own', false);
     ELSIF dump NOT IN ('', 'own') THEN
-      RAISE 'this dump is of a cluster with another cluster.secret' USING HINT = format(
-        'To add its rows all the same, first run: INSERT INTO piko_cluster VALUES (%L)', dump);
+      RAISE 'this dump is of a cluster with another cluster.secret' USING HINT =
+        'To add its rows all the same, begin the session with: SET piko.dump = own';
     ELSIF TG_TABLE_NAME = 'piko_usage' THEN
       DELETE FROM piko_usage WHERE id = NEW.id
         AND (weight, open_at_ms IS NULL, coalesce(open_at_ms, 0))

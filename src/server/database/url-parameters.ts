@@ -4,6 +4,8 @@ export interface Parameter {
   readonly variable?: string
   /** The only values that Piko honours. Others are refused, or ignored if `ignored` is set. */
   readonly values?: readonly string[]
+  /** Like `values`, for a parameter with many. */
+  readonly form?: RegExp
   readonly refused?: string
   readonly ignored?: string
 }
@@ -11,6 +13,7 @@ export interface Parameter {
 const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']
 const NO_KERBEROS = 'Piko has no Kerberos'
 const NO_METHOD = 'Piko logs in with a password or a certificate'
+const MILLISECONDS = { form: /^\d+$/, ignored: 'it is no number of milliseconds' }
 const POLLS = 'Piko polls, and gives up after 5 s'
 
 /**
@@ -53,11 +56,11 @@ export const PARAMETERS = {
   gssdelegation: { variable: 'PGGSSDELEGATION', values: ['0'] },
   min_protocol_version: { variable: 'PGMINPROTOCOLVERSION', values: ['3.0'] },
 
-  // Of `pg`, in milliseconds.
-  query_timeout: {},
-  statement_timeout: {},
-  lock_timeout: {},
-  idle_in_transaction_session_timeout: {},
+  // Of `pg`.
+  query_timeout: MILLISECONDS,
+  statement_timeout: MILLISECONDS,
+  lock_timeout: MILLISECONDS,
+  idle_in_transaction_session_timeout: MILLISECONDS,
   uselibpqcompat: { values: ['true'] },
 
   // Of Prisma.

@@ -2,7 +2,7 @@ import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import { DatabaseHealth, remedyFor } from '../database/database-health.ts'
+import { DatabaseHealth, faultOf, remedyFor } from '../database/database-health.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import { isWitness, mayBeDeleted } from './history.ts'
 import {
@@ -86,8 +86,10 @@ export class DatabaseBackend implements RecordBackend {
     this.options = options
   }
 
+  /** A node that has never read the tables does not wait to see whether the failure lasts. */
   get fault(): Fault | undefined {
-    return this.health.fault
+    const { failure, hasRead, health, options } = this
+    return hasRead || failure === undefined ? health.fault : faultOf(failure, options.table.place)
   }
 
   /** Notes that the node has new versions of these records, from any source. */
