@@ -58,6 +58,18 @@ test('a restarted minority only renews and removes, until the others are forgott
   expect(await node.api.get('clearAgent', PUMP)).toEqual({ durable: true })
 })
 
+test('a node that is replaced at its address counts once', async () => {
+  const first = await startEnrollingNode('n1')
+  const joining = `--cluster.join=${formatHostPort(first.addresses.gossip)}`
+  const flags = [...ENROLLING, `--state-dir=${stateFolder()}`, joining]
+  const crashed = await startNodeProcess('n2', flags)
+  await crashed.program.stop('SIGKILL')
+  const address = `--cluster.gossip.bind-addr=${formatHostPort(crashed.gossip)}`
+  await startEnrollingNode('n3', [joining, address])
+  const ids = async () => (await first.api.get('listMembers')).members.map(({ id }) => id)
+  await expect.poll(ids).toEqual(['n1', 'n3'])
+})
+
 test('a node that should join others, and has met none, is no cluster of one', async () => {
   const gossip = formatHostPort(await freeAddress())
   const joining = [`--cluster.join=${gossip}`, '--cluster.abort-if-join-fails=false']

@@ -24,6 +24,7 @@ export const SECRET_NEEDED =
   'nodes do this for each other only if all of them have the same cluster.secret'
 
 export interface CallHandlersOptions {
+  readonly nodeId: string
   /** Whether members prove that they belong to the cluster, by `cluster.secret`. */
   readonly isAuthenticated: boolean
   readonly budget: HeldBudget
@@ -73,7 +74,7 @@ export class CallHandlers {
     const respond = async (message: ReadMessage): Promise<void> => {
       const response = await this.responseTo(call, message)
       close()
-      stream.write(encode(response))
+      stream.write(encode(response, this.options.nodeId))
       stream.end()
     }
     this.inFlight += 1
@@ -117,9 +118,9 @@ function unknownCall(name: string): never {
   throw new Error(`the node does not know the call ${name}`)
 }
 
-function encode(response: CallResponse): Buffer {
-  const json = Buffer.from(JSON.stringify(response))
+function encode(response: CallResponse, node: string): Buffer {
+  const json = Buffer.from(JSON.stringify({ ...response, node }))
   if (json.length <= CALL_BYTES_MAX) return json
   const error = `the response has ${json.length} bytes, ${CALL_BYTES_MAX} are allowed`
-  return Buffer.from(JSON.stringify({ error }))
+  return Buffer.from(JSON.stringify({ error, node }))
 }

@@ -44,6 +44,7 @@ interface Member {
 async function startMember(nodeId: string, { isAuthenticated = true } = {}): Promise<Member> {
   const logger = new RecordingLogger()
   const sessions = new RelaySessions({
+    nodeId,
     windowBytesMax: 262_144,
     runtime: new MuxShared(),
     logger,
@@ -91,6 +92,15 @@ test('NodeCalls: a call brings its body there, and the result back', async () =>
   expect(await caller.calls.call('b', named('echo'), null)).toEqual({ body: null, nodeId: 'a' })
 })
 
+test('NodeCalls: the successor at an address does not respond for the node before it', async () => {
+  const { caller, callee } = await twoMembers()
+  introduce(caller, 'gone', callee.address)
+  respond(callee, named('echo'), (body) => body)
+  await expect(caller.calls.call('gone', named('echo'), 1)).rejects.toMatchObject({
+    code: 'unknown-node',
+  })
+})
+
 test('NodeCalls: a node can call itself', async () => {
   const member = await startMember('a', { isAuthenticated: false })
   respond(member, named('echo', true), (body) => body)
@@ -130,7 +140,7 @@ test('NodeCalls: a body of 4 MiB passes, and one more byte is refused', async ()
   await expect(caller.calls.call('b', named('length'), tooLong)).rejects.toMatchObject({
     code: 'too-large',
   })
-  const fits = CALL_BYTES_MAX - '{"result":""}'.length
+  const fits = CALL_BYTES_MAX - '{"result":"","node":"b"}'.length
   expect(await caller.calls.call('b', named('text'), fits, 30_000)).toHaveLength(fits)
   await expect(caller.calls.call('b', named('text'), fits + 1)).rejects.toThrow(
     '4194304 are allowed',
@@ -154,7 +164,7 @@ test.each([
   ['more than 4194304 bytes', Buffer.alloc(CALL_BYTES_MAX + 1, ' ')],
 ])('NodeCalls: a body that is %s gets an error', async (reason, body) => {
   const { caller, callee } = await twoMembers()
-  const value = { error: `the body of the call is ${reason}` }
+  const value = { error: `the body of the call is ${reason}`, node: 'b' }
   expect(await sendRaw(caller, callee, body)).toEqual({ kind: 'value', value })
 })
 

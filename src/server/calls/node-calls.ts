@@ -55,6 +55,9 @@ export interface NodeCallsOptions {
  *
  *     caller ── preamble (name, own id), JSON, FIN ──▶ handler
  *     caller ◀────── {"result": …} or {"error": "…"}, FIN ──┘
+ *
+ * Since 0.4.0 a response also names its `node`. Gossip lists a crashed node for some seconds, and
+ * its successor at the same address must not be heard twice where nodes are counted.
  */
 export class NodeCalls implements Calls {
   private readonly options: NodeCallsOptions
@@ -113,9 +116,12 @@ function resultOf(message: CallMessage, nodeId: string): unknown {
   if (message.kind !== 'value') {
     throw new NodeCallError(CODES[message.kind], `node ${nodeId}: ${message.reason}`)
   }
-  const response = message.value as { readonly result?: unknown; readonly error?: unknown } | null
+  const response = message.value as Partial<Record<'result' | 'error' | 'node', unknown>> | null
   if (typeof response !== 'object' || response === null) {
     throw new NodeCallError('failed', `node ${nodeId}: the response is no object`)
+  }
+  if ((response.node ?? nodeId) !== nodeId) {
+    throw new NodeCallError('unknown-node', `another node has the address of node ${nodeId}`)
   }
   if ('error' in response) throw new NodeCallError('failed', String(response.error))
   return response.result

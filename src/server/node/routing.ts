@@ -73,6 +73,7 @@ export class Routing extends Foundation {
     const { config, registry, table, gossipPort, limits } = this
     const { forwardCall, askWorkers, dialWorker } = this.processes
     const relays = new RelaySessions({
+      nodeId: this.nodeId,
       runtime: this.runtime,
       registry,
       metrics: this.metrics,

@@ -41,6 +41,7 @@ interface SessionsOptions {
 
 function relaySessions({ to, registry, lost, dialled }: SessionsOptions = {}): RelaySessions {
   const sessions = new RelaySessions({
+    nodeId: 'a',
     windowBytesMax: 262_144,
     runtime: new MuxShared(),
     logger: new RecordingLogger(),

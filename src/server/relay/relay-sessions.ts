@@ -59,6 +59,7 @@ export interface RelayPeer {
 }
 
 export interface RelaySessionsOptions {
+  readonly nodeId: string
   readonly runtime: MuxShared
   readonly logger: Logger
   /** The upstreams of this node, for requests that others relay here. */
