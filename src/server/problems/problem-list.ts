@@ -101,7 +101,7 @@ function bounded(faults: readonly Fault[]): Fault[] {
     const next = all[OF_CODE_MAX]
     if (next === undefined) return all
     const text = `${all.length - OF_CODE_MAX} more of this kind`
-    return [...all.slice(0, OF_CODE_MAX), { code, subject: '…', text, remedy: next.remedy }]
+    return all.slice(0, OF_CODE_MAX).concat({ code, subject: '…', text, remedy: next.remedy })
   })
 }
 

@@ -28,7 +28,7 @@ test.each(Object.keys(WRITES))('asStored: %s writes only what readers take', asy
   ]) {
     await expect(WRITES[name](a, value, expiresAtMs)).rejects.toMatchObject({
       code: 'invalid-value',
-      message: `the capture cannot be stored: ${reason}`,
+      message: `the capture cannot be stored: ${reason as string}`,
     })
   }
   expect(a.all()).toEqual([])
