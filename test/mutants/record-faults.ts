@@ -106,6 +106,14 @@ export const RECORD_FAULTS: readonly Fault[] = [
     tests: [HISTORY],
   },
   {
+    name: 'late-deletion-not-renewed',
+    file: 'src/server/records/record-set.ts',
+    search: 'isLate ? renewed(sent, nowMs) : sent',
+    replace: 'sent',
+    why: 'A deletion of a node that was away is forgotten before all have seen it.',
+    tests: [HISTORY],
+  },
+  {
     name: 'deletions-forgotten-alone',
     file: 'src/server/records/replica.ts',
     search: 'moved.length > 0 && keepsDeletions(history.value, nowMs)',

@@ -125,6 +125,15 @@ test('History: a write after a fast clock is not taken for one that was deleted'
   expect(await run('ba')).toEqual(['own', 'own'])
 })
 
+test('History: a deletion that arrives late is kept for a node that has left since', async () => {
+  const { run } = await machines()
+  await run('abcd', put('gone'))
+  await run('d', remove('gone'))
+  await run('abc', live(25))
+  await run('abd', live(10))
+  expect(await run('ca')).toEqual(['', ''])
+})
+
 test('History: a cluster that was off is a witness for a node that stays away', async () => {
   const { run, saved } = await machines()
   await run('abc', put('acme', 'gone'))

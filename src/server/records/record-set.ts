@@ -25,6 +25,9 @@ const OVERHEAD_BYTES = 128
 /** How long a deletion is kept. A node that was stopped for longer may miss it (history.ts). */
 export const DELETIONS_KEPT_MS = 30 * DAY_MS
 
+/** A deletion is late after this time. Clocks or a restart explain less. */
+const LATE_MS = 3_600_000
+
 /** The first kinds have this many buckets, and the later kinds have as many after them. */
 const GROUP_BUCKETS = 64
 const BUCKETS = 2 * GROUP_BUCKETS
@@ -249,6 +252,17 @@ export class RecordSet {
     return records
       .filter((record) => record.value === undefined && isForgotten(record, nowMs))
       .flatMap((record) => (hasRoom(record.kind) ? renewed(record, nowMs) : []))
+  }
+
+  /**
+   * Renews the version if it is a deletion that arrives late. A node that has left in the meantime
+   * still has the record, and counts on 30 days from when it left.
+   */
+  renewedIfLate(sent: SharedRecord, nowMs: number): SharedRecord {
+    const known = this.latest(sent.kind, sent.key)
+    const hadNoEnd = known !== undefined && known.keptUntilMs === undefined
+    const isLate = hadNoEnd && isForgotten(sent, nowMs + DELETIONS_KEPT_MS - LATE_MS)
+    return isLate ? renewed(sent, nowMs) : sent
   }
 
   /** Destroys the forgotten versions that were to be kept until `certainMs` at most. */

@@ -209,7 +209,7 @@ export class RecordSharing {
       replica.drop(old.filter((held) => !ids.has(idOf(held))))
     }
     replica.history.agree(history)
-    await replica.merge(records)
+    await replica.merge(records.map((sent) => replica.set.renewedIfLate(sent, nowMs)))
     return theirs.isInformed
   }
 
