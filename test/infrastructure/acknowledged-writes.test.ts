@@ -4,7 +4,8 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { idOf } from '../../src/server/records/record.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
-import { enrollAt, makeJoinKey, outcomeOf, startEnrollingNode } from '../support/enrollment.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
+import { eventually } from '../support/eventually.ts'
 import {
   CHANGING_OPERATIONS,
   READING_PATHS,
@@ -27,6 +28,7 @@ const WITHOUT_RECORDS = new Set([
   'rebalanceNode',
   'disconnectTunnel',
   'liftBan',
+  'forgetMembers',
 ])
 const WRITES = CHANGING_OPERATIONS.filter(({ id }) => !WITHOUT_RECORDS.has(id))
 
@@ -108,9 +110,10 @@ describe.each(['state_dir', 'PostgreSQL'])('%s', (store) => {
     const joining = `--cluster.join=${formatHostPort(node.addresses.gossip)}`
     const peer = await startEnrollingNode('n2', [joining, ...database])
     await node.log.logged('node told its address', 2)
-    const joinKey = await makeJoinKey(node, { uses: 3 })
+    const joinKey = await makeJoinKey(node, { uses: 3, approve: true })
     for (const name of ['pump-1', 'pump-2', 'pump-3']) {
-      expect(await outcomeOf(enrollAt(node.url, name, joinKey))).toBe('enrolled')
+      const asked = enrollAt(node.url, name, joinKey)
+      await eventually(async () => expect(asked()).rejects.toThrow('waits for the approval'))
     }
     const service = await HttpService.start((_, response) => response.writeHead(404).end())
     onTestFinished(async () => service.close())
@@ -146,7 +149,9 @@ describe.each(['state_dir', 'PostgreSQL'])('%s', (store) => {
     await backUp('export', late)
     await Promise.all([peer.stop(), late.stop()])
     // The copy is what a crash leaves. It is made in the saver's queue, while no write runs.
-    await storeOf(node).saver.calls.run(async () => cpSync(folder, crashed, { recursive: true }))
+    await storeOf(node).replica.saver.calls.run(async () =>
+      cpSync(folder, crashed, { recursive: true }),
+    )
     await node.stop()
     const afterCrash = database.length > 0 ? database : [`--state-dir=${crashed}`]
     for (const flags of [afterCrash, [`--state-dir=${folder}`]]) {

@@ -104,10 +104,11 @@ describe.each([
     await knock(before.proxy, { path: '/', fields: { 'x-piko-endpoint': 'shop' } })
     await eventually(async () => expect(await holdings(before)).toEqual([1, 1, 1, 1]))
     await stop(before)
-    const { stderr } = await stop(await start(730 * DAY_MS))
-    expect(stderr).toMatch(
+    const ahead = await start(730 * DAY_MS)
+    await ahead.program.line(
       hasDatabase ? /730 days ahead of that of the database/ : /check the clock/,
     )
+    await stop(ahead)
     expect(await holdings(await start())).toEqual([1, 1, 1, 1])
   })
 })
