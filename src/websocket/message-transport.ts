@@ -11,6 +11,8 @@ export interface MessageTransport extends Transport {
    */
   pause(): void
   resume(): void
+  /** From now on, pings while nothing else is sent, so that proxies keep the connection open. */
+  pingWhenSilent?(): void
   /** Closes with this code (default: normal) after all bytes were sent. */
   close(closeCode?: number): void
 }

@@ -87,7 +87,9 @@ export class WebSocketStream implements Stream, TransportHandler {
   attach(handler: StreamHandler): void {
     const isFirst = this.handler === undefined
     this.handler = handler
-    if (isFirst) this.transport.start(this)
+    if (!isFirst) return
+    this.transport.pingWhenSilent?.()
+    this.transport.start(this)
   }
 
   flushOpen(): void {

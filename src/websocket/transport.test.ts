@@ -158,3 +158,19 @@ test('CheapFrames: each kind has its own limit', () => {
   expect(frames.admits('ping')).toBe(false)
   expect(frames.admits('idleShortRead')).toBe(true)
 })
+
+test.each(['server', 'client'] as const)('a silent %s pings, within a limit', (role) => {
+  vi.useFakeTimers()
+  const { socket, transport, receive } = start(role)
+  const write = vi.spyOn(socket, 'write')
+  const pings = () => write.mock.calls.filter(([frame]) => frame[0] === (0x80 | OP.ping)).length
+  const after = (durationMs) => (vi.advanceTimersByTime(durationMs), pings())
+  transport.pingWhenSilent()
+  expect([after(19_999), after(1), after(10_000)]).toEqual([0, 1, 1])
+  transport.send([Buffer.alloc(32).subarray(31)], 1)
+  expect([after(19_999), after(1), after(86_400_000)]).toEqual([1, 2, 400])
+  receive([{ opcode: OP.pong, payload: NONE }])
+  expect(after(20_000)).toBe(401)
+  socket.emit('close')
+  expect(vi.getTimerCount()).toBe(0)
+})

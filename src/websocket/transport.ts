@@ -10,6 +10,7 @@ import { CloseCode, closeError, floodError, type WebSocketError } from './error.
 import { controlFrame, frameMessage, Opcode, type WebSocketRole } from './frame.ts'
 import { MaskKeys } from './mask.ts'
 import type { MessageTransport } from './message-transport.ts'
+import { SilencePings } from './silence-pings.ts'
 
 /** The maximum size of a message. Go peers send at most 256 KiB + 12 bytes. */
 export const MESSAGE_BYTES_MAX = 1024 * 1024
@@ -58,6 +59,8 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private readonly pongs: Uint8Array[] = []
   /** Created for the first such frame, because most connections have none. */
   private cheapFrames: CheapFrames | undefined
+  /** Only for a TCP connection: a tunnel's session has pings of its own. */
+  private silence: SilencePings | undefined
   private lingering: NodeJS.Timeout | undefined
   private lingeringBytes = 0
 
@@ -109,6 +112,14 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.write(frameMessage(pieces, byteLength, this.masks?.next()))
   }
 
+  pingWhenSilent(): void {
+    if (this.socket.closed) return
+    this.silence ??= new SilencePings(() => {
+      if (this.state !== 'open' || this.backlogged) return
+      this.write([controlFrame(Opcode.ping, new Uint8Array(0), this.masks?.next())])
+    })
+  }
+
   pause(): void {
     this.socket.pause()
   }
@@ -152,6 +163,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   pong(): void {
+    this.silence?.answered()
     this.takes('ping', 'pings and pongs')
   }
 
@@ -191,6 +203,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
 
   private readonly onClose = (): void => {
     clearTimeout(this.lingering)
+    this.silence?.stop()
     this.state = 'ending'
     this.decoder.stop()
     this.report(this.failure)
@@ -253,6 +266,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private write(pieces: readonly Uint8Array[]): void {
     const { socket } = this
     const last = pieces.length - 1
+    this.silence?.sent()
     if (last > 0) socket.cork()
     for (let i = 0; i < last; i++) socket.write(pieces[i] as Uint8Array)
     socket.write(pieces[last] as Uint8Array, this.onWritten)
