@@ -1,9 +1,9 @@
 /**
  * The renewal of a token on an open tunnel, for listeners that announce `renews-token`:
  *
- *     node       101, x-piko-renew-in: 3570000       only if the tunnel ends with its token
+ *     node       101, x-piko-renew-in: 1620000       only if the tunnel ends with its token
  *     listener   a new stream: "Bearer …", FIN       when that many milliseconds have passed
- *     node       {"renew_in_ms":3570000}, FIN        the tunnel has the new token
+ *     node       {"renew_in_ms":1620000}, FIN        the tunnel has the new token
  *                {}                                  the same, and the token has no end
  *                {"error":"expired token"}           the last response on this tunnel
  *

@@ -46,9 +46,11 @@ class Pair {
     void new MuxConnection(this.listener.nodeEnd, handler, { runtime: new MuxShared(), config })
   }
 
-  renewWith(token: () => string, firstMs = renewInMs(this.term)): void {
+  renewWith(token: () => string, firstMs = renewInMs(this.term)) {
     const options = { token, connectTimeoutMs: 1_000, logger: this.logger, endpointId: 'shop' }
-    new TokenRenewal(this.listener.conn, options).schedule(firstMs)
+    const renewal = new TokenRenewal(this.listener.conn, options)
+    renewal.schedule(firstMs)
+    return renewal
   }
 
   /** Opens a stream by hand. The list gets the response. */
@@ -67,7 +69,7 @@ const lasting = (ms: number) => String(Date.now() + ms)
 test('TunnelToken: fresh tokens keep the tunnel, and leave no stream open', async () => {
   const pair = new Pair(60_000)
   pair.renewWith(() => lasting(60_000))
-  await vi.advanceTimersByTimeAsync(170_000)
+  await vi.advanceTimersByTimeAsync(91_000)
   expect(pair.events).toEqual(['renewed', 'renewed', 'renewed'])
   expect(pair.listener.conn.session.streamCount).toBe(0)
 })
@@ -78,7 +80,7 @@ test('TunnelToken: a token that comes only in the last second is in time', async
   pair.renewWith(() => (Date.now() < expiresAtMs - 400 ? String(expiresAtMs) : 'Infinity'))
   await vi.advanceTimersByTimeAsync(120_000)
   expect(new Set(pair.events)).toEqual(new Set(['renewed']))
-  expect(pair.events.length).toBeLessThan(10)
+  expect(pair.events.length).toBeLessThan(14)
 })
 
 test('TunnelToken: a token function that fails is called again, and logged once', async () => {
@@ -87,6 +89,29 @@ test('TunnelToken: a token function that fails is called again, and logged once'
   pair.renewWith(() => (++calls < 4 ? expect.fail('down') : 'Infinity'))
   await vi.advanceTimersByTimeAsync(120_000)
   expect([pair.events, calls, pair.logger.entries.length]).toEqual([['renewed'], 4, 1])
+})
+
+test('TunnelToken: renewal outlasts a failure of nearly half the life of a token', async () => {
+  const pair = new Pair(3_600_000)
+  const [endMs, calls] = [Date.now() + 3_560_000, []]
+  pair.renewWith(
+    () => (calls.push(Date.now()), Date.now() < endMs ? expect.fail('down') : 'Infinity'),
+  )
+  await vi.advanceTimersByTimeAsync(3_700_000)
+  expect(pair.events).toEqual(['renewed'])
+  expect(endMs - calls[0]).toBeGreaterThanOrEqual(1_760_000)
+  expect(calls.length).toBeLessThan(120)
+})
+
+test.each([
+  ['the token function failed: down', () => Promise.reject(new Error('down'))],
+  ['invalid token', () => 'bad'],
+  ['there is no newer one', (expiresAtMs) => String(expiresAtMs)],
+])('TunnelToken: a listener knows why its token ends: %s', async (obstacle, token) => {
+  const pair = new Pair(60_000)
+  const renewal = pair.renewWith(() => token(pair.term.expiresAtMs))
+  await vi.advanceTimersByTimeAsync(59_900)
+  expect(renewal.obstacle).toBe(obstacle)
 })
 
 test('TunnelToken: a listener whose clock is slow asks for the time again', async () => {

@@ -14,7 +14,7 @@ export interface ClientLogger {
 
 /**
  * A token, or a function that returns one. The function is called before every attempt to connect,
- * and shortly before the token of a listener's tunnel expires.
+ * and repeatedly in the second half of the life of a listener's token, until it returns a new one.
  */
 export type TokenSource = string | (() => string | Promise<string>)
 
@@ -22,6 +22,8 @@ export type TokenSource = string | (() => string | Promise<string>)
 export interface Enrollment {
   /** Resolves with a valid token, and enrolls first if need be. Rejects with a PikoError. */
   (): Promise<string>
+  /** Rejects if no new token can be had, where the function falls back on the one that it has. */
+  readonly renewed?: () => Promise<string>
   /** Listeners report a refusal here. Returns whether the next token may be accepted. */
   readonly refused: (reason: PikoError) => boolean
 }

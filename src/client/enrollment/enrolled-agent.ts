@@ -36,6 +36,7 @@ interface HeldToken {
 /** The key pair of an agent, and the one token that all its listeners use. */
 export class EnrolledAgent {
   readonly enrollment: Enrollment = Object.assign(async () => this.token(), {
+    renewed: async () => this.renewed(),
     refused: (reason: PikoError) => this.refused(reason),
   })
   private readonly options: EnrolledAgentOptions
@@ -63,10 +64,13 @@ export class EnrolledAgent {
     return this.held?.token ?? ''
   }
 
-  private async token(): Promise<string> {
+  private async renewed(): Promise<string> {
     if (this.held !== undefined && this.held.spent() < SHARED_PART) return this.held.token
-    this.asking ??= this.ask()
-    return this.asking.catch((error: unknown) => {
+    return (this.asking ??= this.ask())
+  }
+
+  private async token(): Promise<string> {
+    return this.renewed().catch((error: unknown) => {
       const { held } = this
       const isPassing = error instanceof PikoError && error.retryable
       if (isPassing && held !== undefined && held.spent() < 1) return held.token

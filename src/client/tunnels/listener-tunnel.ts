@@ -306,7 +306,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       transport,
       {
         accepted: (stream) => this.handler.accepted(stream, halfCloses, peerAddress, features),
-        peerGoAway: () => this.replace(conn),
+        peerGoAway: () => this.replace(conn, renewal?.obstacle),
         gaveUp: (error) => this.gaveUp(error),
         closed: (error) => {
           renewal?.stop()
@@ -384,15 +384,19 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return !retryable && !(mayRecover && (code === 'unauthorized' || code === 'invalid-option'))
   }
 
-  /** The server sent GoAway: connects to another node while the open streams finish. */
-  private replace(conn: MuxConnection): void {
+  /**
+   * The server sent GoAway: connects to another node while the open streams finish. It does so when
+   * it stops, and when the token ends, which `obstacle` has kept from being renewed.
+   */
+  private replace(conn: MuxConnection, obstacle: string | undefined): void {
     const answer = this.answerOf(conn)
     if (answer === undefined) return
     this.retired.add(conn)
     this.fields.moveFrom(answer.facts.node ?? '')
     // New requests can use the other tunnels at once.
     if (this.siblings.length > 0) conn.retire()
-    this.retry(new PikoError('draining'), answer)
+    const text = obstacle && `the node ends the tunnel, whose token is not renewed: ${obstacle}`
+    this.retry(new PikoError('draining', text), answer)
   }
 
   private lost(conn: MuxConnection, { code, message, cause }: YamuxError): void {

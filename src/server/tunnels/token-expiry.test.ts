@@ -14,7 +14,7 @@ function watched(afterMs: number): { events: string[]; expiry: TokenExpiry } {
   return { events, expiry }
 }
 
-test('TokenExpiry: a token is renewed in the last 30 s, and not in the last 15 s', () => {
+test('TokenExpiry: a token begins to expire in the last 30 s, and not in the last 15 s', () => {
   const { events } = watched(3_600_000)
   vi.advanceTimersByTime(3_569_999)
   expect(events).toEqual([])
@@ -30,7 +30,7 @@ test.each([
   [60_000, 12_000],
   [4_000, 1_500],
   [1_000, 600],
-])('TokenExpiry: a token of %i ms is renewed in its last %i ms', (lifeMs, leadMs) => {
+])('TokenExpiry: a token of %i ms begins to expire in its last %i ms', (lifeMs, leadMs) => {
   const { events } = watched(lifeMs)
   vi.advanceTimersByTime(lifeMs - leadMs - 1)
   expect(events).toEqual([])
@@ -38,7 +38,7 @@ test.each([
   expect(events).toEqual(['expiring'])
 })
 
-test('TokenExpiry: tokens that expire together are renewed at different moments', () => {
+test('TokenExpiry: tokens that expire together say so at different moments', () => {
   const startMs = Date.now()
   const renewedMs = new Set<number>()
   for (let i = 0; i < 50; i++) {

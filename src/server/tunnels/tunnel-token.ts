@@ -40,7 +40,7 @@ export interface TunnelTokenHandler {
 /**
  * The token of a tunnel, from one renewal to the next (announcement/token-renewal.ts):
  *
- *     ready ──stream──▶ busy ──refused──▶ over ──time to renew──▶ expiring ──▶ expired
+ *     ready ──stream──▶ busy ──refused──▶ over ──last seconds──▶ expiring ──▶ expired
  *       ▲                │
  *       └────renewed─────┘
  *
@@ -51,7 +51,7 @@ export class TunnelToken {
   private readonly handler: TunnelTokenHandler
   private expiry: TokenExpiry
   private state: 'ready' | 'busy' | 'over'
-  /** Whether the time to renew has come, and the listener was not asked to dial again. */
+  /** Whether the last seconds have begun, and the listener was not asked to dial again. */
   private isDue = false
   private answeredMs = Number.NEGATIVE_INFINITY
   private deadline: NodeJS.Timeout | undefined
