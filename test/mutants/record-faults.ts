@@ -158,8 +158,8 @@ export const RECORD_FAULTS: readonly Fault[] = [
     file: 'src/server/records/history.ts',
     search: 'missed === undefined || witness.sinceMs > missed.fromMs',
     replace: 'missed === undefined',
-    why: 'A new node erases all records of a cluster that was off for a month.',
-    tests: [STORE],
+    why: 'A new node vouches for the deleted records of one that was off for a month.',
+    tests: [HISTORY],
   },
   {
     name: 'unreadable-write-acknowledged',

@@ -12,6 +12,7 @@ import {
   ticks,
 } from '../../../test/support/record-cluster.ts'
 import { DAY_MS } from '../../std/duration.ts'
+import { isWitness } from './history.ts'
 
 const HOUR_MS = 3_600_000
 const YEARS_MS = 730 * DAY_MS
@@ -81,7 +82,7 @@ test('History: two old nodes that meet for a moment have not been in touch', asy
   await run('ad', remove('gone'))
   await run('ad', live(20))
   await run('bc', put('theirs'))
-  await run('ad', live(35))
+  await run('ad', live(20))
   expect(await run('bca')).toEqual(Array(3).fill('acme,theirs'))
 })
 
@@ -152,6 +153,26 @@ test('History: a node that was always alone is no witness, and forgets deletions
   await run('x', live(40))
   expect(await saved('x')).not.toContain('gone')
   expect(await run('ax')).toEqual(['acme,own', 'acme,own'])
+})
+
+test('History: neither a lone node nor a younger cluster ends an absence', async () => {
+  const { run } = await machines()
+  await run('x')
+  await run('abcd', put('acme', 'gone'))
+  await run('ad', remove('gone'))
+  await run('ad', live(40))
+  await run('mn')
+  await run('bx')
+  await run('cn')
+  expect([await run('ba'), await run('ca')].flat()).toEqual(Array(4).fill('acme'))
+})
+
+test('isWitness: a lone node is none, however old it is and whatever it has replaced', () => {
+  const absent = { sinceMs: 1, absence: { fromMs: 2, toMs: 40 * DAY_MS } }
+  expect([{}, { isLone: true }].map((lone) => isWitness({ sinceMs: 0, ...lone }, absent))).toEqual([
+    true,
+    false,
+  ])
 })
 
 test('History: a clock that is years ahead erases nothing, for two days of running', async () => {
