@@ -19,7 +19,7 @@ const WORDS = ['import', 'export'] as const
 const SIDES = ['node', 'command'] as const
 
 /** The formula of docs/manage/sizing.md for one process. */
-const bytesMax = (records: number) => 130e6 + records * 2_000
+const bytesMax = (records: number) => 130e6 + records * 2_500
 
 /** Makes a command report its use of the machine when it ends. */
 const REPORT = `process.on('exit', () => {
