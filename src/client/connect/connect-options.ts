@@ -22,7 +22,7 @@ export type TokenSource = string | (() => string | Promise<string>)
 export interface Enrollment {
   /** Resolves with a valid token, and enrolls first if need be. Rejects with a PikoError. */
   (): Promise<string>
-  /** Rejects if no new token can be had, where the function falls back on the one that it has. */
+  /** Works like the function, but rejects instead of falling back on an old token. */
   readonly renewed?: () => Promise<string>
   /** Listeners report a refusal here. Returns whether the next token may be accepted. */
   readonly refused: (reason: PikoError) => boolean
