@@ -214,7 +214,8 @@ test('tokens that have ended are no flood: clients go on with them by mistake', 
 
 test('behind a trusted proxy each of its clients has a share', async () => {
   const flags = [`--proxy.auth.rsa-public-key=${key.verifier}`, '--proxy.trusted-proxies=127.0.0.1']
-  const node = await startServer(flags)
+  // A ban could come before the queue is full, and then the flood would never fill it.
+  const node = await startServer([...flags, '--proxy.limits.exempt=127.0.0.1,203.0.113.9'])
   const from = (client: string, token: string) =>
     knock(node.addresses.proxy, {
       fields: { ...bearer(token), 'x-forwarded-for': `192.0.2.1, ${client}` },

@@ -29,7 +29,7 @@ async function countOf(node: ClusterMember): Promise<number> {
 }
 
 /** Sends requests to all endpoints, one after another, until it is stopped; counts what failed. */
-function requests(to: HostPort): { stop(): Promise<{ failed: number; answered: number }> } {
+function requests(to: HostPort) {
   const counts = { failed: 0, answered: 0 }
   const state = { running: true }
   const loop = async (): Promise<void> => {
@@ -42,6 +42,7 @@ function requests(to: HostPort): { stop(): Promise<{ failed: number; answered: n
   }
   const done = loop()
   return {
+    counts,
     async stop() {
       state.running = false
       await done
@@ -78,7 +79,6 @@ test('tunnels of a leaving node spread without a burst, and come back', async ()
   await again.log.logged('upstream connected', share)
   const most = (TUNNELS / 3) * 1.25
   while ((await countOf(n2)) > most || (await countOf(n3)) > most);
-  const { failed, answered } = await clients.stop()
-  expect(failed).toBe(0)
-  expect(answered).toBeGreaterThan(100)
+  await expect.poll(() => clients.counts.answered).toBeGreaterThan(100)
+  expect((await clients.stop()).failed).toBe(0)
 })

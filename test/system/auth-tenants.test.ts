@@ -241,18 +241,15 @@ test('bytes of a tenant keep to their rate, and those of others do not wait', as
     const options = { path: `/${down}`, method: 'POST', headers }
     return send(node.addresses.proxy, options, Buffer.alloc(up))
   }
-  const order: string[] = []
   const startedMs = performance.now()
   const slow = [move('acme', 600_000, 0), move('acme', 0, 600_000)].map(async (moved) => {
     expect((await moved).status).toBe(200)
-    order.push('acme')
+    return performance.now() - startedMs
   })
-  expect((await move('globex', 1_200_000, 1_200_000)).status).toBe(200)
-  order.push('globex')
-  await Promise.all(slow)
-  expect(order).toEqual(['globex', 'acme', 'acme'])
+  // At the rate of the other tenant this would take longer than a test may.
+  expect((await move('globex', 30_000_000, 30_000_000)).status).toBe(200)
   // A second's worth was saved up.
-  expect(performance.now() - startedMs).toBeGreaterThan(1_500)
+  expect(Math.max(...(await Promise.all(slow)))).toBeGreaterThan(1_500)
 
   // The first windows of many are more than a second's worth ahead.
   const many = Array.from({ length: 5 }, async () => move('acme', 0, 250_000))

@@ -5,30 +5,37 @@ import { SimDisk } from './records/sim-disk.ts'
 
 const SEEDS = 36
 
-test(`${SEEDS} runs of records, readiness, events and webhooks keep all invariants`, async () => {
-  const reached = new Set<string>()
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const result = await runRecordSeed(seed)
-    for (const situation of result.reached.keys()) reached.add(situation)
-    const again = `npm run campaign -- sim:records --runs 1 --seed ${seed}`
-    expect(result.violation && `${again}: ${result.violation}`).toBeUndefined()
-  }
-  const situations = [
-    'all holders down',
-    'event left on a disk',
-    'event sent twice',
-    'handed over',
-    'held',
-    'informant lacked a write',
-    'missed event sent',
-    'named',
-    'refused',
-    'uninformed',
-    'write fetched at start',
-    'write read at start',
-  ]
-  expect(situations.filter((situation) => !reached.has(situation))).toEqual([])
-})
+/** The runs only compute, for half a minute, and share the processors with other files. */
+const SLOW = { timeout: 600_000 }
+
+test(
+  `${SEEDS} runs of records, readiness, events and webhooks keep all invariants`,
+  SLOW,
+  async () => {
+    const reached = new Set<string>()
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      const result = await runRecordSeed(seed)
+      for (const situation of result.reached.keys()) reached.add(situation)
+      const again = `npm run campaign -- sim:records --runs 1 --seed ${seed}`
+      expect(result.violation && `${again}: ${result.violation}`).toBeUndefined()
+    }
+    const situations = [
+      'all holders down',
+      'event left on a disk',
+      'event sent twice',
+      'handed over',
+      'held',
+      'informant lacked a write',
+      'missed event sent',
+      'named',
+      'refused',
+      'uninformed',
+      'write fetched at start',
+      'write read at start',
+    ]
+    expect(situations.filter((situation) => !reached.has(situation))).toEqual([])
+  },
+)
 
 test.each([1, 2, 3, 4, 5, 6])('months of absences and wrong clocks, seed %d', async (seed) => {
   expect((await runAbsenceSeed(seed)).violation).toBeUndefined()
