@@ -88,7 +88,8 @@ export class ProcessGroup {
   }
 }
 
-function kill(pid: number): void {
+/** Ends a process, or with a negative number a group of processes. */
+export function kill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL')
   } catch {

@@ -52,6 +52,31 @@ export function resetPeak(pids: readonly number[]): void {
   }
 }
 
+/**
+ * Watches this process and its descendants. The result returns the largest share of the time since
+ * then for which one of their threads was ready to run and had no processor.
+ */
+export function watchWaiting(): () => number {
+  const pids = withDescendants([process.pid])
+  const [before, startMs] = [new Map(pids.flatMap(waitedMsByThread)), performance.now()]
+  return () => {
+    const waits = pids.flatMap(waitedMsByThread).map(([id, ms]) => ms - (before.get(id) ?? 0))
+    return Math.max(0, ...waits) / (performance.now() - startMs)
+  }
+}
+
+/** The second field of `schedstat` is the time on a run queue, in nanoseconds. */
+function waitedMsByThread(pid: number): [string, number][] {
+  try {
+    return readdirSync(`/proc/${pid}/task`).map((id) => {
+      const fields = readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8').split(' ')
+      return [id, Number(fields[1]) / 1e6]
+    })
+  } catch {
+    return [] // It has ended meanwhile.
+  }
+}
+
 function statusBytes(pid: number, field: string): number {
   const match = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(
     readFileSync(`/proc/${pid}/status`, 'utf8'),

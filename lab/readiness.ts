@@ -8,11 +8,14 @@ import type { Running } from './process-group.ts'
 
 interface Target {
   readonly name: string
+  /** The loopback unless given. */
+  readonly host?: string
   readonly port: number
   readonly isTls?: boolean
   readonly processes: readonly Running[]
 }
 
+const LOCAL = '127.0.0.1'
 const READY_TIMEOUT_MS = 20_000
 const RETRY_MS = 50
 
@@ -25,7 +28,7 @@ export async function answering(
 
 /** Waits until a port accepts connections. Throws a BenchError with the last log lines. */
 export async function listening(target: Target): Promise<void> {
-  return until(target, async () => dial(target.port), 'connected')
+  return until(target, async () => dial(target), 'connected')
 }
 
 async function until(target: Target, look: () => Promise<string>, wanted: string): Promise<void> {
@@ -38,9 +41,9 @@ async function until(target: Target, look: () => Promise<string>, wanted: string
   }
 }
 
-async function dial(port: number): Promise<string> {
+async function dial({ host = LOCAL, port }: Target): Promise<string> {
   return new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () => {
+    const socket = connect(port, host, () => {
       socket.destroy()
       resolve('connected')
     })
@@ -48,8 +51,9 @@ async function dial(port: number): Promise<string> {
   })
 }
 
-async function statusOf({ port, isTls }: Target, header: string | undefined): Promise<string> {
-  const options = { port, host: '127.0.0.1', path: '/100', headers: headersOf(header) }
+async function statusOf(target: Target, header: string | undefined): Promise<string> {
+  const { host = LOCAL, port, isTls } = target
+  const options = { port, host, path: '/100', headers: headersOf(header) }
   return new Promise((resolve) => {
     const request = (isTls === true ? getTls : get)(
       { ...options, agent: false, rejectUnauthorized: false },

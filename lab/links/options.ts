@@ -1,30 +1,39 @@
 import { existsSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Build } from '../../test/releases/build.ts'
 import { BenchError } from '../bench-error.ts'
 import { parseCount } from '../options.ts'
-import type { Trial } from './path.ts'
 import { ROWS } from './rows.ts'
 import type { Row } from './rows.ts'
+import type { Contender } from './trial.ts'
 
 export interface LinksOptions {
   readonly rows: readonly Row[]
-  readonly contenders: ReadonlyMap<string, Trial['programs']>
+  readonly contenders: ReadonlyMap<string, Contender>
+  /** The bound on the sum of the rates of the trials that run side by side. */
+  readonly mbitMax: number
 }
 
-/** Release 0.2.0, which the goals refer to. */
-const PREVIOUS_COMMIT = '0fc9a1ba4f89456b169ab30588723c3de4d99ea6'
+type Paths = Readonly<Record<string, string | undefined>>
 
-export const USAGE = `Measures tunnels over slow and far links, beside a direct connection.
+/** Release 0.3.0, which the goals refer to. */
+const PREVIOUS_COMMIT = '401050ec765672ad361c8d96c7360f1e2aae6bcb'
+
+export const USAGE = `Measures tunnels over slow, far, shared, lossy and interrupted links.
 
   npm run bench:links -- [flags]
 
-  --rows <list>        ${ROWS.map(({ name }) => name).join(', ')}
-  --contenders <list>  direct, piko, previous, deployed, or <node>+<agent> as in piko+previous
-  --seconds <n>        length of each trial (8; crowd and tbf 20; radio 120)
+  --rows <list>        groups, or rows of them (all)
+${['basics', 'rates', 'outages'].map(describeGroup).join('\n')}
+                       A row of rates may end in -download or -upload.
+  --contenders <list>  direct, piko, previous, frp, deployed, or <node>+<agent> as in piko+previous
+  --runs <n>           trials of each contender in each row (1; noisy rows 3; an outage 10)
+  --seconds <n>        length of each trial, or of the watch after an interruption (8 to 120)
+  --mbit <n>           trials run side by side up to this sum of their Mbit/s (200)
   --piko <path>        the built program (build/piko.cjs)
-  --previous <path>    the built program of an earlier release (0.2.0, built from its commit)
+  --previous <path>    the built program of an earlier release (0.3.0, built from its commit)
+  --frp <folder>       the folder of frps and frpc
   --deployed <path>    the executable of the Go Piko
 `
 
@@ -32,20 +41,22 @@ export const USAGE = `Measures tunnels over slow and far links, beside a direct 
 export async function readOptions(argv: string[]): Promise<LinksOptions | undefined> {
   const flags = readFlags(argv)
   if (flags.help === true) return undefined
-  const timed = (row: Row): Row =>
-    flags.seconds === undefined ? row : { ...row, seconds: parseCount('seconds', flags.seconds) }
-  const rows = (flags.rows?.split(',').map(rowOf) ?? ROWS).map(timed)
-  const peers = flags.deployed === undefined ? [] : ['deployed']
+  const given = {
+    ...(flags.seconds !== undefined && { seconds: parseCount('seconds', flags.seconds) }),
+    ...(flags.runs !== undefined && { runs: parseCount('runs', flags.runs) }),
+  }
+  const asGiven = (row: Row): Row => ({ ...row, ...given })
+  const rows = [...new Set(flags.rows?.split(',').flatMap(rowsOf) ?? ROWS)].map(asGiven)
+  const mbitMax = parseCount('mbit', flags.mbit)
+  const peers = (['frp', 'deployed'] as const).filter((name) => flags[name] !== undefined)
   const names = flags.contenders?.split(',') ?? ['direct', 'piko', 'previous', ...peers]
   const needsPrevious = names.some((name) => name.includes('previous'))
   const previous = flags.previous ?? (needsPrevious ? await buildPrevious() : undefined)
   const paths = { piko: flags.piko, previous, deployed: flags.deployed }
-  const contenders = names.map((name) => {
-    const [node = '', agent = node] = name.split('+')
-    if (name === 'direct') return [name, undefined] as const
-    return [name, { node: commandOf(node, paths), agent: commandOf(agent, paths) }] as const
-  })
-  return { rows, contenders: new Map(contenders) }
+  const contenders = names.map(
+    (name) => [name, name === 'frp' ? frpIn(flags.frp) : contenderOf(name, paths)] as const,
+  )
+  return { rows, contenders: new Map(contenders), mbitMax }
 }
 
 function readFlags(args: string[]) {
@@ -53,7 +64,10 @@ function readFlags(args: string[]) {
   const options = {
     rows: text,
     contenders: text,
+    runs: text,
     seconds: text,
+    mbit: { type: 'string', default: '200' },
+    frp: text,
     previous: text,
     deployed: text,
     piko: { type: 'string', default: 'build/piko.cjs' },
@@ -66,23 +80,44 @@ function readFlags(args: string[]) {
   }
 }
 
-function rowOf(name: string): Row {
-  const row = ROWS.find((known) => known.name === name)
-  if (row === undefined) throw new BenchError(`no row is called ${name}\n\n${USAGE}`)
-  return row
+function describeGroup(group: string): string {
+  const names = rowsOf(group).map(({ name }) => name.replace(/-(down|up)load$/, ''))
+  const lines = `${group}: ${[...new Set(names)].join(', ')}`.match(/\S.{0,70}(?= |$)/g) ?? []
+  return lines.map((line, index) => `${' '.repeat(index === 0 ? 23 : 25)}${line}`).join('\n')
 }
 
-function commandOf(name: string, paths: Readonly<Record<string, string | undefined>>): string[] {
+function rowsOf(name: string): Row[] {
+  const rows = ROWS.filter((row) => row.name === name || row.groups.includes(name))
+  if (rows.length === 0) throw new BenchError(`no row is called ${name}\n\n${USAGE}`)
+  return rows
+}
+
+function contenderOf(name: string, paths: Paths): Contender {
+  if (name === 'direct') return { kind: 'direct' }
+  const [node = '', agent = node] = name.split('+')
+  return { kind: 'piko', node: commandOf(node, paths), agent: commandOf(agent, paths) }
+}
+
+function frpIn(folder: string | undefined): Contender {
+  if (folder === undefined) throw new BenchError('the contender frp needs --frp <folder>')
+  return { kind: 'frp', frps: existing(join(folder, 'frps')), frpc: existing(join(folder, 'frpc')) }
+}
+
+function commandOf(name: string, paths: Paths): string[] {
   if (!Object.hasOwn(paths, name)) throw new BenchError(`no contender is called ${name}`)
   const path = paths[name]
   if (path === undefined) throw new BenchError(`the contender ${name} needs --${name} <path>`)
+  return name === 'deployed' ? [existing(path)] : [process.execPath, existing(path)]
+}
+
+function existing(path: string): string {
   if (!existsSync(path)) throw new BenchError(`${path} does not exist`)
-  return name === 'deployed' ? [resolve(path)] : [process.execPath, resolve(path)]
+  return resolve(path)
 }
 
 async function buildPrevious(): Promise<string> {
   const build = await Build.of(PREVIOUS_COMMIT).catch((cause: unknown) => {
-    throw new BenchError('cannot build 0.2.0 from its commit: give --previous <path>', { cause })
+    throw new BenchError('cannot build 0.3.0 from its commit: give --previous <path>', { cause })
   })
   process.once('exit', () => build.remove())
   return build.program

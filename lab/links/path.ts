@@ -1,108 +1,188 @@
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { allCores } from '../cores.ts'
 import { freePorts } from '../free-ports.ts'
 import { commandsOf, serverPorts } from '../piko-pair.ts'
-import type { ProcessGroup, Running } from '../process-group.ts'
+import { ProcessGroup } from '../process-group.ts'
+import type { Running } from '../process-group.ts'
 import { answering, listening } from '../readiness.ts'
-import type { Row } from './rows.ts'
+import { HOSTS, PacketLink } from './packet-link.ts'
 import { Service } from './service.ts'
 import { ShapedLink } from './shaped-link.ts'
-import { onSide, TBF_HOSTS } from './tbf-link.ts'
+import type { Contender, Trial } from './trial.ts'
 
-/** One contender in one row. */
-export interface Trial {
-  readonly row: Row
-  /** The commands of the programs; none for a direct connection. */
-  readonly programs?: { readonly node: readonly string[]; readonly agent: readonly string[] }
-  /** The name of the namespaces, if the row has tbf. */
-  readonly tbf?: string
+export interface Address {
+  readonly host: string
+  readonly port: number
+}
+
+/** Where a client connects, and the service that it reaches there. */
+export interface Route extends Address {
+  readonly service: Service
+}
+
+interface Endpoint {
+  readonly id: string
+  readonly protocol: 'http' | 'tcp'
+}
+
+/** The running server of a tunnel. */
+interface TunnelServer {
+  /** The port that agents dial. */
+  readonly upstreamPort: number
+  agentCommand(endpoint: Endpoint, target: Address, server: Address): string[]
+  /** The port on the loopback at which clients reach an endpoint. */
+  entrance(endpoint: Endpoint): Promise<number>
 }
 
 const LOCAL = '127.0.0.1'
 const ENDPOINT_ID = 'bench'
 export const ENDPOINT_HEADER = `x-piko-endpoint: ${ENDPOINT_ID}`
 
-/** The command that runs a file of this folder. */
-export function scriptCommand(file: string): string[] {
-  const path = fileURLToPath(new URL(file, import.meta.url))
-  return [process.execPath, '--import', import.meta.resolve('tsx'), path]
-}
-
 /**
- * The way from the client to the service:
+ * The way from the client to the service. Its programs end with this process.
  *
  *     client ─ [forward] ─ [second node] ─ node ═ link ═ agent ─ service
+ *     client ─ frps ═ link ═ frpc ─ service
  *     client ═ link ═ service                                              direct
  */
 export class Path {
-  readonly service = new Service()
   /** The node first, then the agent. */
   readonly processes: Running[] = []
-  /** Where the client connects. */
-  port = 0
-  private readonly link: ShapedLink | undefined
+  private readonly group = new ProcessGroup()
+  readonly folder = this.group.folder
   private readonly trial: Trial
-  private readonly group: ProcessGroup
+  private readonly packets: PacketLink | undefined
   private readonly hosts: { readonly near: string; readonly far: string }
-  /** The words in front of the commands on the far side of the link. */
-  private readonly far: readonly string[]
+  private server: TunnelServer | undefined
 
-  constructor(trial: Trial, group: ProcessGroup) {
-    const { row, tbf } = trial
+  static async open(trial: Trial): Promise<Path> {
+    const { row, contender, wireProgram } = trial
+    const path = new Path(trial, row.packets && (await PacketLink.open(row.packets, wireProgram)))
+    if (row.load === 'new-address') path.link.startNat()
+    if (contender.kind === 'piko') path.server = await path.startPiko(contender)
+    if (contender.kind === 'frp') path.server = await path.startFrp(contender)
+    return path
+  }
+
+  private constructor(trial: Trial, packets: PacketLink | undefined) {
     this.trial = trial
-    this.group = group
-    this.hosts = tbf === undefined ? { near: LOCAL, far: LOCAL } : TBF_HOSTS
-    this.far = tbf === undefined ? [] : onSide(tbf, 'far')
-    const rate = tbf !== undefined && { bytesPerSecond: Infinity }
-    this.link = row.link && new ShapedLink({ ...row.link, ...rate })
+    this.packets = packets
+    this.hosts = packets === undefined ? { near: LOCAL, far: LOCAL } : HOSTS
   }
 
-  /** Resolves when a request has reached the service. */
-  async open(): Promise<void> {
-    const { programs, row } = this.trial
-    const service = { host: this.hosts.far, port: await this.startService() }
-    this.port = await (programs ? this.startPiko(programs, service) : this.behind(LOCAL, service))
-    const { port, processes } = this
-    await answering({ name: row.name, port, processes, header: ENDPOINT_HEADER })
+  /** For loads that change the link. */
+  get link(): PacketLink {
+    if (this.packets === undefined) throw new Error('the row has no link of packets')
+    return this.packets
   }
 
-  private async startService(): Promise<number> {
-    if (this.trial.tbf === undefined) {
-      await once(this.service.server.listen(0, LOCAL), 'listening')
-      return (this.service.server.address() as AddressInfo).port
-    }
-    const { port } = await freePorts('port')
-    const command = [...scriptCommand('far-service.ts'), this.hosts.far, `${port}`]
-    this.group.start('service', allCores(), [...this.far, ...command])
-    return port
+  /** Starts a service behind the contender. Resolves when a request has reached it. */
+  async route(): Promise<Route> {
+    const { name, load } = this.trial.row
+    const { service, ...target } = await this.directRoute()
+    const protocol = load === 'tcp' ? 'tcp' : 'http'
+    const entrance = await this.expose({ id: ENDPOINT_ID, protocol }, target)
+    await answering({ name, ...entrance, processes: this.processes, header: ENDPOINT_HEADER })
+    return { ...entrance, service }
   }
 
-  private async startPiko(
-    { node, agent }: NonNullable<Trial['programs']>,
-    service: { host: string; port: number },
-  ): Promise<number> {
-    const { load, isRelayed = false } = this.trial.row
+  /** Starts a service on the far side, without a tunnel. */
+  async directRoute(): Promise<Route> {
+    const service = new Service()
+    await (this.packets?.listenOnFarSide(service.server) ??
+      once(service.server.listen(0, LOCAL), 'listening'))
+    return { host: this.hosts.far, port: portOf(service), service }
+  }
+
+  /** Leads an endpoint to an address on the far side, and returns where clients connect. */
+  async expose(endpoint: Endpoint, target: Address): Promise<Address> {
+    const { server } = this
+    if (server === undefined) return this.overLink(target)
+    const upstream = await this.overLink({ host: this.hosts.near, port: server.upstreamPort })
+    this.startOnFarSide('agent', server.agentCommand(endpoint, target, upstream))
+    return { host: LOCAL, port: await server.entrance(endpoint) }
+  }
+
+  /** Gives the route a second agent with a service of its own, which do not need the link. */
+  async addNearAgent(): Promise<Service> {
+    const { server } = this
+    if (server === undefined) throw new Error('a direct connection has no agents')
+    const service = new Service()
+    await once(service.server.listen(0, LOCAL), 'listening')
+    const command = server.agentCommand(
+      { id: ENDPOINT_ID, protocol: 'http' },
+      { host: LOCAL, port: portOf(service) },
+      { host: this.hosts.near, port: server.upstreamPort },
+    )
+    this.start('second agent', command)
+    return service
+  }
+
+  startOnFarSide(name: string, command: readonly string[]): void {
+    this.start(name, [...(this.packets?.onFarSide ?? []), ...command])
+  }
+
+  private async startPiko({ node, agent }: Contender & { kind: 'piko' }): Promise<TunnelServer> {
     const owner = await serverPorts()
-    this.start('node', commandsOf(node).server(owner))
-    await listening({ name: 'node', port: owner.upstream, processes: this.processes })
-    const linkPort = await this.behind(this.hosts.near, { host: LOCAL, port: owner.upstream })
-    const kind = load === 'tcp' ? 'tcp' : 'http'
-    const words = ['agent', kind, ENDPOINT_ID, `${service.host}:${service.port}`]
-    this.start('agent', [...this.far, ...agent, ...words, ...dials(this.hosts.near, linkPort)])
-    const edge = isRelayed ? await serverPorts() : owner
-    if (isRelayed) this.start('edge', commandsOf(node).server(edge, owner.gossip))
-    if (kind === 'http') return edge.proxy
-    const { port } = await freePorts('port')
-    const forward = ['forward', 'tcp', `${LOCAL}:${port}`, ENDPOINT_ID]
-    this.start('forward', [...agent, ...forward, ...dials(LOCAL, edge.proxy)])
-    return port
+    const upstream = { host: this.hosts.near, port: owner.upstream }
+    const onLink = (word: string): string =>
+      word === `${LOCAL}:${upstream.port}` ? textOf(upstream) : word
+    this.start('node', commandsOf(node).server(owner).map(onLink))
+    await listening({ name: 'node', ...upstream, processes: this.processes })
+    return {
+      upstreamPort: upstream.port,
+      agentCommand: ({ id, protocol }, target, server) =>
+        agent.concat('agent', protocol, id, textOf(target), dials(server)),
+      entrance: async ({ id, protocol }) => {
+        const edge = this.trial.row.isRelayed === true ? await serverPorts() : owner
+        if (edge !== owner) this.start('edge', commandsOf(node).server(edge, owner.gossip))
+        if (protocol === 'http') return edge.proxy
+        const { port } = await freePorts('port')
+        const forward = ['forward', 'tcp', `${LOCAL}:${port}`, id]
+        this.start('forward', [...agent, ...forward, ...dials({ host: LOCAL, port: edge.proxy })])
+        return port
+      },
+    }
   }
 
-  /** The port on `host` that leads to `target` over the link. */
-  private async behind(host: string, target: { host: string; port: number }): Promise<number> {
-    return this.link?.open(host, target) ?? target.port
+  /** Each endpoint is a TCP proxy of frp, in a group so that it may have several agents. */
+  private async startFrp({ frps, frpc }: Contender & { kind: 'frp' }): Promise<TunnelServer> {
+    const ports = await freePorts('upstream', 'http', 'tcp')
+    const upstream = { host: this.hosts.near, port: ports.upstream }
+    const configured = (program: string, config: object): string[] => {
+      const file = join(this.folder, `frp-${this.processes.length}.json`)
+      writeFileSync(file, JSON.stringify(config))
+      return [program, '--config', file]
+    }
+    const binds = { bindAddr: upstream.host, bindPort: upstream.port, proxyBindAddr: LOCAL }
+    this.start('node', configured(frps, binds))
+    await listening({ name: 'frps', ...upstream, processes: this.processes })
+    return {
+      upstreamPort: upstream.port,
+      agentCommand: ({ id, protocol }, target, server) => {
+        const proxy = {
+          name: `${id}-${target.host}`,
+          type: 'tcp',
+          localIP: target.host,
+          localPort: target.port,
+          remotePort: ports[protocol],
+          loadBalancer: { group: id },
+        }
+        const dialed = { serverAddr: server.host, serverPort: server.port }
+        return configured(frpc, { ...dialed, loginFailExit: false, proxies: [proxy] })
+      },
+      entrance: async ({ protocol }) => ports[protocol],
+    }
+  }
+
+  /** The address that leads to `target` over the link. */
+  private async overLink(target: Address): Promise<Address> {
+    const { shaped } = this.trial.row
+    if (shaped === undefined) return target
+    return { host: LOCAL, port: await new ShapedLink(shaped).open(LOCAL, target) }
   }
 
   private start(name: string, command: readonly string[]): void {
@@ -110,6 +190,14 @@ export class Path {
   }
 }
 
-function dials(host: string, port: number): string[] {
-  return ['--connect.url', `http://${host}:${port}`]
+function portOf({ server }: Service): number {
+  return (server.address() as AddressInfo).port
+}
+
+function textOf({ host, port }: Address): string {
+  return `${host}:${port}`
+}
+
+function dials(server: Address): string[] {
+  return ['--connect.url', `http://${textOf(server)}`]
 }

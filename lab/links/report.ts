@@ -1,84 +1,158 @@
-import { alignColumns } from '../table.ts'
-import type { Figures } from './load.ts'
+import { spread } from '../summary.ts'
+import { PAYLOAD_SHARE } from './packet-link.ts'
 import type { Row } from './rows.ts'
-import { TBF_PAYLOAD_SHARE } from './tbf-link.ts'
+import type { Figures } from './trial.ts'
 
-/** The figures of a row, by contender. */
-export type RowResult = ReadonlyMap<string, Figures>
+export interface RowResult {
+  readonly row: Row
+  /** The figures of each run, by contender. */
+  readonly runs: ReadonlyMap<string, readonly Figures[]>
+}
 
-interface Column {
+interface Table {
   readonly title: string
-  /** NaN if it was not measured. */
-  value(figures: Figures): number
-  readonly digits: number
+  /** `direct` has the runs of the direct connection, if `runs` are those of a tunnel. */
+  cell(runs: readonly Figures[], row: Row, direct?: readonly Figures[]): string
 }
 
-/** The table of a row. */
-export function report(row: Row, result: RowResult): string {
-  const columns = columnsOf(row, result)
-  const grid = [
-    [row.title, ...columns.map(({ title }) => title)],
-    ...Array.from(result, ([name, figures]) => [
-      `  ${name}`,
-      ...columns.map((column) => shown(column, figures)),
-    ]),
+type Measure = Exclude<keyof Figures, 'failure' | 'hasDownload' | 'hasSsh'>
+
+/** A figure is in doubt if a thread has waited for a processor for this share of the time. */
+const WAITED_SHARE_MAX = 0.25
+const NONE = '–'
+
+const rateCell: Table['cell'] = (runs, _, direct) => {
+  const rate = median(runs, 'rate')
+  const shown = direct
+    ? fixed(rate / median(direct, 'rate'), 2)
+    : `${fixed((rate * 8) / 1e6, 1)} Mbit/s`
+  return `${shown}; ${fixed(median(runs, 'smallMs'), 0)} ms`
+}
+
+const TABLES: Readonly<Record<Row['table'], Table>> = {
+  far: {
+    title: 'MB/s (share of direct); MB/s with the ramp',
+    cell: (runs, _, direct) => {
+      const [rate, withRamp] = [median(runs, 'rate'), median(runs, 'rateWithRamp')]
+      const share = direct ? ` (${fixed(rate / median(direct, 'rate'), 2)})` : ''
+      return `${fixed(rate / 1e6, 1)}${share}; ${fixed(withRamp / 1e6, 1)}`
+    },
+  },
+  slow: {
+    title: 'median (slowest); share of the link used',
+    cell: (runs, row) => {
+      const times = `${seconds(median(runs, 'smallMs'))} (${seconds(median(runs, 'slowestMs'))})`
+      return `${times}; ${fixed((100 * median(runs, 'rate')) / capacityOf(row), 0)} %`
+    },
+  },
+  memory: {
+    title: 'peak memory of node + agent',
+    cell: (runs) => {
+      const megabytes = (measure: Measure): string => fixed(median(runs, measure) / 1e6, 0)
+      return `${megabytes('nodeBytes')} + ${megabytes('agentBytes')} MB`
+    },
+  },
+  download: { title: 'a download, as a share of direct; a small request', cell: rateCell },
+  upload: { title: 'an upload, as a share of direct; a small request', cell: rateCell },
+  outage: {
+    title: 'downloads that go on; ssh sessions that go on; a new request passes after',
+    cell: (runs, row) => {
+      const count = (what: 'hasDownload' | 'hasSsh'): string =>
+        `${runs.filter((figures) => figures[what] === true).length} of ${runs.length}`
+      return `${count('hasDownload')}; ${count('hasSsh')}; ${recovery(runs, row)}`
+    },
+  },
+  failover: {
+    title: 'new requests pass after; requests that failed; the slowest request',
+    cell: (runs, row) => {
+      const [failed, slowestMs] = [median(runs, 'failedCount'), median(runs, 'slowestMs')]
+      return `${recovery(runs, row)}; ${fixed(failed, 0)}; ${fixed(slowestMs / 1_000, 1)} s`
+    },
+  },
+}
+
+/** Tables in Markdown, with a row for each link and a column for each contender. */
+export function report(results: readonly RowResult[], contenders: readonly string[]): string {
+  const tables = Object.entries(TABLES).flatMap(([name, { title }]) => {
+    const own = results.filter(({ row }) => row.table === name)
+    if (own.length === 0) return []
+    const lines = [
+      markdownRow([title, ...contenders]),
+      `${'|---'.repeat(contenders.length + 1)}|`,
+      ...own.map((result) =>
+        markdownRow([result.row.title, ...contenders.map((one) => cellOf(result, one))]),
+      ),
+    ]
+    return [lines.join('\n'), own.flatMap(notesOf).join('\n')]
+  })
+  return tables.filter((text) => text !== '').join('\n\n')
+}
+
+/** The figures of one run. */
+export function progressLine(row: Row, contender: string, figures: Figures): string {
+  const { waitedShare, failure } = figures
+  const parts = [
+    TABLES[row.table].cell([figures], row),
+    waitedShare !== undefined && `waited ${fixed(100 * waitedShare, 0)} %`,
+    failure !== undefined && `failed: ${failure}`,
   ]
-  const failures = [...result].flatMap(([name, { failure }]) =>
-    failure === undefined ? [] : [`  ${name} failed: ${failure}`],
+  return `${row.name}, ${contender}: ${parts.filter(Boolean).join('; ')}`
+}
+
+function cellOf({ row, runs }: RowResult, contender: string): string {
+  const own = runs.get(contender)
+  if (own === undefined) return NONE
+  const direct = contender === 'direct' ? undefined : runs.get('direct')
+  const marks = `${failuresOf(own).length > 0 ? ' (failed)' : ''}${isInDoubt(own) ? ' (?)' : ''}`
+  return `${TABLES[row.table].cell(own, row, direct)}${marks}`
+}
+
+function notesOf({ row, runs }: RowResult): string[] {
+  return [...runs].flatMap(([contender, own]) => {
+    const failures = failuresOf(own)
+    const waited = fixed(100 * median(own, 'waitedShare'), 0)
+    return [
+      failures.length > 0 && `failed in ${failures.length} of ${own.length}: ${failures[0]}`,
+      isInDoubt(own) && `in doubt: a process waited for a processor ${waited} % of the time`,
+    ].flatMap((note) => (note === false ? [] : [`- ${row.name}, ${contender}: ${note}`]))
+  })
+}
+
+function failuresOf(runs: readonly Figures[]): string[] {
+  return runs.flatMap(({ failure }) => failure ?? [])
+}
+
+function isInDoubt(runs: readonly Figures[]): boolean {
+  return median(runs, 'waitedShare') > WAITED_SHARE_MAX
+}
+
+/** The bytes per second of payload that the link can carry. */
+function capacityOf({ packets, shaped, load }: Row): number {
+  const oneWay = packets ? packets.bytesPerSecond * PAYLOAD_SHARE : (shaped?.bytesPerSecond ?? NaN)
+  return load === 'both-ways' ? 2 * oneWay : oneWay
+}
+
+function recovery(runs: readonly Figures[], row: Row): string {
+  // `spread` would leave out Infinity, and with it the worst runs.
+  const { median: ms } = spread(
+    runs.map(({ recoveryMs = NaN }) => Math.min(recoveryMs, Number.MAX_SAFE_INTEGER)),
   )
-  return [...alignColumns(grid), ...failures, ''].join('\n')
+  return ms > row.seconds * 1_000 ? `over ${row.seconds} s` : `${fixed(ms / 1_000, 1)} s`
 }
 
-function columnsOf(row: Row, result: RowResult): Column[] {
-  if (row.load === 'readers') return memoryColumns(result.get('previous'))
-  if (row.load !== 'crowd' && row.load !== 'both-ways') return rateColumns(result.get('direct'))
-  const isCrowd = row.load === 'crowd'
-  const share = (row.hasTbf === true ? TBF_PAYLOAD_SHARE : 1) * (isCrowd ? 1 : 2)
-  const capacity = (row.link?.bytesPerSecond ?? NaN) * share
-  return [
-    {
-      title: 'median s',
-      value: ({ smallMs = [] }) => (smallMs[smallMs.length >> 1] ?? NaN) / 1_000,
-      digits: 2,
-    },
-    { title: 'slowest s', value: ({ smallMs }) => (smallMs?.at(-1) ?? NaN) / 1_000, digits: 2 },
-    {
-      title: 'link used',
-      value: ({ rate = NaN }) => rate / capacity,
-      digits: 2,
-    },
-  ]
+/** NaN if no run has measured it. */
+function median(runs: readonly Figures[], measure: Measure): number {
+  return spread(runs.map((figures) => figures[measure] ?? NaN)).median
 }
 
-function rateColumns(direct: Figures | undefined): Column[] {
-  return [
-    { title: 'MB/s', value: ({ rate = NaN }) => rate / 1e6, digits: 1 },
-    {
-      title: '× direct',
-      value: ({ rate = NaN }) => rate / (direct?.rate ?? NaN),
-      digits: 2,
-    },
-    { title: 'MB/s with ramp', value: ({ rateWithRamp = NaN }) => rateWithRamp / 1e6, digits: 1 },
-  ]
+function seconds(ms: number): string {
+  return `${fixed(ms / 1_000, 2)} s`
 }
 
-function memoryColumns(previous: Figures | undefined): Column[] {
-  const sum = (figures?: Figures): number => figures?.peakBytes?.reduce((a, b) => a + b) ?? NaN
-  return [
-    ...['node MB', 'agent MB'].map((title, index) => ({
-      title,
-      value: ({ peakBytes }: Figures) => (peakBytes?.[index] ?? NaN) / 1e6,
-      digits: 0,
-    })),
-    {
-      title: '× previous',
-      value: (figures) => sum(figures) / sum(previous),
-      digits: 2,
-    },
-  ]
+function fixed(value: number, digits: number): string {
+  return Number.isFinite(value) ? value.toFixed(digits) : NONE
 }
 
-function shown(column: Column, figures: Figures): string {
-  const value = column.value(figures)
-  return Number.isNaN(value) ? '–' : value.toFixed(column.digits)
+function markdownRow(cells: readonly string[]): string {
+  return `| ${cells.join(' | ')} |`
 }

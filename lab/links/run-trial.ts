@@ -1,24 +1,36 @@
 import { toError } from '../../src/std/errors.ts'
-import { ProcessGroup } from '../process-group.ts'
-import { Load } from './load.ts'
-import type { Figures } from './load.ts'
+import { measureDeadLink, measureNewAddress, measureOutage } from './interruptions.ts'
+import { measureReaders, measureTransfers } from './loads.ts'
 import { Path } from './path.ts'
-import type { Trial } from './path.ts'
+import type { Figures, Trial } from './trial.ts'
 
 /**
- * Runs the trial in the argument, and prints its figures; both are JSON. Each trial is a process,
- * so that a fast link does not delay the timers of a slow one.
+ * Runs the trial in the argument (JSON), and tells the parent of its start, then of its figures.
+ * Each trial is a process, so that a fast link does not delay the timers of a slow one.
  */
 async function runTrial(trial: Trial): Promise<Figures> {
-  const path = new Path(trial, new ProcessGroup())
-  await path.open()
-  return new Load(path, trial.row).measure()
+  const { row } = trial
+  const path = await Path.open(trial)
+  const route = await path.route()
+  process.send?.('started')
+  switch (row.load) {
+    case 'readers':
+      return measureReaders(path, route, row)
+    case 'outage':
+      return measureOutage(path, route, row)
+    case 'dead-link':
+      return measureDeadLink(path, route, row)
+    case 'new-address':
+      return measureNewAddress(path, route, row)
+    default:
+      return measureTransfers(path, route, row)
+  }
 }
 
-// The process group ends its programs when this process exits.
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
+// The path ends its programs when this process exits.
+process.once('SIGTERM', () => process.exit(130)).once('disconnect', () => process.exit(130))
 
 const figures = await runTrial(JSON.parse(process.argv[2] ?? '') as Trial).catch(
   (error: unknown) => ({ failure: toError(error).message }),
 )
-process.stdout.write(JSON.stringify(figures), () => process.exit(0))
+process.send?.(figures, () => process.exit(0))

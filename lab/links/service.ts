@@ -11,6 +11,7 @@ export const ENDLESS = { 'content-length': 2 ** 40 }
 export class Service {
   uploadedBytes = 0
   downloadCount = 0
+  smallCount = 0
   /** The client may learn of it much later, behind the bytes on the link. */
   hasCutTransfer = false
   readonly server: Server = createServer({ requestTimeout: 0 }, (request, response) => {
@@ -18,6 +19,7 @@ export class Service {
     if (request.method === 'POST') {
       request.on('data', ({ length }: Buffer) => (this.uploadedBytes += length))
     } else if (request.url === '/100') {
+      this.smallCount += 1
       response.end(CHUNK.subarray(0, 100))
     } else {
       this.downloadCount += 1

@@ -3,7 +3,7 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 
 export interface LinkShape {
-  /** In each direction; Infinity for a link that only delays. */
+  /** In each direction. */
   readonly bytesPerSecond: number
   readonly rttMs: number
 }

@@ -1,0 +1,59 @@
+import { request } from 'node:http'
+import type { Agent, ClientRequest, RequestOptions } from 'node:http'
+import { headersOf } from '../readiness.ts'
+import { ENDPOINT_HEADER } from './path.ts'
+import type { Route } from './path.ts'
+import { ENDLESS, pour } from './service.ts'
+
+/** Sends the requests of a load. Its connections end with the process. */
+export class Client {
+  downloadedBytes = 0
+  private firstFailure: string | undefined
+  private readonly route: Route
+
+  constructor(route: Route) {
+    this.route = route
+  }
+
+  /** The first thing that failed. */
+  get failure(): string | undefined {
+    const { hasCutTransfer } = this.route.service
+    return this.firstFailure ?? (hasCutTransfer ? 'a transfer was cut' : undefined)
+  }
+
+  download(): void {
+    const sent = this.send('download', { path: '/endless' }).end()
+    sent.on('response', (response) => {
+      response.on('data', ({ length }: Buffer) => (this.downloadedBytes += length))
+    })
+  }
+
+  upload(): void {
+    pour(this.send('upload', { method: 'POST', headers: ENDLESS }))
+  }
+
+  /** Sends a small request, without `agent` on a new connection. Resolves to whether it passed. */
+  async ask(agent: Agent | false = false): Promise<boolean> {
+    const sent = this.send('small request', { path: '/100', agent }).end()
+    return new Promise((resolve) => {
+      sent.on('error', () => resolve(false))
+      sent.on('response', (response) => {
+        response.resume().on('close', () => {
+          resolve(response.complete && response.statusCode === 200)
+        })
+      })
+    })
+  }
+
+  private send(what: string, options: RequestOptions & { headers?: object }): ClientRequest {
+    const { host, port } = this.route
+    const headers = Object.assign(headersOf(ENDPOINT_HEADER), options.headers)
+    const fail = (why: string): void => void (this.firstFailure ??= `${what}: ${why}`)
+    return request({ host, port, agent: false, ...options, headers })
+      .on('error', ({ message }) => fail(message))
+      .on('response', (response) => {
+        if (response.statusCode !== 200) fail(`status ${response.statusCode}`)
+        response.on('error', ({ message }) => fail(message))
+      })
+  }
+}

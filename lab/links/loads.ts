@@ -1,0 +1,105 @@
+import { Agent } from 'node:http'
+import { connect } from 'node:net'
+import { setTimeout as delay } from 'node:timers/promises'
+import { peakRssBytes, watchWaiting } from '../process-usage.ts'
+import { spread } from '../summary.ts'
+import { Client } from './client.ts'
+import { ENDPOINT_HEADER } from './path.ts'
+import type { Path, Route } from './path.ts'
+import type { Row } from './rows.ts'
+import type { Figures } from './trial.ts'
+
+/** The share of a trial's time that counts as the ramp. */
+const RAMP_SHARE = 1 / 4
+/** The time in which a foreign flow fills the queue. */
+const FOREIGN_LEAD_MS = 3_000
+const SMALL_PAUSE_MS = 200
+const READER_COUNT = 1_000
+const READERS_ARRIVE_MS = 60_000
+/** More at once could overflow the queues of listening ports. */
+const READERS_ARRIVING_MAX = 100
+
+/** Endless transfers, and small requests beside them unless the link is a fast one. */
+export async function measureTransfers(path: Path, route: Route, row: Row): Promise<Figures> {
+  const { load, seconds, laterRttMs } = row
+  const downloads = load === 'crowd' ? 8 : Number(load !== 'upload')
+  const uploads = load === 'upload' || load === 'both-ways'
+  const begin = (sender: Client): Client => {
+    for (let count = 0; count < downloads; count += 1) sender.download()
+    if (uploads) sender.upload()
+    return sender
+  }
+  const foreign = row.hasForeignFlow === true && begin(new Client(await path.directRoute()))
+  if (foreign) await delay(FOREIGN_LEAD_MS)
+
+  const client = begin(new Client(route))
+  const counts = () => {
+    const [down, up] = [client.downloadedBytes, route.service.uploadedBytes]
+    return { down, up, atMs: performance.now() }
+  }
+  const start = counts()
+  const rampMs = seconds * 1_000 * RAMP_SHARE
+  await delay(rampMs / 2)
+  if (laterRttMs !== undefined) path.link.change({ rttMs: laterRttMs })
+  await delay(rampMs / 2)
+
+  const waitedShare = watchWaiting()
+  const ramp = counts()
+  const ended = delay(seconds * 1_000 - rampMs)
+  const small = spread(row.table === 'far' ? [] : await askUntil(client, ended))
+  await ended
+  const end = counts()
+  const rateSince = ({ down, up, atMs }: typeof end): number =>
+    ((end.down + end.up - down - up) * 1_000) / (end.atMs - atMs)
+  const failures = [
+    client.failure,
+    downloads > 0 && end.down === ramp.down && 'the download stalled',
+    uploads && end.up === ramp.up && 'the upload stalled',
+    foreign && foreign.failure !== undefined && `the foreign flow: ${foreign.failure}`,
+  ]
+  return {
+    rate: rateSince(ramp),
+    rateWithRamp: rateSince(start),
+    smallMs: small.median,
+    slowestMs: small.max,
+    waitedShare: waitedShare(),
+    failure: failures.find((failure) => typeof failure === 'string'),
+  }
+}
+
+/** Sends small requests on a kept connection, one after the other, and returns their times. */
+async function askUntil(client: Client, ended: Promise<void>): Promise<number[]> {
+  const agent = new Agent({ keepAlive: true })
+  const over = ended.then(() => 'over')
+  const timesMs: number[] = []
+  do {
+    const startMs = performance.now()
+    const outcome = await Promise.race([over, client.ask(agent)])
+    const tookMs = performance.now() - startMs
+    // A request that is still open counts if it is the slowest already.
+    if (outcome !== 'over' || tookMs > Math.max(...timesMs)) timesMs.push(tookMs)
+  } while ((await Promise.race([over, delay(SMALL_PAUSE_MS)])) !== 'over')
+  return timesMs
+}
+
+/** The memory that clients take who ask for an endless body and never read. */
+export async function measureReaders(path: Path, route: Route, { seconds }: Row): Promise<Figures> {
+  const { host, port, service } = route
+  const deadlineMs = performance.now() + READERS_ARRIVE_MS
+  const arrived = async (count: number): Promise<void> => {
+    while (service.downloadCount < count && performance.now() < deadlineMs) await delay(10)
+  }
+  let failure: string | undefined
+  for (let count = 0; count < READER_COUNT; count += 1) {
+    await arrived(count - READERS_ARRIVING_MAX)
+    const socket = connect(port, host).pause()
+    socket.on('error', ({ message }) => (failure ??= `reader: ${message}`))
+    socket.write(`GET /endless HTTP/1.1\r\nHost: localhost\r\n${ENDPOINT_HEADER}\r\n\r\n`)
+  }
+  await arrived(READER_COUNT)
+  await delay(seconds * 1_000)
+  const served = service.downloadCount
+  if (served < READER_COUNT) failure ??= `only ${served} readers reached the service`
+  const [nodeBytes = NaN, agentBytes = NaN] = path.processes.map(({ pid }) => peakRssBytes([pid]))
+  return { nodeBytes, agentBytes, failure }
+}

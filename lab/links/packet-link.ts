@@ -1,0 +1,164 @@
+import { execFileSync, spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import { readlinkSync } from 'node:fs'
+import type { Server } from 'node:net'
+import { BenchError } from '../bench-error.ts'
+import type { LinkShape } from './shaped-link.ts'
+
+export interface PacketShape extends LinkShape {
+  /** How long a packet waits in the full queue of the bottleneck. More packets are dropped. */
+  readonly queueMs: number
+  /** The most that is added to the delay, each way. */
+  readonly jitterMs?: number
+  /** The share of packets that are lost, each way. */
+  readonly loss?: number
+  /** The congestion control of both ends; CUBIC unless named. */
+  readonly congestion?: 'bbr' | 'cubic'
+}
+
+/** All addresses are in 198.18.0.0/15, which is reserved for benchmarks (RFC 2544). */
+export const HOSTS = { near: '198.18.0.2', far: '198.18.1.2' } as const
+const ROUTER = { near: '198.18.0.1', far: '198.18.1.1' } as const
+const NAT = { first: '198.18.2.1', second: '198.18.2.2' } as const
+
+/** tbf counts whole packets; this share of a full one is payload of TCP. */
+export const PAYLOAD_SHARE = 1_448 / 1_500
+
+/** The words in front of a command that give it a new network namespace. */
+export const IN_NEW_NAMESPACE = ['unshare', '--net'] as const
+
+const HAND_OVER_PORT = `const server = require('node:net').createServer()
+server.listen(0, '${HOSTS.far}', () => process.send('port', server, () => process.exit()))`
+
+/**
+ * A link that carries the packets of the kernel's TCP, between three network namespaces:
+ *
+ *     near ──tun── wire.c ──tun── router ──veth── far
+ *                  delay,         rate and queue each way (tc-tbf(8)),
+ *                  jitter, loss   NAT
+ *
+ * This process is the near side. The namespaces have no names, so they vanish with their processes.
+ */
+export class PacketLink {
+  /** The words in front of a command that run it on the far side. */
+  readonly onFarSide: readonly string[]
+  private readonly onRouter: readonly string[]
+  private readonly wire: ChildProcess
+  private readonly shape: PacketShape
+
+  /** `wireProgram` is the compiled wire.c. This process must have started in a new namespace. */
+  static async open(shape: PacketShape, wireProgram: string): Promise<PacketLink> {
+    if (readlinkSync('/proc/self/ns/net') === readlinkSync(`/proc/${process.ppid}/ns/net`)) {
+      throw new BenchError('a link of packets needs a network namespace of its own')
+    }
+    const [wire, far] = await Promise.all([
+      holdNamespace(wireProgram),
+      holdNamespace('sh', '-c', 'echo ready; exec cat'),
+    ])
+    return new PacketLink(shape, wire, far)
+  }
+
+  private constructor(shape: PacketShape, wire: ChildProcess, far: ChildProcess) {
+    this.shape = shape
+    this.wire = wire
+    this.onRouter = beside(wire)
+    this.onFarSide = beside(far)
+    this.connect(far)
+    this.limitRate()
+    this.change({})
+  }
+
+  /** Makes the wire differ from its shape. `{}` restores it. */
+  change(difference: Partial<Pick<PacketShape, 'rttMs' | 'loss'>>): void {
+    const { rttMs, jitterMs = 0, loss = 0 } = { ...this.shape, ...difference }
+    this.wire.stdin?.write(`${rttMs / 2} ${jitterMs} ${loss}\n`)
+  }
+
+  /** Lets a server of this process listen on the far side: a socket keeps its namespace. */
+  async listenOnFarSide(server: Server): Promise<void> {
+    const [program, ...args] = [...this.onFarSide, process.execPath, '-e', HAND_OVER_PORT]
+    const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
+    await new Promise<void>((resolve, reject) => {
+      child.once('message', (_, port) => server.listen(port, resolve))
+      child.once('disconnect', () => reject(new BenchError('cannot listen on the far side')))
+    })
+  }
+
+  /** Connections that the far side opens from now on have an address of the router. */
+  startNat(): void {
+    this.nft(`add table ip router
+      add chain ip router pass { type filter hook forward priority 0; }
+      add chain ip router out { type nat hook postrouting priority 100; }
+      add rule ip router out oifname wire0 snat to ${NAT.first}`)
+  }
+
+  /** The router gets another address. Connections with the old one lose all packets. */
+  changeNatAddress(): void {
+    this.nft(`flush chain ip router out
+      add rule ip router out oifname wire0 snat to ${NAT.second}
+      add rule ip router pass ct reply ip daddr ${NAT.first} drop`)
+  }
+
+  private connect(far: ChildProcess): void {
+    const congestion = `congctl ${this.shape.congestion ?? 'cubic'}`
+    run(
+      [...this.onRouter, 'ip', '-batch', '-'],
+      `link set wire1 netns ${process.pid}
+      link add lan type veth peer name eth0 netns ${far.pid}
+      address add ${ROUTER.near}/24 dev wire0
+      address add ${ROUTER.far}/24 dev lan
+      link set wire0 txqueuelen 10000 up
+      link set lan up`,
+    )
+    run([...this.onRouter, 'tee', '/proc/sys/net/ipv4/ip_forward'], '1')
+    run(
+      ['ip', '-batch', '-'],
+      `link set lo up
+      address add ${HOSTS.near}/32 dev wire1
+      link set wire1 txqueuelen 10000 up
+      route add 198.18.0.0/15 dev wire1 ${congestion}`,
+    )
+    // Without gso_max_segs, the queue would get packets of up to 64 KiB.
+    run(
+      [...this.onFarSide, 'ip', '-batch', '-'],
+      `link set lo up
+      address add ${HOSTS.far}/24 dev eth0
+      link set eth0 gso_max_segs 1 up
+      route add 198.18.0.0/15 via ${ROUTER.far} ${congestion}`,
+    )
+  }
+
+  private limitRate(): void {
+    const { bytesPerSecond, queueMs } = this.shape
+    const bytesIn = (ms: number): number => Math.round((bytesPerSecond * ms) / 1_000)
+    const burst = Math.max(3_200, bytesIn(4))
+    const tbf = `tbf rate ${bytesPerSecond}bps burst ${burst} limit ${bytesIn(queueMs)}`
+    run(
+      [...this.onRouter, 'tc', '-batch', '-'],
+      `qdisc add dev lan root ${tbf}
+      qdisc add dev wire0 root ${tbf}`,
+    )
+  }
+
+  private nft(rules: string): void {
+    run([...this.onRouter, 'nft', rules])
+  }
+}
+
+/** Starts a program in a new namespace, and waits for its first line. It ends with its input. */
+async function holdNamespace(...command: readonly string[]): Promise<ChildProcess> {
+  const [program, ...args] = [...IN_NEW_NAMESPACE, ...command]
+  const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+  return new Promise((resolve, reject) => {
+    child.stdout.once('data', () => resolve(child))
+    child.once('exit', () => reject(new BenchError(`${command[0]} did not start`)))
+  })
+}
+
+function beside({ pid }: ChildProcess): string[] {
+  return ['nsenter', `--net=/proc/${pid}/ns/net`]
+}
+
+function run([program = '', ...args]: readonly string[], input = ''): void {
+  execFileSync(program, args, { input: input && `${input}\n`, stdio: 'pipe' })
+}
