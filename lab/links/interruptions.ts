@@ -118,7 +118,7 @@ async function watchRecovery(client: Client, { seconds }: Row): Promise<Figures>
   }
   const promptSinceMs = requests[requests.findLastIndex(isTroubled) + 1]?.sentMs ?? Infinity
   return {
-    recoveryMs: nowMs() - promptSinceMs > CALM_MS ? promptSinceMs : Infinity,
+    recoveryMs: isCalm() || nowMs() - promptSinceMs > CALM_MS ? promptSinceMs : Infinity,
     failedCount: requests.filter((one) => isTroubled(one) && one.hasPassed !== true).length,
     slowestMs: Math.max(...requests.map(tookMs)),
     waitedShare: waitedShare(),
