@@ -87,13 +87,15 @@ function AgentName({ agent }: Pick<TunnelDocument, 'agent'>): JSX.Element {
 
 function Disconnect(props: { tunnel: TunnelDocument; done: () => void }): JSX.Element {
   const { api } = useApp()
-  const { id, moving } = props.tunnel
+  const { id, moving, silent } = props.tunnel
   const run = async (): Promise<string> => {
     const path = `/tunnels/${encodeURIComponent(id)}/disconnect`
     const { in_flight: count } = await api.call<DisconnectedDocument>('POST', path)
     props.done()
+    if (silent === true) return 'It has ended.'
     return count === 0 ? 'It moves.' : `${countOf(count, 'request')} finish first.`
   }
+  if (silent === true) return <Action label="End the silent tunnel" run={run} />
   if (moving) return <span class="label">Moves to another node</span>
   return <Action label="Disconnect" run={run} />
 }

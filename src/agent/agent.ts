@@ -294,6 +294,7 @@ export class Agent implements Reloadable<AgentConfig> {
     features: readonly AgentFeature[],
   ) {
     const { url, tenantId, name, timeoutMs, proxyUrl, tunnels } = this.config.connect
+    const { maxWindowSize, outageTimeoutMs } = this.config.stream
     return {
       url,
       endpointId,
@@ -309,8 +310,10 @@ export class Agent implements Reloadable<AgentConfig> {
       token: this.enrolled?.enrollment ?? (() => this.config.connect.token.reveal()),
       hasTokenFile: this.config.connect.tokenFile !== '',
       adviceOn: (reason: PikoError) => this.adviceOn(reason, endpointId),
-      windowBytesMax: this.config.stream.maxWindowSize,
+      windowBytesMax: maxWindowSize,
+      outageTimeoutMs,
       announcement: listenerAnnouncement({
+        outageTimeoutMs,
         listenerId,
         name: name === '' ? undefined : name,
         features,

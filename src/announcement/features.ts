@@ -9,6 +9,9 @@ export const AGENT_FEATURES = {
   'moves-first':
     'Opens its next tunnel before it closes one whose node sent GoAway 0, and serves requests ' +
     'on the old one meanwhile. Builds without `x-piko-agent` announce this in `x-piko-client`.',
+  'outlasts-outages':
+    'Keeps the streams of a tunnel whose node does not respond. It sends GoAway 0 there, refuses ' +
+    'further streams and opens another tunnel.',
   'connection-id':
     'Reads and removes `x-piko-connection-id` in the head of a request. A connection to the ' +
     'service on which a user logged in (NTLM, Negotiate) then serves that client connection only.',
@@ -70,6 +73,7 @@ export const NODE_FEATURES = {
   'claimed-hosts':
     'Reads `x-piko-hosts` in the handshake of a tunnel: hosts that lead to the endpoint of the ' +
     'listener.',
+  'outlasts-outages': 'Keeps the streams of a tunnel or relay session whose peer does not respond.',
   'ends-in-order': 'The same as the feature of agents with that name, on relayed streams.',
   'reset-codes':
     'Reads a reason of RST from 128 on as 128 plus the code of an HTTP/2 reset, and passes it ' +

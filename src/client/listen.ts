@@ -20,6 +20,7 @@ import { parseHostPattern } from '../net/http/host-pattern.ts'
 import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
 import { RECONNECT_BACKOFF } from '../std/backoff.ts'
 import type { BackoffOptions } from '../std/backoff.ts'
+import { OUTAGE_TIMEOUT_MS } from '../yamux/config.ts'
 import { DAY_MS } from '../std/duration.ts'
 import { describeError } from '../std/errors.ts'
 import { onAbort } from './connect/abort-hooks.ts'
@@ -141,13 +142,16 @@ function startTimeout(limitMs: number, cause: PikoError | undefined): PikoError 
 
 function tunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOptions {
   const { backoff, name, labels, affinity, servesTls = false } = options
+  const outageTimeoutMs = readOutageTimeout(options)
   return {
     ...connectTarget(endpoint, options, DEFAULT_URL),
     tunnels: tunnelCount(options),
     hosts: readHosts(options.hosts),
     runtime: MUX_SHARED,
     dials: DIALS,
+    outageTimeoutMs,
     announcement: listenerAnnouncement({
+      outageTimeoutMs,
       features: servesTls ? [...FEATURES, 'serves-tls'] : FEATURES,
       name,
       labels: readLabels(labels),
@@ -168,6 +172,13 @@ function tunnelCount({ tunnels, connections }: ListenOptions): number {
   if (Number.isSafeInteger(count) && count >= 1) return count
   const name = tunnels === undefined ? 'connections' : 'tunnels'
   throw new PikoError('invalid-option', `${name}: must be at least 1, and a whole number`)
+}
+
+function readOutageTimeout(options: ListenOptions): number {
+  const { default: defaultMs, max } = OUTAGE_TIMEOUT_MS
+  const timeoutMs = options.outageTimeoutMs ?? defaultMs
+  if (Number.isFinite(timeoutMs) && timeoutMs >= 0 && timeoutMs <= max) return timeoutMs
+  throw new PikoError('invalid-option', `outageTimeoutMs: must be from 0 to ${max}`)
 }
 
 function readBackoff(bounds: NonNullable<ListenOptions['backoff']>): BackoffOptions {

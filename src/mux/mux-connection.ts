@@ -38,6 +38,10 @@ export interface MuxConnectionHandler {
   gaveUp?(error: YamuxError): void
   /** The peer declined a stream, whose handler is called next. */
   serviceUnreachable?(): void
+  /** The peer does not respond, and the session keeps its streams (`outageTimeoutMs`). */
+  silent?(cause: YamuxError): void
+  /** The peer responds again. A GoAway that it sent meanwhile has arrived before. */
+  resumed?(): void
   /** The tunnel has ended, after the handlers of all streams were called. Called exactly once. */
   closed(error: YamuxError): void
 }
@@ -165,6 +169,14 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
 
   serviceUnreachable(): void {
     this.owner.serviceUnreachable?.()
+  }
+
+  silent(cause: YamuxError): void {
+    this.owner.silent?.(cause)
+  }
+
+  resumed(): void {
+    this.owner.resumed?.()
   }
 
   /**

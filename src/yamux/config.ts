@@ -40,8 +40,10 @@ export interface SessionConfig {
   readonly unackedMax: number
   /** After this time without a byte from the peer, a ping is sent. */
   readonly keepAliveIntervalMs: number
-  /** After a ping, this time without a byte ends the session. */
+  /** After a ping, this time without a byte makes the session silent. */
   readonly keepAliveTimeoutMs: number
+  /** How long a silent session keeps its streams. With 0 it ends at once. */
+  readonly outageTimeoutMs: number
   /** Lengthens both times while it lasts. Shared by the tunnels of a process. */
   readonly strain?: Strain
   /** The maximum interval of pings that measure the round trip time, from the start on. */
@@ -81,11 +83,15 @@ export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams
   unackedMax: 256,
   keepAliveIntervalMs: 30_000,
   keepAliveTimeoutMs: 10_000,
+  outageTimeoutMs: 0,
   openTimeoutMs: 75_000,
   halfCloseTimeoutMs: 300_000,
   finishTimeoutMs: 10_000,
   writeStallTimeoutMs: 60_000,
 }
+
+/** TCP doubles its pauses, so a connection can be silent for twice as long as its link is down. */
+export const OUTAGE_TIMEOUT_MS = { default: 120_000, max: 900_000 } as const
 
 /**
  * Keep-alive between nodes and agents of this project: a silent peer is detected within ten

@@ -1,6 +1,6 @@
 import type { Strain } from './strain.ts'
 
-/** The action that a tick asks for: none, a ping, or the end of the session. */
+/** The action that a tick asks for: none, a ping, or to stop relying on the peer. */
 export type Pulse = 'quiet' | 'ping' | 'dead'
 
 /** Ticks come once a second. A much longer gap means that this process was suspended. */
@@ -37,6 +37,7 @@ export class KeepAlive {
   private spokeMs: number
   private hasNewPayload = false
   private isWaiting = false
+  private isDead = false
   /** The time since the ping, without time during which this process was suspended. */
   private waitedMs = 0
 
@@ -52,6 +53,7 @@ export class KeepAlive {
   heard(nowMs: number): void {
     this.heardMs = nowMs
     this.isWaiting = false
+    this.isDead = false
   }
 
   heardPayload(): void {
@@ -68,11 +70,14 @@ export class KeepAlive {
     this.hasNewPayload = false
     const elapsedMs = Math.min(nowMs - this.tickedMs, TICK_MS_MAX)
     this.tickedMs = nowMs
+    // A session may outlast the verdict by minutes, and is no sign of strain for so long.
+    if (this.isDead) return 'dead'
     if (this.isWaiting || elapsedMs >= LATE_TICK_MS) this.strain?.sign(nowMs)
     const strain = this.strain?.level(nowMs) ?? 0
     if (this.isWaiting) {
       this.waitedMs += elapsedMs
-      return this.waitedMs >= this.timeoutMs + strain * STRAINED_EXTRA_MS ? 'dead' : 'quiet'
+      this.isDead = this.waitedMs >= this.timeoutMs + strain * STRAINED_EXTRA_MS
+      return this.isDead ? 'dead' : 'quiet'
     }
     const intervalMs = this.intervalMs * (1 + strain * (STRAINED_INTERVALS - 1))
     if (nowMs - this.heardMs < intervalMs) return owesReceipt ? 'ping' : 'quiet'

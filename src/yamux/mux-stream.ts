@@ -294,9 +294,13 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     this.handler?.reset(error)
   }
 
-  tick(nowMs: number): void {
+  silent(error: YamuxError): void {
+    if (!this.isClosed) this.handler?.silent?.(error)
+  }
+
+  tick(nowMs: number, hasDeadline: boolean): void {
     this.passGathered()
-    if (nowMs < this.deadlineMs) return
+    if (!hasDeadline || nowMs < this.deadlineMs) return
     const isEnding = this.state === 'localEnded' || this.isFinishing
     this.fail(new YamuxError(isEnding ? 'half-close-timeout' : 'open-timeout'))
   }

@@ -27,6 +27,10 @@ export interface SessionHost extends StreamWriter {
   peerGoAway(): void
   /** The peer cannot reach its service and declined a stream, whose handler is called next. */
   serviceUnreachable?(): void
+  /** The session has fallen silent and keeps streams, whose handlers were told before. */
+  silent?(cause: YamuxError): void
+  /** The silence is over. A GoAway that the peer sent during it has arrived before. */
+  resumed?(): void
   /**
    * The session has ended, after the handlers of all streams were called. Called exactly once,
    * last.
@@ -40,6 +44,12 @@ export interface SessionHost extends StreamWriter {
  */
 const NOOP_CREDIT_BYTES = 1_024
 
+/** The value of the ping that a session sends as it falls silent, and of no other (pings.ts). */
+const SILENCE_PING = 1
+
+/** After a silence, streams have this long to move again until their deadlines apply. */
+const CATCH_UP_MS = 10_000
+
 /**
  * A yamux session without sockets or clocks: bytes and `nowMs` in, frames out.
  *
@@ -48,6 +58,16 @@ const NOOP_CREDIT_BYTES = 1_024
  *     tick ─▶ KeepAlive, deadlines ───┴────────────┴──▶ SessionHost (control, data)
  *
  * Errors of the peer end a stream or the session, and never throw.
+ *
+ * Two timers watch the peer. The short one of KeepAlive makes the session silent: it opens no more
+ * streams, and those that it has wait without deadlines. The long one ends it.
+ *
+ *     open ──no byte, despite a ping──▶ silent ──outageTimeoutMs, or no stream left──▶ closed
+ *       ▲                                 │
+ *       └──the pong to SILENCE_PING───────┘
+ *
+ * Only that pong ends the silence, and not the first byte: it follows all that the peer sent during
+ * the outage, so the host knows by then whether the peer has given the session up.
  */
 export class Session {
   private readonly host: SessionHost
@@ -65,6 +85,11 @@ export class Session {
   private isPeerGone = false
   private isGoingAway = false
   private isRefusing = false
+  private hasHeard = false
+  private outageTimeoutMs: number
+  /** Undefined unless the session is silent. */
+  private silentSinceMs: number | undefined
+  private resumedMs = Number.NEGATIVE_INFINITY
   private readonly rttIntervalMs: number
   /** The payload that had been sent at the last tick. */
   private tickedSentBytes = 0
@@ -73,6 +98,7 @@ export class Session {
     assert(config.windowBytesMax >= INITIAL_WINDOW_BYTES, 'a window is never below the initial one')
     this.host = host
     this.acceptsStreams = config.acceptStreams
+    this.outageTimeoutMs = config.outageTimeoutMs
     this.rttIntervalMs = config.rttIntervalMs ?? Number.POSITIVE_INFINITY
     this.streams = new StreamSet(config, host, nowMs)
     const { keepAliveIntervalMs, keepAliveTimeoutMs, strain } = config
@@ -103,7 +129,13 @@ export class Session {
 
   /** Whether `open` returns a stream now. */
   get canOpen(): boolean {
-    return !this.isOver && !this.isPeerGone && !this.streams.isFull && this.streams.hasIds
+    const isUsable = !this.isOver && !this.isPeerGone && !this.isSilent
+    return isUsable && !this.streams.isFull && this.streams.hasIds
+  }
+
+  /** Whether the session waits for the end of an outage, or did so when it ended. */
+  get isSilent(): boolean {
+    return this.silentSinceMs !== undefined
   }
 
   /** Whether the peer announced that it accepts no more streams. */
@@ -127,6 +159,7 @@ export class Session {
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.keepAlive.heard(nowMs)
+    this.hasHeard = true
     this.decoder.push(bytes)
     while (!this.isOver) {
       const part = this.decoder.next()
@@ -146,13 +179,41 @@ export class Session {
     this.keepAlive.spoke(sentBytes > this.tickedSentBytes ? nowMs : pings.sentMs)
     this.tickedSentBytes = sentBytes
     const pulse = this.keepAlive.tick(nowMs)
-    if (pulse === 'dead') {
-      this.fail(new YamuxError('keep-alive-timeout'))
-      return
+    if (this.silentSinceMs !== undefined) {
+      const isKept = this.streams.size > 0 && nowMs - this.silentSinceMs < this.outageTimeoutMs
+      if (!isKept) this.fail(new YamuxError('keep-alive-timeout'))
+    } else if (pulse === 'dead') {
+      this.fallSilent(new YamuxError('keep-alive-timeout'), nowMs)
     }
+    if (this.isOver) return
     const isRttDue = nowMs - pings.sentMs >= this.rttIntervalMs
     if (pulse === 'ping' || isRttDue) this.streams.flight.mark(nowMs)
-    if (this.streams.size > 0) this.streams.tick(nowMs)
+    const hasDeadlines = !this.isSilent && nowMs - this.resumedMs >= CATCH_UP_MS
+    if (this.streams.size > 0) this.streams.tick(nowMs, hasDeadlines)
+  }
+
+  /**
+   * Stops relying on the peer, which seems out of reach. The session ends with `cause` if it has
+   * nothing to keep, or if the peer was never heard: then there may be no connection at all.
+   */
+  fallSilent(cause: YamuxError, nowMs: number): void {
+    if (this.isOver || this.isSilent) return
+    if (this.outageTimeoutMs === 0 || !this.hasHeard) return this.fail(cause)
+    this.silentSinceMs = nowMs
+    this.streams.loseIdle(new YamuxError('refused', undefined, { cause }))
+    this.streams.silent(new YamuxError('session-lost', undefined, { cause }))
+    if (this.isOver || this.streams.size === 0) {
+      this.silentSinceMs = undefined
+      return this.fail(cause)
+    }
+    this.host.control(TypeAndFlags.ping, 0, SILENCE_PING)
+    this.host.silent?.(cause)
+  }
+
+  /** Waits for the end of no outage any more: a silence ends the session, now or when it comes. */
+  endAtSilence(): void {
+    this.outageTimeoutMs = 0
+    if (this.isSilent) this.fail(new YamuxError('keep-alive-timeout'))
   }
 
   /**
@@ -318,10 +379,18 @@ export class Session {
     if ((typeAndFlags & Flag.syn) === 0) {
       flight.answered(value, streamId, nowMs)
       line.run()
+      if (value === SILENCE_PING && this.isSilent) this.resume(nowMs)
     } else if (this.count('ping')) {
       this.keepAlive.spoke(nowMs)
       flight.pings.answer(value, nowMs)
     }
+  }
+
+  private resume(nowMs: number): void {
+    if (this.isOver) return
+    this.silentSinceMs = undefined
+    this.resumedMs = nowMs
+    this.host.resumed?.()
   }
 
   private peerLeaves(code: number): void {

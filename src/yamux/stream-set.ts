@@ -74,10 +74,15 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
     return this.add(new MuxStream(this, id, 'offered'))
   }
 
-  /** Checks all deadlines. */
-  tick(nowMs: number): void {
-    for (const stream of this.byId.members()) stream.tick(nowMs)
-    this.line.tick(nowMs)
+  /** Checks all deadlines, if they apply now. */
+  tick(nowMs: number, hasDeadlines: boolean): void {
+    for (const stream of this.byId.members()) stream.tick(nowMs, hasDeadlines)
+    if (hasDeadlines) this.line.tick(nowMs)
+  }
+
+  /** Tells all streams that the session has fallen silent. */
+  silent(error: YamuxError): void {
+    for (const stream of this.byId.members()) stream.silent(error)
   }
 
   /** Ends the streams that the peer does not know yet. */

@@ -95,6 +95,11 @@ export interface StreamHandler {
   /** After `write` returned false: all bytes were sent, and more may be written. */
   drain(): void
   /**
+   * The session has fallen silent, and the stream may stand still for minutes. A user that can do
+   * without it resets it, and takes `error` for its end. Otherwise it goes on with the peer.
+   */
+  silent?(error: YamuxError): void
+  /**
    * The stream ended abnormally. This is the last call. It does not follow a `reset` of this side.
    */
   reset(error: YamuxError): void

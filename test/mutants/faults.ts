@@ -11,6 +11,7 @@ import { HTTP2_FAULTS } from './http2-faults.ts'
 import { LOGIN_FAULTS } from './login-faults.ts'
 import { NEIGHBOUR_FAULTS } from './neighbour-faults.ts'
 import { OAUTH_FAULTS } from './oauth-faults.ts'
+import { OUTAGE_FAULTS } from './outage-faults.ts'
 import { PROTOCOL_FAULTS } from './protocol-faults.ts'
 import { READINESS_FAULTS } from './readiness-faults.ts'
 import { RECORD_FAULTS } from './record-faults.ts'
@@ -26,6 +27,7 @@ export const FAULTS: readonly Fault[] = [
   ...READINESS_FAULTS,
   ...EVENT_FAULTS,
   ...PROTOCOL_FAULTS,
+  ...OUTAGE_FAULTS,
   ...NEIGHBOUR_FAULTS,
   ...TOKEN_FAULTS,
   ...ACCESS_FAULTS,

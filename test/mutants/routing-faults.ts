@@ -143,8 +143,8 @@ export const ROUTING_FAULTS: readonly Fault[] = [
   {
     name: 'relay-drop-does-nothing',
     file: 'src/server/relay/relay-sessions.ts',
-    search: 'this.outgoing.get(nodeId)?.conn.close(GoAwayCode.normal, error)',
-    replace: 'void [nodeId, error, GoAwayCode]',
+    search: 'this.outgoing.get(nodeId)?.conn.session.fallSilent(error, performance.now())',
+    replace: 'void [nodeId, error]',
     why: 'Requests to a node that died hang until their timeout.',
     tests: [RELAY_SESSIONS],
   },

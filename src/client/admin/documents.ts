@@ -141,6 +141,8 @@ export interface Tunnel {
   readonly sent_bytes: number
   /** When its token expires. The agent renews it before; missing without an end. */
   readonly token_expires_at?: string
-  /** The agent was asked to connect to another node, and finishes its requests here. */
+  /** The agent replaces it, or was asked to, and finishes its requests here. */
   readonly moving: boolean
+  /** The agent does not respond: it gets no requests, and those on it wait. Else missing. */
+  readonly silent?: boolean
 }

@@ -82,6 +82,11 @@ export interface ListenOptions extends ConnectOptions {
   readonly tunnels?: number | undefined
   /** @deprecated Use `tunnels`, which has the same effect. */
   readonly connections?: number | undefined
+  /**
+   * How long open connections wait for a tunnel whose node has stopped responding, in milliseconds,
+   * while the listener connects again. 0 breaks them off at once. Default: 2 minutes; at most 15.
+   */
+  readonly outageTimeoutMs?: number | undefined
   /** Delays between attempts to connect, in milliseconds; doubled from `minMs` to `maxMs`. */
   readonly backoff?:
     | { readonly minMs?: number | undefined; readonly maxMs?: number | undefined }

@@ -33,6 +33,20 @@ export class DisconnectLog {
     this.lastReason.clear()
   }
 
+  /** The lost tunnel keeps its streams. */
+  silent(streams: number): void {
+    this.logger?.info('silent tunnel keeps its streams', { ...this.about, streams })
+  }
+
+  resumed(): void {
+    this.logger?.info('silent tunnel responds again', this.about)
+  }
+
+  /** The tunnel has ended before it responded again. */
+  gaveUp(error: Error): void {
+    this.logger?.warn('silent tunnel ended', { ...this.about, reason: describeError(error) })
+  }
+
   write({ reason, retryMs, isNormal, advice }: Disconnect): void {
     const text = describeError(reason)
     const level = !isNormal && this.lastReason.isNew(text, performance.now()) ? 'warn' : 'debug'

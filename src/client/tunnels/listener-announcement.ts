@@ -29,6 +29,8 @@ export interface AnnouncementOptions {
   readonly share?: ListenerShare | undefined
   /** How long the listener waits for a response of its service. */
   readonly timeoutMs?: number | undefined
+  /** That of its tunnels. With 0, nodes keep no streams for it either. */
+  readonly outageTimeoutMs?: number | undefined
 }
 
 /** Names a listener to the nodes, for as long as its service keeps its sessions. */
@@ -42,12 +44,13 @@ export function listenerAnnouncement(
 ): Readonly<Record<string, string>> {
   const { features = [], name = hostname(), labels = new Map(), affinity = NO_AFFINITY } = options
   const { listenerId = newListenerId(), share = DEFAULT_SHARE } = options
+  const outages = options.outageTimeoutMs === 0 ? [] : (['outlasts-outages'] as const)
   return serializeAgent({
     listenerId,
     name,
     version: VERSION,
     platform: `${process.platform}-${process.arch}`,
-    features: new Set([...TUNNEL_FEATURES, ...features]),
+    features: new Set([...TUNNEL_FEATURES, ...outages, ...features]),
     labels,
     affinity,
     timeoutMs: options.timeoutMs,

@@ -17,6 +17,8 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   readonly backoff?: BackoffOptions
   /** The receive window of one stream, at least 256 KiB, which is the default. */
   readonly windowBytesMax?: number
+  /** How long a tunnel whose node does not respond keeps its streams. Default: two minutes. */
+  readonly outageTimeoutMs?: number | undefined
   readonly logger?: ClientLogger | undefined
   /** The nodes of the listener's other tunnels, which this one avoids. */
   readonly siblings?: () => readonly string[]

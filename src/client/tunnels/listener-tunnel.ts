@@ -4,7 +4,11 @@ import { OTHER_NODES_FIELD } from '../../announcement/header-fields.ts'
 import { MuxConnection } from '../../mux/mux-connection.ts'
 import { describeError } from '../../std/errors.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
-import { DEFAULT_SESSION_CONFIG, WATCHFUL_KEEP_ALIVE } from '../../yamux/config.ts'
+import {
+  DEFAULT_SESSION_CONFIG,
+  OUTAGE_TIMEOUT_MS,
+  WATCHFUL_KEEP_ALIVE,
+} from '../../yamux/config.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
 import { isEnrollment } from '../connect/authorization-fields.ts'
@@ -28,8 +32,8 @@ import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tu
  *      │                       └──refused──▶ closed                   │
  *      └──────────────────────── backoff ─────────────────────────────┘
  *
- * `drain` and `destroy` lead to closed from every state. After a GoAway of the server, the tunnel
- * connects again while the old session finishes its streams.
+ * `drain` and `destroy` lead to closed from every state. After a GoAway of the server, and when the
+ * session falls silent, the tunnel connects again while the old session finishes its streams.
  */
 type TunnelState =
   /** The timer only keeps the process alive. */
@@ -294,7 +298,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     // Every build of this project sends its node id and supports half-close.
     const halfCloses = answer.facts.node !== undefined
     const { features, renewInMs } = answer.facts
-    const peerReads = {
+    // A node of this project without the feature has closed a silent tunnel by then.
+    const isKept = !halfCloses || features.has('outlasts-outages')
+    const ofNode = {
+      outageTimeoutMs: isKept ? (this.options.outageTimeoutMs ?? OUTAGE_TIMEOUT_MS.default) : 0,
       peerReadsReasons: features.has('failure-reasons'),
       peerReadsResetCodes: features.has('reset-codes'),
     }
@@ -308,14 +315,25 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
         accepted: (stream) => this.handler.accepted(stream, halfCloses, peerAddress, features),
         peerGoAway: () => this.replace(conn, renewal?.obstacle),
         gaveUp: (error) => this.gaveUp(error),
+        silent: (cause) => {
+          this.retired.addSilent(conn)
+          this.lost(conn, cause)
+          this.log.silent(conn.session.streamCount)
+        },
+        resumed: () => {
+          this.log.resumed()
+          retire(conn)
+        },
         closed: (error) => {
           renewal?.stop()
-          this.lost(conn, error)
+          this.retired.delete(conn)
+          if (conn.session.isSilent) this.log.gaveUp(error)
+          else this.lost(conn, error)
         },
       },
       {
         runtime,
-        config: { ...SESSION_CONFIG, ...peerReads, windowBytesMax, strain: this.dials.strain },
+        config: { ...SESSION_CONFIG, ...ofNode, windowBytesMax, strain: this.dials.strain },
       },
     )
     if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)
@@ -400,7 +418,6 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   private lost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
-    this.retired.delete(conn)
     // The node counts a tunnel that broke off as lost, not as moved.
     if (code !== 'peer-go-away') this.fields.isMoving = false
     const answer = this.answerOf(conn)

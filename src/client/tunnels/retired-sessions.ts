@@ -26,6 +26,16 @@ export class RetiredSessions {
     this.held.add(session)
   }
 
+  /**
+   * Adds a session that has fallen silent. It refuses the streams that arrive after the outage:
+   * their requests may have been served elsewhere long ago, and must not be repeated so late.
+   */
+  addSilent(session: MuxConnection): void {
+    this.sessions.add(session)
+    this.held.delete(session)
+    session.goAway()
+  }
+
   /** Removes a session that has ended. */
   delete(session: MuxConnection): void {
     this.sessions.delete(session)
@@ -39,7 +49,7 @@ export class RetiredSessions {
     this.held.clear()
   }
 
-  /** Resolves when all sessions have finished their streams and ended. */
+  /** Resolves when all sessions have finished their streams and ended, or are silent. */
   async drain(): Promise<void> {
     if (this.sessions.size === 0) return
     const emptied = new Promise<void>((resolve) => {
@@ -64,6 +74,7 @@ export class RetiredSessions {
 function leave(session: MuxConnection): void {
   session.goAway()
   retire(session)
+  session.session.endAtSilence()
 }
 
 /**

@@ -57,6 +57,12 @@ export class CallMessageReader implements StreamHandler, Holder, HolderSet {
     // The whole message was written at once.
   }
 
+  /** No caller waits for the end of an outage. */
+  silent(error: YamuxError): void {
+    this.reset(error)
+    this.stream?.reset()
+  }
+
   reset(error: YamuxError): void {
     this.finish({ kind: 'lost', reason: error.message })
   }

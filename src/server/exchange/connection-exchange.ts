@@ -168,6 +168,10 @@ export class ConnectionExchange
     // Nothing is written before the splice.
   }
 
+  silent(error: YamuxError): void {
+    this.attempts.silent(error)
+  }
+
   reset(error: YamuxError): void {
     this.attempts.failed(error)
   }

@@ -186,6 +186,10 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     this.upload?.resume()
   }
 
+  silent(error: YamuxError): void {
+    this.attempts.silent(error)
+  }
+
   reset(error: YamuxError): void {
     this.attempts.failed(error)
   }

@@ -170,6 +170,10 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     // Only the head and the body are written before the splice: nothing waits for room.
   }
 
+  silent(error: YamuxError): void {
+    this.attempts.silent(error)
+  }
+
   reset(error: YamuxError): void {
     this.attempts.failed(error)
   }

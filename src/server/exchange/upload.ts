@@ -1,5 +1,6 @@
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { Fields } from '../../http/fields.ts'
+import { REPEATED_BYTES_MAX } from '../../http/idempotent.ts'
 import { encodeChunk, encodeLastChunk, encodeTrailers } from '../../net/http/chunked-body.ts'
 import { assert } from '../../std/assert.ts'
 import type { Stream } from '../../yamux/session.ts'
@@ -8,9 +9,6 @@ import { forwardedTrailers } from './forwarded-trailers.ts'
 
 /** How the upstream finds the end of the body; `until-end` is the end of the stream. */
 export type UploadFraming = 'length' | 'length-and-trailers' | 'chunked' | 'until-end'
-
-/** Bytes of a body that are kept to be sent again if the first upstream fails. */
-const KEPT_BYTES_MAX = 64 * 1024
 
 /**
  * Carries a request's body up the stream, as fast as the stream takes it. Until the response
@@ -107,7 +105,7 @@ export class Upload implements BodyHandler {
 
   private write(piece: Uint8Array): boolean {
     this.keptBytes += piece.length
-    if (this.keptBytes > KEPT_BYTES_MAX && !this.isRewound) this.kept = undefined
+    if (this.keptBytes > REPEATED_BYTES_MAX && !this.isRewound) this.kept = undefined
     this.kept?.push(piece)
     return this.stream.write(piece)
   }

@@ -99,6 +99,7 @@ export class NodeTraffic implements Traffic {
 
   async finishRequests(): Promise<void> {
     this.parts.relays.leave()
+    for (const tunnel of this.parts.upstream.tunnels.all()) tunnel.endAtSilence()
     await this.parts.proxy.drain()
   }
 

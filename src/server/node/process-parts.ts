@@ -165,6 +165,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       proxyTimeoutMs: config.proxy.timeoutMs,
       limits: config.upstream.limits,
       ...this.limits.forPort('upstream'),
+      outageTimeoutMs: config.stream.outageTimeoutMs,
       windowBytesMax: config.stream.maxWindowSize,
     })
   }

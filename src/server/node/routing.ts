@@ -84,6 +84,7 @@ export class Routing extends Foundation {
         ),
       budget: limits.budget,
       windowBytesMax: config.stream.maxWindowSize,
+      outageTimeoutMs: config.stream.outageTimeoutMs,
       limited: limits.noteEnd,
       isAuthenticated: config.cluster.secret.isSet,
       tracer: this.tracing?.relays,

@@ -1,3 +1,4 @@
+import { isIdempotent, REPEATED_BYTES_MAX } from '../../http/idempotent.ts'
 import { spliceStreams, endAndDiscard } from '../../mux/stream-splice.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -16,6 +17,8 @@ interface Joined {
 
 interface FirstResponseOptions {
   readonly kind: CarriedKind
+  /** The first bytes of the request. */
+  readonly start: Buffer
   /** Whether another upstream of this node may reach its service. */
   readonly hasSibling: () => boolean
   readonly connections: DisappearedClients<ClientConnection>
@@ -25,6 +28,7 @@ interface FirstResponseOptions {
 
 const STATUS_AT = 'HTTP/1.1 '.length
 const [ONE, ZERO] = Buffer.from('10')
+const SPACE = 0x20
 
 /** Whether a response begins with a 101. One after another 1xx is not noticed. */
 function switchesProtocols(response: Uint8Array): boolean {
@@ -44,6 +48,7 @@ function switchesProtocols(response: Uint8Array): boolean {
 export class FirstResponse implements StreamHandler {
   private readonly relay: Stream
   private readonly kind: CarriedKind
+  private readonly method: string
   private readonly hasSibling: () => boolean
   private readonly connections: DisappearedClients<ClientConnection>
   private readonly span: RelaySpan | undefined
@@ -54,6 +59,7 @@ export class FirstResponse implements StreamHandler {
   constructor(relay: Stream, options: FirstResponseOptions) {
     this.relay = relay
     this.kind = options.kind
+    this.method = options.start.toString('latin1', 0, options.start.indexOf(SPACE))
     this.connections = options.connections
     this.hasSibling = options.hasSibling
     this.span = options.span
@@ -103,6 +109,17 @@ export class FirstResponse implements StreamHandler {
 
   drain(): void {
     this.joined?.spliced.fromB.drain()
+  }
+
+  /**
+   * The tunnel has fallen silent. What the other node can send again (`Attempts.silent`) ends as if
+   * the tunnel had. The head counts as body here, so that no request ends which it cannot repeat.
+   */
+  silent(error: YamuxError): void {
+    const isKept = this.relay.receivedBytes <= REPEATED_BYTES_MAX
+    if (this.kind === 'request' && !(isKept && isIdempotent(this.method))) return
+    this.joined?.tunnel.reset()
+    this.reset(error)
   }
 
   reset(error: YamuxError): void {

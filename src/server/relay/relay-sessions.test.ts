@@ -4,12 +4,14 @@ import { expect, onTestFinished, test } from 'vitest'
 import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
 import { NO_FEATURES } from '../../announcement/features.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { StallingLink } from '../../../test/support/stalling-link.ts'
 import { listen } from '../../net/socket/listen.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import { MuxShared } from '../../mux/mux-connection.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
 import type { HostPort } from '../../std/host-port.ts'
-import type { Stream } from '../../yamux/session.ts'
+import type { Stream, StreamHandler } from '../../yamux/session.ts'
+import { YamuxError } from '../../yamux/errors.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import type { RelayPreamble } from './preamble.ts'
@@ -30,6 +32,8 @@ const PREAMBLE = {
   kind: 'request',
 } as const
 
+const REQUEST = Buffer.from('POST / HTTP/1.1\r\n\r\n')
+
 interface SessionsOptions {
   readonly to?: HostPort
   readonly registry?: EndpointRegistry
@@ -43,6 +47,7 @@ function relaySessions({ to, registry, lost, dialled }: SessionsOptions = {}): R
   const sessions = new RelaySessions({
     nodeId: 'a',
     windowBytesMax: 262_144,
+    outageTimeoutMs: 120_000,
     runtime: new MuxShared(),
     logger: new RecordingLogger(),
     registry: registry ?? new EndpointRegistry(),
@@ -79,7 +84,10 @@ async function sendBack(relay: RelaySessions, preamble: RelayPreamble = PREAMBLE
     const reset = ({ code }: { code: string }): void => resolve(code)
     const responded = (): void => resolve('a response')
     const handler = { data: responded, end: responded, drain() {}, reset }
-    relay.upstream(NODE, preamble, () => {}).open(handler)
+    relay
+      .upstream(NODE, preamble, () => {})
+      .open(handler)
+      ?.write(REQUEST)
   })
 }
 
@@ -177,6 +185,7 @@ async function requestInFlight(): Promise<{
   const reset = ({ code }: { code: string }): void => void ends.push(code)
   const handler = { data() {}, end() {}, drain() {}, reset }
   const stream = relay.upstream(NODE, PREAMBLE, () => {}).open(handler)
+  stream?.write(REQUEST)
   const [socket] = (await connected) as [Socket]
   await taken
   return { owner, relay, stream: stream ?? expect.fail('no stream'), socket, ends, lost }
@@ -217,7 +226,7 @@ test('RelaySessions: drain waits for the requests that other nodes relayed here'
   await drained
 })
 
-test('RelaySessions: drop ends the requests in flight to a node at once', async () => {
+test('RelaySessions: drop ends the requests to a node of 0.3.0 at once', async () => {
   const { relay, ends, lost } = await requestInFlight()
   expect(relay.inFlight('owner')).toBe(1)
   relay.drop('owner')
@@ -231,4 +240,81 @@ test('RelaySessions: a session that breaks off is told with its node', async () 
   socket.destroy()
   await eventually(() => expect(ends).toEqual(['session-lost']))
   expect(lost).toEqual(['owner'])
+})
+
+/** A request with the first bytes of its response, on a link that has just stalled. */
+async function stalledRelay() {
+  const registry = new EndpointRegistry()
+  const tunnels: StreamHandler[] = []
+  const open = (handler: StreamHandler): Stream => {
+    const at = tunnels.push(handler) - 1
+    return { ...SILENT_STREAM, attach: (next) => void (tunnels[at] = next) }
+  }
+  registry.add(PREAMBLE.routeKey, { ...silentTunnel('', () => {}), open })
+  const owner = relaySessions({ registry })
+  const server = createServer((socket) => owner.accept(new TcpTransport(socket)))
+  onTestFinished(() => void server.close())
+  const link = await StallingLink.to(await listen(server, { host: '127.0.0.1', port: 0 }, 'gossip'))
+  const [dialled, lost]: string[][] = [[], []]
+  const relay = relaySessions({ to: link.address, dialled, lost })
+  const request = () => {
+    const events: string[] = []
+    const peer = { ...NODE, features: new Set(['outlasts-outages']) }
+    const stream = relay
+      .upstream(peer, PREAMBLE, () => {})
+      .open({
+        data: (bytes) => events.push(Buffer.from(bytes).toString()),
+        end() {},
+        drain() {},
+        silent: () => events.push('silent'),
+        reset: ({ code }) => events.push(code),
+      })
+    stream?.write(REQUEST)
+    return { stream, events }
+  }
+  const { stream, events } = request()
+  await eventually(() => expect(tunnels.length).toBe(1))
+  tunnels[0]?.data(Buffer.from('first'))
+  await eventually(() => expect(events.splice(0)).toEqual(['first']))
+  link.stall()
+  return { owner, relay, link, tunnels, dialled, lost, request, stream, events }
+}
+
+/** As keep-alive does after 6 s. */
+function fallSilent(sessions: Iterable<{ conn }>): void {
+  for (const { conn } of sessions) {
+    conn.session.fallSilent(new YamuxError('keep-alive-timeout'), performance.now())
+  }
+}
+
+test('RelaySessions: a dropped session keeps its streams, and is replaced', async () => {
+  const { relay, link, tunnels, dialled, request, stream, events } = await stalledRelay()
+  relay.drop('owner')
+  expect(events).toEqual(['silent'])
+  request()
+  await eventually(() => expect([tunnels.length, dialled.length]).toEqual([2, 2]))
+  link.resume()
+  tunnels[0]?.data(Buffer.from('second'))
+  await eventually(() => expect(events).toEqual(['silent', 'second']))
+  stream?.reset()
+  await eventually(() => expect(relay.dialled.size).toBe(1))
+})
+
+test('RelaySessions: a silent owner refuses what arrives after the outage', async () => {
+  const { owner, relay, link, tunnels, lost, request } = await stalledRelay()
+  const late = request()
+  fallSilent([...owner.incoming, ...relay.dialled])
+  expect([late.events, lost]).toEqual([['silent'], ['owner']])
+  link.resume()
+  await eventually(() => expect(late.events).toEqual(['silent', 'refused']))
+  expect(tunnels.length).toBe(1)
+})
+
+test('RelaySessions: nodes that stop do not wait for a silent session', async () => {
+  const { owner, relay, events } = await stalledRelay()
+  fallSilent([...owner.incoming, ...relay.dialled])
+  relay.leave()
+  expect(events).toEqual(['silent', 'session-lost'])
+  owner.leave()
+  await owner.drain()
 })

@@ -70,6 +70,8 @@ export interface RelaySessionsOptions {
   /** Shared with the tunnels, which hold responses as well. */
   readonly budget: HeldBudget
   readonly windowBytesMax: number
+  /** How long a session whose peer does not respond keeps its streams. */
+  readonly outageTimeoutMs: number
   /** A session or a stream met a limit of this side. */
   readonly limited: (error: YamuxError) => void
   /** Whether members prove by `cluster.secret` that they belong to the cluster. */
@@ -87,13 +89,16 @@ export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 
 
 /**
  * The persistent sessions that carry requests between nodes: one for each node that this one relays
- * to, opened with the first request, and one from each node that relays to this one.
+ * to, opened with the first request, and one from each node that relays to this one. A session that
+ * falls silent only finishes its streams, and the next request opens another.
  */
 export class RelaySessions {
   private readonly options: RelaySessionsOptions
   /** Responds to the calls of other nodes. */
   readonly calls: CallHandlers
   private readonly outgoing = new Map<string, OutgoingSession>()
+  /** Those of `outgoing`, and those that only finish their streams. */
+  private readonly dialled = new Set<OutgoingSession>()
   private readonly incoming = new Set<IncomingSession>()
   /** TCP connections and upgraded ones that others relay here. */
   private readonly connections = new DisappearedClients<ClientConnection>()
@@ -102,11 +107,14 @@ export class RelaySessions {
   /** For those of other workers of this node: they go no further. */
   private readonly forWorkers: RelayParts
   private readonly lostWatchers: ((nodeId: string) => void)[] = []
+  /** 0 once the node stops. */
+  private outageTimeoutMs: number
   private isLeaving = false
   private emptied: (() => void) | undefined
 
   constructor(options: RelaySessionsOptions) {
     this.options = options
+    this.outageTimeoutMs = options.outageTimeoutMs
     const { metrics, registry: upstreams, tracer, workers } = options
     this.calls = new CallHandlers({ ...options, ...workers })
     const { connections, calls } = this
@@ -132,7 +140,7 @@ export class RelaySessions {
     return this.forNodes.received?.value ?? 0
   }
 
-  /** Calls `lost` whenever a session to a node breaks off or cannot be opened. */
+  /** Calls `lost` whenever a session to a node breaks off, falls silent or cannot be opened. */
   watchLost(lost: (nodeId: string) => void): void {
     this.lostWatchers.push(lost)
   }
@@ -177,15 +185,17 @@ export class RelaySessions {
     this.begin(transport, this.forWorkers)
   }
 
-  /** A node is gone or out of reach: what is in flight to it fails now, not at a timeout. */
+  /** A node is gone or out of reach: its session falls silent now, not at a timeout. */
   drop(nodeId: string): void {
     const error = new YamuxError('closed', 'the node is gone')
-    this.outgoing.get(nodeId)?.conn.close(GoAwayCode.normal, error)
+    this.outgoing.get(nodeId)?.conn.session.fallSilent(error, performance.now())
   }
 
-  /** The node stops: connections whose client is gone do not hold it up. */
+  /** The node stops: neither connections whose client is gone nor silent sessions hold it up. */
   leave(): void {
     this.connections.start()
+    this.outageTimeoutMs = 0
+    for (const { conn } of [...this.incoming, ...this.dialled]) conn.session.endAtSilence()
   }
 
   /**
@@ -204,16 +214,17 @@ export class RelaySessions {
 
   close(): void {
     this.connections.stop()
-    for (const { conn } of [...this.incoming, ...this.outgoing.values()]) {
+    for (const { conn } of [...this.incoming, ...this.dialled]) {
       conn.close(GoAwayCode.normal, new YamuxError('closed'))
     }
   }
 
   private begin(transport: Transport, parts: RelayParts): void {
     const { runtime, budget, windowBytesMax, limited } = this.options
+    const { outageTimeoutMs } = this
     const session = new IncomingSession(
       transport,
-      { runtime, config: { ...OWNER_CONFIG, budget, windowBytesMax } },
+      { runtime, config: { ...OWNER_CONFIG, budget, windowBytesMax, outageTimeoutMs } },
       {
         relayed: (stream) => void new RelayedRequest(stream, parts),
         limited,
@@ -229,17 +240,25 @@ export class RelaySessions {
     if (known !== undefined && known.address === peer.gossipAddress && !known.conn.session.peerGone)
       return known
     const { runtime, budget, windowBytesMax, dial, limited } = this.options
-    const peerReadsEnded = peer.features.has('ends-in-order')
-    const peerReadsResetCodes = peer.features.has('reset-codes')
+    const ofPeer = {
+      peerReadsEnded: peer.features.has('ends-in-order'),
+      peerReadsResetCodes: peer.features.has('reset-codes'),
+      outageTimeoutMs: peer.features.has('outlasts-outages') ? this.outageTimeoutMs : 0,
+    }
     const session = new OutgoingSession(
       peer,
       {
         transport: dial(peer.gossipAddress),
         runtime,
-        config: { ...DIALER_CONFIG, budget, windowBytesMax, peerReadsEnded, peerReadsResetCodes },
+        config: { ...DIALER_CONFIG, budget, windowBytesMax, ...ofPeer },
       },
-      { limited, closed: (closed, error) => this.outgoingClosed(closed, error) },
+      {
+        limited,
+        silent: (silent, cause) => this.outgoingSilent(silent, cause),
+        closed: (closed, error) => this.outgoingClosed(closed, error),
+      },
     )
+    this.dialled.add(session)
     this.outgoing.set(peer.id, session)
     return session
   }
@@ -249,22 +268,41 @@ export class RelaySessions {
     if (this.incoming.size === 0) this.emptied?.()
   }
 
+  private outgoingSilent(session: OutgoingSession, cause: YamuxError): void {
+    const about = { 'node-id': session.nodeId, streams: session.conn.session.streamCount }
+    this.options.logger.warn('relay session silent', about)
+    this.stopUsing(session, cause)
+  }
+
   private outgoingClosed(session: OutgoingSession, error: YamuxError): void {
+    this.dialled.delete(session)
+    this.stopUsing(session, error)
+    if (isExpected(session, error)) return
+    const about = { 'node-id': session.nodeId, reason: describeError(error) }
+    this.options.logger.warn('relay session lost', about)
+  }
+
+  private stopUsing(session: OutgoingSession, error: YamuxError): void {
     const { nodeId } = session
     if (this.outgoing.get(nodeId) !== session) return
     this.outgoing.delete(nodeId)
-    // This node closed the session, or its peer had announced that it would.
-    if (error.code === 'closed' || session.conn.session.peerGone) return
-    const reason = describeError(error)
-    this.options.logger.warn('relay session lost', { 'node-id': nodeId, reason })
-    for (const lost of this.lostWatchers) lost(nodeId)
+    if (!isExpected(session, error)) for (const lost of this.lostWatchers) lost(nodeId)
   }
+}
+
+/** Whether this node gave the session up, or its peer had announced that it would. */
+function isExpected({ conn }: OutgoingSession, error: YamuxError): boolean {
+  return error.code === 'closed' || conn.session.peerGone
 }
 
 interface SessionHandler<Session> {
   /** A session or a stream met a limit of this side. */
   limited(error: YamuxError): void
   closed(session: Session, error: YamuxError): void
+}
+
+interface OutgoingHandler extends SessionHandler<OutgoingSession> {
+  silent(session: OutgoingSession, cause: YamuxError): void
 }
 
 interface SessionOptions {
@@ -294,6 +332,11 @@ class IncomingSession implements MuxConnectionHandler {
     // The peer opens the streams: it ends the session when it has no more.
   }
 
+  /** A request that arrives after the outage may have been served elsewhere long ago. */
+  silent(): void {
+    this.conn.goAway()
+  }
+
   gaveUp(error: YamuxError): void {
     this.handler.limited(error)
   }
@@ -309,12 +352,12 @@ class OutgoingSession implements MuxConnectionHandler {
   readonly nodeId: string
   readonly address: string
   readonly conn: MuxConnection
-  private readonly handler: SessionHandler<OutgoingSession>
+  private readonly handler: OutgoingHandler
 
   constructor(
     { id, gossipAddress }: RelayPeer,
     { transport, ...options }: SessionOptions & { readonly transport: Transport },
-    handler: SessionHandler<OutgoingSession>,
+    handler: OutgoingHandler,
   ) {
     this.nodeId = id
     this.address = gossipAddress
@@ -328,7 +371,15 @@ class OutgoingSession implements MuxConnectionHandler {
 
   /** The node leaves: what is in flight to it finishes, and nothing more is relayed to it. */
   peerGoAway(): void {
-    this.conn.whenIdle(() => this.conn.close(GoAwayCode.normal, new YamuxError('closed')))
+    this.endWhenIdle()
+  }
+
+  silent(cause: YamuxError): void {
+    this.handler.silent(this, cause)
+  }
+
+  resumed(): void {
+    this.endWhenIdle()
   }
 
   gaveUp(error: YamuxError): void {
@@ -338,5 +389,9 @@ class OutgoingSession implements MuxConnectionHandler {
   closed(error: YamuxError): void {
     this.handler.limited(error)
     this.handler.closed(this, error)
+  }
+
+  private endWhenIdle(): void {
+    this.conn.whenIdle(() => this.conn.close(GoAwayCode.normal, new YamuxError('closed')))
   }
 }

@@ -85,6 +85,11 @@ class RelayedResponse implements StreamHandler {
     this.handler.drain()
   }
 
+  silent(error: YamuxError): void {
+    if (this.refusal === undefined) this.handler.silent?.(error)
+    else this.refused(this.refusal)
+  }
+
   reset(error: YamuxError): void {
     if (this.refusal === undefined) this.handler.reset(error)
     else this.refused(this.refusal)

@@ -61,7 +61,7 @@ export class RelayedRequest implements StreamHandler {
   private readonly relay: Stream
   private readonly parts: RelayParts
   private held = Buffer.alloc(0)
-  /** Set while a request waits for the end of its request line, after which it gets fields. */
+  /** Set while a request waits for its first bytes. */
   private preamble: RelayPreamble | undefined
 
   constructor(relay: Stream, parts: RelayParts) {
@@ -72,7 +72,7 @@ export class RelayedRequest implements StreamHandler {
 
   data(bytes: Uint8Array): void {
     this.held = Buffer.concat([this.held, bytes])
-    if (this.preamble !== undefined) return this.handOverWithLine(this.preamble)
+    if (this.preamble !== undefined) return this.handOverWithStart(this.preamble)
     const progress = decodePreamble(this.held)
     if (progress.kind === 'preamble') {
       const { preamble, byteLength } = progress
@@ -82,10 +82,10 @@ export class RelayedRequest implements StreamHandler {
       this.relay.consumed(byteLength)
       this.held = this.held.subarray(byteLength)
       if (preamble.pinning?.step === 'over') return this.endPin(preamble)
-      const isTraced = preamble.trace !== undefined && preamble.kind === 'request'
-      if (preamble.pinning === undefined && !isTraced) return this.handOver(preamble)
+      if (preamble.pinning === undefined && preamble.kind !== 'request')
+        return this.handOver(preamble)
       this.preamble = preamble
-      this.handOverWithLine(preamble)
+      this.handOverWithStart(preamble)
     } else if (progress.kind === 'call') {
       this.relay.consumed(progress.byteLength)
       this.parts.calls.accept(this.relay, progress.call, this.held.subarray(progress.byteLength))
@@ -144,6 +144,7 @@ export class RelayedRequest implements StreamHandler {
     const span = trace === undefined ? undefined : this.parts.tracer?.begin(trace, routeKey)
     const response = new FirstResponse(this.relay, {
       kind,
+      start: this.held,
       hasSibling: () => this.hasSibling(preamble),
       connections: this.parts.connections,
       span,
@@ -181,9 +182,10 @@ export class RelayedRequest implements StreamHandler {
     refuse(this.relay, RelayVerdict.refused)
   }
 
-  /** Waits for the end of the request line, after which fields for the agent go. */
-  private handOverWithLine(preamble: RelayPreamble): void {
-    if (this.held.includes('\r\n')) this.handOver(preamble)
+  /** Waits for the method, and for the whole request line if fields for the agent follow it. */
+  private handOverWithStart(preamble: RelayPreamble): void {
+    const getsFields = preamble.pinning !== undefined || preamble.trace !== undefined
+    if (getsFields ? this.held.includes('\r\n') : this.held.length > 0) this.handOver(preamble)
   }
 
   /** The bytes of the request that are still to be spliced. */

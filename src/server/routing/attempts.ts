@@ -241,6 +241,17 @@ export class Attempts implements Timed {
     this.reply({ ...lostStream(error, this.upstream?.nodeId), resetCode })
   }
 
+  /**
+   * The stream's session has fallen silent. A request that may be sent again does not wait for it;
+   * any other stays, since the service may be acting on it.
+   */
+  silent(error: YamuxError): void {
+    const mayRetry = this.state === 'waiting' && this.maySendAgain(error)
+    if (!mayRetry || this.exchange.rewind?.() === false) return
+    this.stream?.reset()
+    this.failed(error)
+  }
+
   /** Ends the request with a response of Piko's own, or breaks off the one that has begun. */
   reply(reply: LocalReply): void {
     if (this.isOver) return

@@ -1,6 +1,7 @@
 import type { Fields } from '../../http/fields.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { ErrorCause, LocalReply } from '../../net/http/local-reply.ts'
+import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
@@ -10,6 +11,8 @@ import type { Upstream } from '../upstreams/upstream.ts'
  * found for it. Attempts decides when it begins, is repeated and is over.
  */
 export interface ClientExchange extends StreamHandler {
+  /** Must reach `Attempts.silent`, or a request waits for a silent tunnel without need. */
+  silent(error: YamuxError): void
   /** The upstream has taken the stream: writes the head to it and what follows the head. */
   begin(stream: Stream, head: string, upstream: Upstream): void
   /**

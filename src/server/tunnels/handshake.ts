@@ -198,6 +198,14 @@ export class Handshake {
     }
   }
 
+  /** Like `register`, for a tunnel that gave its place up. Undefined: there is none for it now. */
+  readmit({ tenantId, endpointId, clientIp }: Registration): Release | undefined {
+    const { limits, quotas } = this.options
+    if (this.isLeaving || limits.refusal(clientIp) !== undefined) return undefined
+    const release = quotas.openTunnel(tenantId, endpointId)
+    return typeof release === 'string' ? undefined : release
+  }
+
   private tokenOf(identity: Identity): AdmittedToken {
     return { grant: identity.grant, ...tokenTerm(this.options.gate.expiryOf(identity)) }
   }

@@ -9,8 +9,10 @@ import type { Stream } from '../../yamux/session.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import { noteSessionLimit } from '../limits/session-limit.ts'
+import type { Release } from '../tenants/quotas.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { shownAgent } from './agent-announcements.ts'
+import type { ClaimedHosts } from './claimed-hosts.ts'
 import type { EndpointNameAdvice } from './endpoint-name-advice.ts'
 import type { Handshake, Registration } from './handshake.ts'
 import type { EndpointMachines } from './endpoint-machines.ts'
@@ -28,10 +30,13 @@ export interface TunnelUsage {
 }
 
 export interface TunnelHostOptions {
-  readonly handshake: Pick<Handshake, 'reauthorize'>
+  readonly handshake: Pick<Handshake, 'reauthorize' | 'readmit'>
   readonly registry: EndpointRegistry
   readonly tunnels: TunnelSet
   readonly limits: TunnelLimits
+  /** As many again, for the tunnels that take no requests but still have streams. */
+  readonly asideLimits: TunnelLimits
+  readonly claimedHosts: Pick<ClaimedHosts, 'open'>
   readonly nameAdvice: EndpointNameAdvice
   readonly endpointMachines: EndpointMachines
   readonly events: TunnelEvents
@@ -40,6 +45,7 @@ export interface TunnelHostOptions {
   readonly guard: PortGuard
   readonly runtime: MuxShared
   readonly sessionConfig: TunnelSessionConfig
+  readonly outageTimeoutMs: number
   /** How long requests may go on after the token of their tunnel has expired. */
   readonly graceMs: () => number
   readonly metrics: Metrics
@@ -72,8 +78,16 @@ export class TunnelHost {
 }
 
 /**
- * A tunnel with everything that counts it: the registry of upstreams, the set of tunnels, the
- * limits, its token. All of it ends with the tunnel.
+ * A tunnel with everything that counts it. What counts it depends on its state:
+ *
+ *                                                         serves   has left   silent
+ *     the registry of upstreams                             x
+ *     its place under the limits of node and tenant         x
+ *     its presence: hosts, machines, features, events       x         x
+ *     the set of tunnels, its token                         x         x         x
+ *
+ * So a silent tunnel looks like a lost one, but whatever ends tunnels still finds it. One that has
+ * left during its silence gets no presence again: its listener has another tunnel.
  */
 class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly host: TunnelHost
@@ -82,28 +96,19 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly about: Readonly<Record<string, string>>
   private readonly tunnel: Tunnel
   private readonly token: TunnelToken
-  private readonly uncount: () => void
-  private readonly unregister: () => void
-  private readonly endSharing: () => void
-  private readonly endUse: () => void
-  private readonly reportEnd: (end: TunnelEnd) => void
+  /** Ends its count under the limits: those of the node, or `asideLimits`. */
+  private uncount: () => void
+  /** Ends its count under the limits of its tenant; idempotent. */
+  private release: Release
+  private isAside = false
+  private unregister = (): void => {}
+  private endPresence: ((end: TunnelEnd) => void) | undefined
   private isRenewing = false
   private hasExpired = false
 
   constructor(transport: Transport, registration: Registration, host: TunnelHost) {
     const { endpointId, routeKey, tenantId, clientIp, agent, movesFirst } = registration
-    const {
-      registry,
-      tunnels,
-      limits,
-      nameAdvice,
-      endpointMachines,
-      events,
-      usage,
-      runtime,
-      sessionConfig,
-      logger,
-    } = host.options
+    const { tunnels, limits, nameAdvice, runtime, sessionConfig, logger } = host.options
     this.host = host
     this.registration = registration
     this.about = {
@@ -112,6 +117,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       ...(tenantId !== '' && { 'tenant-id': tenantId }),
     }
     this.uncount = limits.opened(clientIp)
+    this.release = registration.release
     this.token = new TunnelToken(registration, registration.renewsToken, this)
     this.tunnel = new Tunnel(transport, this, {
       runtime,
@@ -121,23 +127,45 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       agent,
       movesFirst,
       config: sessionConfig,
+      outageTimeoutMs: host.options.outageTimeoutMs,
       acceptsStreams: registration.renewsToken,
       tokenExpiresAtMs: registration.expiresAtMs,
       tenantId,
       hosts: registration.hosts,
       grant: registration.grant,
     })
-    this.unregister = registry.add(routeKey, this.tunnel)
     tunnels.add(this.tunnel, registration.isSoleTunnel && movesFirst)
     logger.info('upstream connected', { ...this.about, ...shownAgent(agent) })
     nameAdvice.registered(routeKey, endpointId, this.about)
-    this.endSharing = endpointMachines.opened(routeKey, agent, this.about)
-    this.endUse = usage.tunnelOpened(tenantId, endpointId, this.tunnel)
-    this.reportEnd = events.opened(registration)
+    this.appear(registration)
   }
 
   leaving(): void {
     this.unregister()
+    this.stepAside()
+  }
+
+  silent(): void {
+    const { tunnel } = this
+    if (!this.stepAside()) return tunnel.endAtSilence()
+    const about = { ...this.about, streams: tunnel.streamCount }
+    this.host.options.logger.warn('upstream silent', about)
+    this.disappear('keep-alive-timeout')
+  }
+
+  resumed(): void {
+    const { handshake, limits, tunnels, logger } = this.host.options
+    const { tunnel, registration } = this
+    logger.info('upstream responds again', this.about)
+    if (tunnel.hasLeft) return
+    const release = handshake.readmit(registration)
+    if (release === undefined) return tunnels.redial({ reason: 'lost-its-place', tunnel })
+    this.uncount()
+    this.uncount = limits.opened(registration.clientIp)
+    this.release = release
+    this.isAside = false
+    if (this.isRenewing) release()
+    this.appear({ ...registration, isMove: false })
   }
 
   gaveUp(error: YamuxError): void {
@@ -162,19 +190,13 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     const { exceeded, guard, tunnels, logger } = this.host.options
     const { clientIp } = this.registration
     this.uncount()
-    this.unregister()
-    this.endSharing()
-    this.endUse()
+    this.release()
     noteSessionLimit(exceeded, error, clientIp)
     if (error.code === 'flood') guard.ban(clientIp)
     this.token.stop()
     tunnels.remove(this.tunnel)
     logger.info('upstream disconnected', { ...this.about, reason: error.code })
-    this.reportEnd({
-      code: error.code,
-      wasAskedToMove: this.isRenewing || this.tunnel.isLeaving,
-      hasExpired: this.hasExpired,
-    })
+    this.disappear(error.code)
   }
 
   accepted(stream: Stream): void {
@@ -201,9 +223,8 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   expiring(): void {
-    const { movesFirst, release } = this.registration
     // The next tunnel is opened before this one ends, and must not find its place taken.
-    if (movesFirst) release()
+    if (this.registration.movesFirst) this.release()
     this.isRenewing = true
     this.host.options.tunnels.redial({ reason: 'token-expires', tunnel: this.tunnel })
   }
@@ -213,5 +234,40 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     logger.info('upstream token expired', this.about)
     this.hasExpired = true
     this.tunnel.expire(graceMs())
+  }
+
+  /** Makes the tunnel an upstream, and present. */
+  private appear(registration: Registration): void {
+    const { registry, claimedHosts, endpointMachines, usage, events } = this.host.options
+    const { routeKey, hosts, agent, tenantId, endpointId } = registration
+    const ends: readonly ((end: TunnelEnd) => void)[] = [
+      claimedHosts.open(hosts, routeKey),
+      endpointMachines.opened(routeKey, agent, this.about),
+      usage.tunnelOpened(tenantId, endpointId, this.tunnel),
+      events.opened(registration),
+    ]
+    this.endPresence = (end) => ends.forEach((one) => one(end))
+    this.unregister = registry.add(routeKey, this.tunnel)
+  }
+
+  /** Undoes `appear`, if that is not done yet. */
+  private disappear(code: TunnelEnd['code']): void {
+    const { endPresence, hasExpired } = this
+    this.endPresence = undefined
+    this.unregister()
+    endPresence?.({ code, wasAskedToMove: this.isRenewing || this.tunnel.isLeaving, hasExpired })
+  }
+
+  /** Leaves its place to the listener's next tunnel. False: too many tunnels have done so. */
+  private stepAside(): boolean {
+    if (this.isAside) return true
+    const { asideLimits } = this.host.options
+    const { clientIp } = this.registration
+    if (asideLimits.refusal(clientIp) !== undefined) return false
+    this.uncount()
+    this.release()
+    this.uncount = asideLimits.opened(clientIp)
+    this.isAside = true
+    return true
   }
 }

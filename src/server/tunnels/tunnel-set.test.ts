@@ -31,6 +31,10 @@ class FakeTunnel {
     this.movesFirst = movesFirst
   }
 
+  get isStaying(): boolean {
+    return !this.isLeaving
+  }
+
   drain(notice: DrainNotice): void {
     this.isLeaving = true
     this.notices.push({ atMs: performance.now(), notice })

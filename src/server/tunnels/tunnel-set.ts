@@ -62,6 +62,8 @@ export type RedialReason =
   /** The listener dials with a fresh token, this node or another. */
   | { readonly reason: 'token-expires'; readonly tunnel: Tunnel }
   | { readonly reason: 'operator-asks'; readonly tunnel: Tunnel }
+  /** The tunnel was silent, and the node does not take it back. */
+  | { readonly reason: 'lost-its-place'; readonly tunnel: Tunnel }
   /** Listeners that open their next tunnel first do so now, and are served meanwhile. */
   | ({ readonly reason: 'stops-soon' } & DrainOptions)
   /** All other listeners go. */
@@ -96,6 +98,11 @@ export class TunnelSet {
       'piko_upstreams_open_streams',
       'Requests and connections in flight on the tunnels of this node.',
       () => this.streamCount,
+    )
+    metrics.gauge(
+      'piko_upstreams_silent_tunnels',
+      'Tunnels whose listener does not respond, and whose streams wait for it.',
+      () => [...this.tunnels].filter(({ isSilent }) => isSilent).length,
     )
   }
 
@@ -146,6 +153,7 @@ export class TunnelSet {
         this.asked([nameOf(why.tunnel)])
         return why.tunnel.renew()
       case 'operator-asks':
+      case 'lost-its-place':
         return why.tunnel.drain(SHED)
       case 'stops-soon': {
         if (why.toWorkers === true) this.asked(Array.from(this.tunnels, nameOf))
@@ -189,7 +197,7 @@ export class TunnelSet {
   hasJustOpened({ routeKey, listenerId }: ListenerName): boolean {
     const sinceMs = performance.now() - JUST_OPENED_MS
     for (const tunnel of this.byListener.get(listenerId) ?? []) {
-      const isStaying = !tunnel.isLeaving && !this.renewing.has(tunnel)
+      const isStaying = tunnel.isStaying && !this.renewing.has(tunnel)
       if (isStaying && tunnel.routeKey === routeKey && tunnel.openedMs > sinceMs) return true
     }
     return false
@@ -213,7 +221,7 @@ export class TunnelSet {
   /** Upstreams that were not asked to go elsewhere. */
   get stayingCount(): number {
     let count = 0
-    for (const tunnel of this.tunnels) if (!tunnel.isLeaving) count += 1
+    for (const tunnel of this.tunnels) if (tunnel.isStaying) count += 1
     return count
   }
 
@@ -225,7 +233,7 @@ export class TunnelSet {
   }
 
   private get staying(): Tunnel[] {
-    return [...this.tunnels].filter(({ isLeaving }) => !isLeaving)
+    return [...this.tunnels].filter(({ isStaying }) => isStaying)
   }
 
   private rebalance(tunnels: readonly Tunnel[]): void {
@@ -238,7 +246,7 @@ export class TunnelSet {
     return stagger(tunnels, {
       withinMs: tunnels.length * DRAIN_NOTICE_MS,
       visit: (tunnel) => {
-        if (this.tunnels.has(tunnel) && !tunnel.isLeaving) tunnel.drain(SHED)
+        if (this.tunnels.has(tunnel) && tunnel.isStaying) tunnel.drain(SHED)
       },
     })
   }

@@ -26,6 +26,10 @@ const LISTENER_ID_BYTES = 16
 export interface TunnelHandler {
   /** The tunnel is no upstream any more; requests in flight go on. At most once. */
   leaving(): void
+  /** The listener does not respond. The tunnel takes no requests; those in flight wait. */
+  silent(): void
+  /** The listener responds again. Unless it `hasLeft`, the tunnel can take requests again. */
+  resumed(): void
   /** A request was given up for a reason of this side. */
   gaveUp(error: YamuxError): void
   /** The tunnel has as many requests as it may. */
@@ -62,6 +66,8 @@ export interface TunnelOptions {
   /** Whether the listener, asked to leave, opens its next tunnel before it closes this one. */
   readonly movesFirst: boolean
   readonly config: TunnelSessionConfig
+  /** How long it keeps its streams while silent, if its listener does so too. */
+  readonly outageTimeoutMs: number
   /** Whether the listener may open streams, as it does to renew its token. */
   readonly acceptsStreams: boolean
   /** When its token expires, in milliseconds since 1970; infinite without an end. */
@@ -111,8 +117,8 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   /** Whether the listener, asked to leave, opens its next tunnel before it closes this one. */
   readonly movesFirst: boolean
   private wasAskedToLeave = false
-  /** The tunnel is no upstream any more. */
-  private hasLeft = false
+  /** The tunnel is no upstream any more, and only finishes its requests. */
+  hasLeft = false
   private stopWaiting: (() => void) | undefined
   private readonly goneWatchers = new Set<() => void>()
   private requestCount = 0
@@ -133,11 +139,13 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.grant = options.grant
     this.handler = handler
     this.requests = requests
+    const isKept = options.agent.features.has('outlasts-outages')
     this.conn = new MuxConnection(transport, this, {
       runtime,
       config: {
         ...(movesFirst ? config.own : config.foreign),
         acceptStreams: options.acceptsStreams,
+        outageTimeoutMs: isKept ? options.outageTimeoutMs : 0,
         peerReadsEnded: options.agent.features.has('ends-in-order'),
         peerReadsReasons: options.agent.features.has('failure-reasons'),
         peerReadsResetCodes: options.agent.features.has('reset-codes'),
@@ -214,14 +222,26 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.wasAskedToLeave
   }
 
+  /** Whether its listener does not respond, and its streams wait. */
+  get isSilent(): boolean {
+    return this.conn.session.isSilent
+  }
+
+  /** Whether it is an upstream, and was not asked to go to another node. */
+  get isStaying(): boolean {
+    return !this.wasAskedToLeave && !this.hasLeft && !this.isSilent
+  }
+
   /**
    * Sends the listener to another node, and ends the tunnel when its requests are done. A listener
    * of this project opens its next tunnel first and gets requests on this one meanwhile; others
    * dial only when a tunnel ends, which it does at a moment without requests. Until the listener
    * has another tunnel it gets the requests that no other upstream could serve; without such a
-   * moment the tunnel ends shortly before the node does, with the requests on it.
+   * moment the tunnel ends shortly before the node does, with the requests on it. A silent
+   * listener cannot be asked: its tunnel ends at once.
    */
   drain({ hasOthers, isServedElsewhere, lastCallMs, endMs }: DrainNotice): void {
+    if (this.isSilent) return this.end()
     this.wasAskedToLeave = true
     this.stopWaiting?.()
     if (!hasOthers) return this.endWhenIdle()
@@ -265,6 +285,19 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    */
   end(): void {
     this.conn.close(GoAwayCode.internalError, new YamuxError('closed', 'the node is leaving'))
+  }
+
+  /** Ends the tunnel if it is silent, or as soon as it falls silent. */
+  endAtSilence(): void {
+    this.conn.session.endAtSilence()
+  }
+
+  silent(): void {
+    this.handler.silent()
+  }
+
+  resumed(): void {
+    this.handler.resumed()
   }
 
   accepted(stream: Stream): void {

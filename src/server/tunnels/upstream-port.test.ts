@@ -107,6 +107,7 @@ class World {
       exceeded: new ExceededLimits(metrics, logger),
       budget: { hold: () => true, grow: () => true },
       windowBytesMax: 262_144,
+      outageTimeoutMs: 120_000,
       shedding: this.shedding,
     })
   }

@@ -86,6 +86,8 @@ export interface UpstreamPortOptions {
   readonly budget: HeldBudget
   /** How many bytes may be in flight to this side on one stream of a tunnel. */
   readonly windowBytesMax: number
+  /** How long a tunnel whose listener does not respond keeps its streams. */
+  readonly outageTimeoutMs: number
   /** Default: by the event loop of this process. */
   readonly shedding?: DialShedding
 }
@@ -171,6 +173,7 @@ export class UpstreamPort {
       endpointMachines,
       events: new TunnelEvents(options.emit),
       limits: tunnelLimits,
+      asideLimits: new TunnelLimits({ ...limits, isExempt: guard.isExempt, exceeded() {} }),
       sessionConfig: tunnelSessionConfig(limits, options.budget, options.windowBytesMax),
     })
     this.server = this.createServer(options)
@@ -291,7 +294,8 @@ export class UpstreamPort {
     const { agent, routeKey, endpointId, hosts, release } = registration
     socket.once('close', release)
     if (request.headers[PROBE_FIELD] === '1') return this.probed(request)
-    if (hosts.length > 0) socket.once('close', this.claimedHosts.open(hosts, routeKey))
+    // For the advice alone: the tunnel makes its own claims.
+    const unclaim = this.claimedHosts.open(hosts, routeKey)
     const advice = [
       this.nameAdvice.adviceOnVariants(routeKey, endpointId),
       this.claimedHosts.adviceOn(hosts, routeKey),
@@ -311,6 +315,7 @@ export class UpstreamPort {
     acceptWebSocket(request, { socket, head, fields, messageBytesMax }, (transport) =>
       this.host.open(transport, registration),
     )
+    unclaim()
   }
 
   private probed(request: LocalRequest): void {

@@ -137,9 +137,10 @@ class PacedStream implements Stream {
     return this.stream.queuedBytes
   }
 
-  private readonly fromPeer: StreamHandler = {
+  private readonly fromPeer: Required<StreamHandler> = {
     opened: () => this.handler.opened?.(),
     confirmed: () => this.handler.confirmed?.(),
+    silent: (error) => this.handler.silent?.(error),
     data: (bytes) => {
       this.incoming.use(bytes.length)
       this.handler.data(bytes)

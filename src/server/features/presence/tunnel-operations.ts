@@ -44,7 +44,10 @@ export const tunnel = object('Tunnel', 'A connection of a listener to a node.', 
   token_expires_at: optional(
     time('When its token expires. The agent renews it before; missing without an end.'),
   ),
-  moving: flag('The agent was asked to connect to another node, and finishes its requests here.'),
+  moving: flag('The agent replaces it, or was asked to, and finishes its requests here.'),
+  silent: optional(
+    flag('The agent does not respond: it gets no requests, and those on it wait. Else missing.'),
+  ),
 })
 
 const tunnels = object('Tunnels', 'Some of the tunnels of the cluster, sorted by endpoint.', {

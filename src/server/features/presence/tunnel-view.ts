@@ -176,7 +176,8 @@ class TunnelView implements TunnelSource {
       received_bytes: record.receivedBytes,
       sent_bytes: record.sentBytes,
       ...(Number.isFinite(tokenExpiresAtMs) && { token_expires_at: timeText(tokenExpiresAtMs) }),
-      moving: tunnel.isLeaving,
+      moving: tunnel.isLeaving || tunnel.hasLeft,
+      ...(tunnel.isSilent && { silent: true }),
     }
   }
 }

@@ -134,6 +134,7 @@ class ServiceUpstream implements LocalUpstream {
     const stream = this.tunnel.open({
       opened: () => handler.opened?.(),
       confirmed: () => handler.confirmed?.(),
+      silent: (error) => handler.silent?.(error),
       data: (bytes) => handler.data(bytes),
       end: () => handler.end(),
       drain: () => handler.drain(),
@@ -141,7 +142,7 @@ class ServiceUpstream implements LocalUpstream {
         if (error.code === 'declined') this.options.registry.serviceUnreachable(this)
         handler.reset(error)
       },
-    })
+    } satisfies Required<StreamHandler>)
     stream?.write(this.options.header)
     return stream
   }

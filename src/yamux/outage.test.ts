@@ -1,0 +1,145 @@
+import { expect, test } from 'vitest'
+import { Recorder, windowful, World } from '../../test/support/yamux-world.ts'
+import { WATCHFUL_KEEP_ALIVE } from './config.ts'
+import { YamuxError } from './errors.ts'
+import { SIGNS_PER_SECOND, Strain } from './strain.ts'
+
+const NOTICED_MS = 8_000
+const KEPT_MS = 120_000
+const PONG = 'Ping|ACK 0 1'
+
+class Outage extends World {
+  readonly told: string[] = []
+
+  constructor(config = {}) {
+    super({ ...WATCHFUL_KEEP_ALIVE.server, outageTimeoutMs: KEPT_MS, ...config })
+  }
+
+  silent = (): void => void this.told.push('silent')
+  resumed = (): void => void this.told.push('resumed')
+
+  /** So long passes, in which the peer is heard each second. */
+  passHeard(durationMs: number): void {
+    for (let ms = 0; ms < durationMs; ms += 1_000) {
+      this.peer('Ping|SYN 0 7')
+      this.pass(1_000)
+    }
+  }
+}
+
+function silentWithStream() {
+  const world = new Outage()
+  const [stream, events] = world.openAcked()
+  world.pass(NOTICED_MS)
+  return { world, stream, events }
+}
+
+test('a silent session opens no streams, and keeps its own until the second timer', () => {
+  const { world, events } = silentWithStream()
+  expect([world.told, world.session.canOpen]).toEqual([['silent'], false])
+  expect(world.takeSent().at(-1)).toBe('Ping|SYN 0 1')
+  world.pass(KEPT_MS - 1_000)
+  expect([events, world.ends]).toEqual([[], []])
+  world.pass(1_000)
+  expect([events, world.ends]).toEqual([['session-lost'], ['keep-alive-timeout']])
+  expect(world.told).toEqual(['silent'])
+})
+
+test('only the pong ends a silence, so that a GoAway of the outage is known by then', () => {
+  const { world, events } = silentWithStream()
+  world.peer('Data 2 late', `Ping|ACK 0 ${2 ** 31 + 1}`)
+  expect([events, world.told, world.session.canOpen]).toEqual([['data late'], ['silent'], false])
+  world.peer(PONG, PONG)
+  expect([world.told, world.session.canOpen]).toEqual([['silent', 'resumed'], true])
+})
+
+test('each outage has the whole time', () => {
+  const { world } = silentWithStream()
+  world.pass(KEPT_MS - 1_000)
+  world.peer(PONG)
+  world.pass(NOTICED_MS + KEPT_MS - 1_000)
+  expect([world.told, world.ends]).toEqual([['silent', 'resumed', 'silent'], []])
+})
+
+test('a peer that sends all but the pong cannot prolong the time', () => {
+  const { world } = silentWithStream()
+  world.passHeard(KEPT_MS)
+  expect(world.ends).toEqual(['keep-alive-timeout'])
+})
+
+test.each([
+  ['it has no stream', {}, (world: Outage) => world.peer('Ping|SYN 0 7')],
+  ['the time is 0', { outageTimeoutMs: 0 }, (world: Outage) => world.openAcked()],
+  ['the peer was never heard', {}, (world: Outage) => world.open()[0].flushOpen()],
+  [
+    'its owner waits no more',
+    {},
+    (world: Outage) => {
+      world.openAcked()
+      world.session.endAtSilence()
+    },
+  ],
+])('silence ends a session at once if %s', (_, config, prepare) => {
+  const world = new Outage(config)
+  prepare(world)
+  world.pass(NOTICED_MS)
+  expect([world.told, world.ends]).toEqual([[], ['keep-alive-timeout']])
+})
+
+test('a silent session ends with its last stream, or when its owner waits no more', () => {
+  const [first, second] = [silentWithStream(), silentWithStream()]
+  first.stream.reset()
+  first.world.pass(1_000)
+  second.world.session.endAtSilence()
+  expect([...first.world.ends, ...second.world.ends]).toEqual([
+    'keep-alive-timeout',
+    'keep-alive-timeout',
+  ])
+})
+
+test('streams hear of the silence and may leave; those that were never sent are refused', () => {
+  const world = new Outage()
+  const [leaving] = world.openAcked()
+  const [, unsent] = world.open()
+  const told: string[] = []
+  const silent = ({ code }: YamuxError): void => {
+    told.push(code)
+    leaving.reset()
+  }
+  leaving.attach(Object.assign(new Recorder(), { silent }))
+  world.session.fallSilent(new YamuxError('closed'), 0)
+  expect([told, unsent]).toEqual([['session-lost'], ['refused']])
+  expect([world.told, world.ends, world.session.isSilent]).toEqual([[], ['closed'], false])
+})
+
+test.each([
+  ['open-timeout', (world: Outage) => world.open(), (stream) => stream.flushOpen()],
+  [
+    'write-stalled',
+    (world: Outage) => world.openAcked(),
+    (stream, world: Outage) => {
+      world.session.setCongested(true)
+      stream.write(windowful)
+    },
+  ],
+])('no %s during a silence or just after it, but later', (code, open, act) => {
+  const world = new Outage()
+  world.peer('Ping|SYN 0 7')
+  const [stream, events] = open(world)
+  act(stream, world)
+  world.pass(KEPT_MS)
+  world.peer(PONG)
+  world.passHeard(9_000)
+  expect(events).toEqual([])
+  world.passHeard(1_000)
+  expect(events).toEqual([code])
+})
+
+test('silent sessions are no strain, which would slow down the keep-alive of all others', () => {
+  const strain = new Strain()
+  const worlds = Array.from({ length: SIGNS_PER_SECOND }, () => new Outage({ strain }))
+  for (const world of worlds) world.openAcked()
+  for (let second = 0; second < 90; second++) for (const world of worlds) world.pass(1_000)
+  expect(worlds.every(({ session }) => session.isSilent && !session.isClosed)).toBe(true)
+  expect(strain.level(90_000)).toBe(0)
+})
