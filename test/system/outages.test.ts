@@ -244,6 +244,23 @@ describe('a silent tunnel', () => {
     ])
   })
 
+  test('is not kept beyond eight of a tenant with a small quota', async () => {
+    const scene = await ofTenant()
+    const { notice, node, service, link } = await stalled({
+      ...scene,
+      options: { ...scene.options, backoff: { minMs: 1, maxMs: 1 } },
+    })
+    for (let count = 2; count <= 9; count++) {
+      notice('node', 'listener')
+      await node.log.logged('upstream connected', count)
+      await beginDownload(node, service, scene.fields)
+      link.stall()
+    }
+    notice('node')
+    await expect.poll(async () => metricOf(node, SILENT_TUNNELS)).toBe(8)
+    expect(node.log.count('upstream disconnected')).toBe(1)
+  })
+
   const params = { id: ENDPOINT }
   test.each([
     ['a revocation', async (api) => api.get('revokeTokens', { body: { jti: 'one' } })],

@@ -15,6 +15,8 @@ interface Usage {
   /** Tunnels of each endpoint. */
   readonly endpoints: Map<string, number>
   connections: number
+  /** Tunnels that only finish their streams, and are not among `connections`. */
+  aside: number
   requests: number
   /** Undefined without a limit. */
   rate: ByteRate | undefined
@@ -40,6 +42,9 @@ interface OtherUse {
   readonly connections: number
   readonly requests: number
 }
+
+/** A tenant with a smaller limit of tunnels may still have so many aside: outages repeat. */
+const ASIDE_TUNNELS_MIN = 8
 
 const NO_USE: OtherUse = { endpoints: new Set(), connections: 0, requests: 0 }
 
@@ -155,6 +160,19 @@ export class TenantQuotas {
     })
   }
 
+  /**
+   * Counts a tunnel that gives its place up and keeps its streams. A tenant may have as many of
+   * those as of others, or its agents could hold any number. Undefined: it has that many.
+   */
+  setTunnelAside(tenantId: string): Release | undefined {
+    const usage = this.usages.get(tenantId)
+    if (usage === undefined) return () => {}
+    const { connections } = usage.limits
+    if (usage.aside >= ASIDE_TUNNELS_MIN && isReached(connections, usage.aside)) return undefined
+    usage.aside += 1
+    return once(() => void (usage.aside -= 1))
+  }
+
   /** Counts a request or connection of a client, or returns the limit that refuses it. */
   beginRequest(tenantId: string): Release | TenantLimit {
     const usage = this.usages.get(tenantId)
@@ -216,6 +234,7 @@ export class TenantQuotas {
       limits,
       endpoints: new Map(),
       connections: 0,
+      aside: 0,
       requests: 0,
       rate: this.newRate(limits),
     }

@@ -9,7 +9,7 @@ import type { Stream } from '../../yamux/session.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import { noteSessionLimit } from '../limits/session-limit.ts'
-import type { Release } from '../tenants/quotas.ts'
+import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { shownAgent } from './agent-announcements.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
@@ -36,6 +36,7 @@ export interface TunnelHostOptions {
   readonly limits: TunnelLimits
   /** As many again, for the tunnels that take no requests but still have streams. */
   readonly asideLimits: TunnelLimits
+  readonly quotas: Pick<TenantQuotas, 'setTunnelAside'>
   readonly claimedHosts: Pick<ClaimedHosts, 'open'>
   readonly nameAdvice: EndpointNameAdvice
   readonly endpointMachines: EndpointMachines
@@ -96,7 +97,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly about: Readonly<Record<string, string>>
   private readonly tunnel: Tunnel
   private readonly token: TunnelToken
-  /** Ends its count under the limits: those of the node, or `asideLimits`. */
+  /** Ends its count under the limits: those of the node, or those for tunnels aside. */
   private uncount: () => void
   /** Ends its count under the limits of its tenant; idempotent. */
   private release: Release
@@ -261,12 +262,18 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   /** Leaves its place to the listener's next tunnel. False: too many tunnels have done so. */
   private stepAside(): boolean {
     if (this.isAside) return true
-    const { asideLimits } = this.host.options
-    const { clientIp } = this.registration
+    const { asideLimits, quotas } = this.host.options
+    const { clientIp, tenantId } = this.registration
     if (asideLimits.refusal(clientIp) !== undefined) return false
+    const endForTenant = quotas.setTunnelAside(tenantId)
+    if (endForTenant === undefined) return false
     this.uncount()
     this.release()
-    this.uncount = asideLimits.opened(clientIp)
+    const endForNode = asideLimits.opened(clientIp)
+    this.uncount = () => {
+      endForTenant()
+      endForNode()
+    }
     this.isAside = true
     return true
   }
