@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { SimulatedLink } from '../../test/support/simulated-link.ts'
+import { TcpFlow } from '../../test/support/simulated-tcp.ts'
 import { Recorder } from '../../test/support/yamux-world.ts'
 
 /** Sessions on links with a rate and a delay, in virtual time. */
@@ -69,6 +70,104 @@ test.each([false, true])('FlightLimit: follows a link that changes (Go-like: %s)
     expect(requestMs).toBeLessThan(fairRequestMs(shape))
   }
   expect(link.errors).toEqual([])
+})
+
+const LOSSY = { kbits: 10_000, rttMs: 100, queueMs: 100 }
+const LINKS = {
+  '0.1 % loss, BBR': { ...LOSSY, loss: 0.001, tcp: 'bbr' },
+  '1 % loss, BBR': { ...LOSSY, loss: 0.01, tcp: 'bbr' },
+  '0.1 % loss, CUBIC': { ...LOSSY, loss: 0.001 },
+  '1 % loss, CUBIC': { ...LOSSY, loss: 0.01 },
+  'jitter of 40 ms': { kbits: 10_000, rttMs: 40, queueMs: 400, jitterMs: 40 },
+  'jitter of 150 ms': { kbits: 10_000, rttMs: 50, queueMs: 800, jitterMs: 150 },
+  'a round trip that rises': { kbits: 10_000, rttMs: 10, queueMs: 200, laterRttMs: 200 },
+}
+
+/** A transfer over TCP: its share of the link, and the time of small requests beside it. */
+function transfer({ laterRttMs, ...shape }, seed, isDirect = false) {
+  const link = new SimulatedLink({ tcp: 'cubic', ...shape, seed })
+  const { node, agent } = link
+  link.run(3_000)
+  const direct = new TcpFlow(node, agent, shape.tcp ?? 'cubic')
+  if (isDirect) direct.write(Infinity)
+  else node.pour()
+  link.run(4_000)
+  if (laterRttMs !== undefined) node.delayMs = agent.delayMs = laterRttMs / 2
+  link.run(8_000)
+  const before = direct.deliveredBytes
+  const { toAgent, requestMs } = link.measure(30_000)
+  if (!isDirect) expect(link.errors).toEqual([])
+  return { share: toAgent + (direct.deliveredBytes - before) / 30 / node.bytesPerSecond, requestMs }
+}
+
+const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
+
+test.each(Object.entries(LINKS))('FlightLimit: keeps up with a direct flow: %s', (_, shape) => {
+  const seeds = [1, 2, 3]
+  const own = seeds.map((seed) => transfer(shape, seed))
+  const direct = median(seeds.map((seed) => transfer(shape, seed, true).share))
+  expect(median(own.map(({ share }) => share)) / direct).toBeGreaterThan(0.8)
+  // The longest round trip that the link itself makes.
+  const { rttMs, laterRttMs = rttMs, jitterMs = 0 } = shape
+  const linkMs = laterRttMs + 2 * jitterMs
+  expect(median(own.map(({ requestMs }) => requestMs))).toBeLessThan(5 * linkMs)
+})
+
+// The share of a flow that joins another depends much on the luck of its first losses, also for a
+// direct one. What the limit can do is never to leave TCP short of bytes.
+describe.each([
+  { kbits: 10_000, queueMs: 100 },
+  { kbits: 10_000, queueMs: 500 },
+  { kbits: 4_000, queueMs: 1_000 },
+])('FlightLimit: beside a foreign flow in a queue of $queueMs ms', (shape) => {
+  test.each([false, true])('TCP sends all that it may (Go-like: %s)', (goLike) => {
+    const link = new SimulatedLink({ ...shape, rttMs: 30, tcp: 'cubic', goLike })
+    new TcpFlow(link.node, link.agent, 'cubic').write(Infinity)
+    link.run(4_000)
+    link.node.pour()
+    link.run(10_000)
+    let fullCount = 0
+    for (let i = 0; i < 400; i++) {
+      link.run(100)
+      if (link.node.tcp.isWindowFull) fullCount += 1
+    }
+    expect(fullCount / 400).toBeGreaterThan(0.85)
+    expect(link.measure(20_000).requestMs).toBeLessThan(5 * (30 + shape.queueMs))
+    expect(link.errors).toEqual([])
+  })
+})
+
+test.each([
+  { kbits: 20_000, rttMs: 100, queueMs: 100 },
+  { kbits: 2_000, rttMs: 40, queueMs: 100 },
+  { kbits: 2_000, rttMs: 40, queueMs: 1_000 },
+])('FlightLimit: a clean link keeps its short queue under TCP: %o', (shape) => {
+  const { share, requestMs } = transfer(shape, 1)
+  expect(share).toBeGreaterThan(0.95)
+  expect(requestMs).toBeLessThan(shape.rttMs + 60)
+})
+
+test('FlightLimit: the queue is short again after a foreign flow has ended', () => {
+  const link = new SimulatedLink({ kbits: 4_000, rttMs: 30, queueMs: 1_000, tcp: 'cubic' })
+  new TcpFlow(link.node, link.agent, 'cubic').write(10_000_000)
+  link.run(3_000)
+  link.node.pour()
+  link.run(15_000)
+  expect(link.measure(5_000).requestMs).toBeGreaterThan(500)
+  link.run(60_000)
+  const { toAgent, requestMs } = link.measure(10_000)
+  expect(toAgent).toBeGreaterThan(0.95)
+  expect(requestMs).toBeLessThan(100)
+})
+
+test('FlightLimit: windows for a Go-like peer follow a route that got longer while idle', () => {
+  const link = new SimulatedLink({ kbits: 30_000, rttMs: 10, goLike: true })
+  link.run(1_000)
+  link.node.delayMs = link.agent.delayMs = 100
+  link.run(31_000)
+  link.agent.pour()
+  link.run(5_000)
+  expect(link.measure(5_000).toNode).toBeGreaterThan(0.9)
 })
 
 test('FlightLimit: the queue of a Go-like peer on the way back does not starve a transfer', () => {

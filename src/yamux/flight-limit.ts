@@ -1,4 +1,6 @@
 import type { FrameWriter } from './frame.ts'
+import { LinkDelays } from './link-delays.ts'
+import type { Departure } from './link-delays.ts'
 import { Pings } from './pings.ts'
 import type { RoundTrip } from './pings.ts'
 
@@ -31,11 +33,10 @@ const BASE_AGE_MS = 10_000
 const BASE_AGE_ROUND_TRIPS = 32
 
 /** The state of the sender at a ping. */
-interface Mark {
-  /** All bytes up to here have arrived when the pong comes. */
-  readonly sentBytes: number
+interface Mark extends Departure {
   readonly flightBytes: number
   readonly limitBytes: number
+  readonly receivedBytes: number
   readonly isDense: boolean
   /** The first such ping, the probe, meets no queue of this session. */
   readonly followsDrain: boolean
@@ -61,19 +62,22 @@ export interface FlightHost {
  * long it queued: its delay above the base, the lowest one seen. The limit becomes the bytes that
  * the link carries in a round trip with a queue of the target length, as in FAST TCP.
  *
- * A delay may have other causes: a longer route, traffic of others, an older peer that fills the
- * way back. So when the base is old, or the limit has halved, the session drains and measures anew.
+ * A delay may have other causes: a longer route, traffic of others, losses, jitter, an older peer
+ * that fills the way back. So when the base is old, or the limit has halved, the session drains and
+ * measures anew. And the limit is never below what `LinkDelays` finds that such delays need.
  */
 export class FlightLimit {
   readonly pings: Pings<Mark>
   sentBytes = 0
   deliveredBytes = 0
+  /** The payload that has come from the peer. */
+  receivedBytes = 0
   private readonly host: FlightHost
   private limitBytes: number
   /** The largest limit since the base was measured. */
   private peakBytes = 0
   private markedBytes = 0
-  private baseMs = Infinity
+  private readonly delays = new LinkDelays()
   private baseSeenMs = 0
   private readonly queuesMs: number[] = []
   private tokens = MARKS_AT_ONCE
@@ -105,11 +109,12 @@ export class FlightLimit {
   /**
    * The round trip that a receive window has to cover; 0 before the first pong. Credit waits in the
    * queue of this side. The peer's queue does not count: a larger window would only lengthen it.
+   * But a peer that limits its flight keeps that queue short, so a longer delay is the link's.
    */
   get creditRttMs(): number {
     const { rttMs = 0, minRttMs, peerTellsClock } = this.pings
-    const ownQueueMs = this.queuesMs.at(-1) ?? 0
-    return Math.min(rttMs, peerTellsClock ? 2 * minRttMs + ownQueueMs : minRttMs)
+    if (!peerTellsClock) return Math.min(rttMs, minRttMs)
+    return Math.min(rttMs, Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_MS_MIN))
   }
 
   /** Counts a frame that was written. A sparse one did not wait for the limit. */
@@ -121,20 +126,26 @@ export class FlightLimit {
 
   /** Sends a ping, which marks the bytes before it. */
   mark(nowMs: number): void {
-    const { sentBytes, limitBytes, pings } = this
+    const { sentBytes, receivedBytes, limitBytes, pings } = this
     const flightBytes = sentBytes - this.deliveredBytes
     const isQuarter = sentBytes - this.markedBytes >= limitBytes / MARKS_PER_LIMIT
     const isDense = isQuarter && nowMs - pings.sentMs < MARK_INTERVAL_MS
     if (!pings.isFull) this.markedBytes = sentBytes
     const followsDrain = this.phase === 'probing'
-    pings.send({ sentBytes, flightBytes, limitBytes, isDense, followsDrain }, nowMs)
+    const after = this.delays.latest
+    pings.send(
+      { sentBytes, after, flightBytes, limitBytes, receivedBytes, isDense, followsDrain },
+      nowMs,
+    )
   }
 
   /** A pong came. */
   answered(value: number, peerClockMs: number, nowMs: number): void {
     const roundTrip = this.pings.answered(value, peerClockMs, nowMs)
     if (roundTrip === undefined || this.limitBytes === Infinity) return
-    this.deliveredBytes = roundTrip.note.sentBytes
+    const { sentBytes, flightBytes, receivedBytes } = roundTrip.note
+    if (flightBytes === 0 && receivedBytes === this.receivedBytes) this.pings.wasIdle()
+    this.deliveredBytes = sentBytes
     this.hasTurn = true
     this.adapt(roundTrip, nowMs)
     if (this.phase === 'draining' && this.deliveredBytes >= this.drainsToBytes) {
@@ -144,31 +155,28 @@ export class FlightLimit {
     else this.markIfDue()
   }
 
-  private adapt({ note: mark, rttMs, delayMs }: RoundTrip<Mark>, nowMs: number): void {
+  private adapt(roundTrip: RoundTrip<Mark>, nowMs: number): void {
+    const { note: mark, rttMs } = roundTrip
     // The pong of the next ping may overtake that of the probe, and then stands for it.
-    if (this.phase === 'probing' && mark.followsDrain) {
+    const endsDrain = this.phase === 'probing' && mark.followsDrain
+    if (endsDrain) {
       this.phase = 'steady'
-      this.baseMs = delayMs
       this.peakBytes = 0
     }
     // The first delay has nothing to be compared with.
-    const isFirst = this.baseMs === Infinity
-    this.baseMs = Math.min(this.baseMs, delayMs)
-    const queueMs = Math.min(delayMs - this.baseMs, rttMs)
+    const isFirst = this.delays.latest === undefined
+    this.delays.measured(roundTrip, endsDrain || mark.flightBytes === 0, nowMs)
+    const { queueMs, pathMs } = this.delays
     const excessMs = (queueMs + this.standingQueueMs(queueMs)) / 2
-    // Two ends that each counted the queue of the other would drive each other up.
-    const pathMs = this.pings.peerTellsClock ? this.pings.minRttMs : rttMs - queueMs
     const targetMs = Math.max(TARGET_MS_MIN, pathMs / 2)
     const isQueueShort = queueMs < targetMs / 4
     if (isQueueShort) this.baseSeenMs = nowMs
     else if (this.phase === 'starting') this.phase = 'steady'
     if (isFirst) return
     const growth = this.phase === 'starting' ? 3 : 2
-    this.resize(
-      mark,
-      isQueueShort ? growth : Math.min(growth, (rttMs - excessMs + targetMs) / rttMs),
-    )
-    const isOld = nowMs - this.baseSeenMs > Math.max(BASE_AGE_MS, BASE_AGE_ROUND_TRIPS * rttMs)
+    const aimedMs = rttMs - excessMs + targetMs
+    this.resize(mark, isQueueShort ? growth : Math.min(growth, aimedMs / rttMs))
+    const isOld = nowMs - this.baseSeenMs > Math.max(BASE_AGE_MS, BASE_AGE_ROUND_TRIPS * aimedMs)
     if (this.phase === 'steady' && (isOld || this.limitBytes <= this.peakBytes / 2)) {
       this.phase = 'draining'
       this.drainsToBytes = this.sentBytes
@@ -188,13 +196,14 @@ export class FlightLimit {
   private resize({ flightBytes, limitBytes, isDense }: Mark, gain: number): void {
     if (gain >= 1) {
       const usedBytes = isDense && gain >= 2 ? limitBytes : Math.min(flightBytes, limitBytes)
-      this.limitBytes = Math.min(LIMIT_BYTES_MAX, Math.max(this.limitBytes, usedBytes * gain))
+      this.limitBytes = Math.max(this.limitBytes, usedBytes * gain)
     } else {
       // Light traffic says little about the link, and a single stall must not undo everything.
       const floorBytes = flightBytes < limitBytes / 2 ? INITIAL_FLIGHT_BYTES : LIMIT_BYTES_MIN
       const wantedBytes = Math.max(floorBytes, flightBytes * Math.max(gain, 1 / 4))
       this.limitBytes = Math.min(this.limitBytes, wantedBytes)
     }
+    this.limitBytes = Math.min(LIMIT_BYTES_MAX, Math.max(this.limitBytes, this.delays.neededBytes))
     this.peakBytes = Math.max(this.peakBytes, this.limitBytes)
   }
 

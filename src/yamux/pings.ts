@@ -28,6 +28,7 @@ export class Pings<Note> {
   rttMs: number | undefined
   /** The round trip time over all pings, the last ones weighing most (RFC 6298 §2). */
   smoothedRttMs: number | undefined
+  /** The lowest round trip time since the link was last idle. */
   minRttMs = Infinity
   /** Whether the last pong had a clock. Such a peer limits its own bytes in flight. */
   peerTellsClock = false
@@ -71,6 +72,11 @@ export class Pings<Note> {
   answer(value: number, nowMs: number): void {
     const clock = value < ASKS_CLOCK ? 0 : 1 + (Math.floor(nowMs - this.startMs) % UINT32_MAX)
     this.writer.control(TypeAndFlags.pong, clock, value)
+  }
+
+  /** The last round trip met no payload in either direction: lower ones were of another route. */
+  wasIdle(): void {
+    this.minRttMs = this.rttMs ?? Infinity
   }
 
   /** A pong came. It answers earlier pings too: Go peers may answer out of order. */

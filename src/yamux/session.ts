@@ -331,6 +331,7 @@ export class Session {
 
   private payload(): void {
     this.keepAlive.heardPayload()
+    this.streams.flight.receivedBytes += this.decoder.payload.length
     if (this.resetting !== undefined) return this.resetPayload(this.resetting)
     const stream = this.receiver
     if (stream === undefined) return

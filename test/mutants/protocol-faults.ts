@@ -62,6 +62,22 @@ export const PROTOCOL_FAULTS: readonly Fault[] = [
     tests: ['src/yamux/flight-limit.test.ts'],
   },
   {
+    name: 'foreign-queue-taken-for-own',
+    file: 'src/yamux/link-delays.ts',
+    search: 'this.probesDisagree ? pathMs : 0',
+    replace: '0',
+    why: 'A download starves beside a backup on the same line.',
+    tests: ['src/yamux/flight-limit.test.ts'],
+  },
+  {
+    name: 'losses-taken-for-a-queue',
+    file: 'src/yamux/link-delays.ts',
+    search: 'if (latest !== undefined) this.comparePace(latest, arrival)',
+    replace: '',
+    why: 'A download gets a third of a link that loses packets.',
+    tests: ['src/yamux/flight-limit.test.ts'],
+  },
+  {
     name: 'receiver-stays-silent',
     file: 'src/yamux/keep-alive.ts',
     search: "owesReceipt ? 'ping' : 'quiet'",

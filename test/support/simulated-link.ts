@@ -1,9 +1,13 @@
+import { seededRandom } from '../../src/std/prng.ts'
+import type { Random } from '../../src/std/prng.ts'
 import { DEFAULT_SESSION_CONFIG, WATCHFUL_KEEP_ALIVE } from '../../src/yamux/config.ts'
 import type { SessionConfig } from '../../src/yamux/config.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES, TypeAndFlags } from '../../src/yamux/frame.ts'
 import { Session } from '../../src/yamux/session.ts'
 import type { SessionHost, Stream } from '../../src/yamux/session.ts'
 import { EventQueue } from '../campaigns/sim/event-queue.ts'
+import { TcpFlow, Wire } from './simulated-tcp.ts'
+import type { WireShape } from './simulated-tcp.ts'
 import { header } from './yamux-world.ts'
 
 const CHUNK = new Uint8Array(65_536)
@@ -16,13 +20,12 @@ const GO_LIKE = {
   keepAliveIntervalMs: 3_600_000,
 }
 
-/** One end of a link: a session, and the direction in which it sends. Its queue is endless. */
-export class LinkEnd implements SessionHost {
+/** One end of a link: a session, and the direction in which it sends. */
+export class LinkEnd extends Wire implements SessionHost {
   readonly session: Session
   peer!: LinkEnd
-  bytesPerSecond: number
-  /** The time on the way, behind the queue. */
-  delayMs: number
+  /** Without it, frames go straight onto the wire. */
+  tcp: TcpFlow | undefined
   /** The payload that the streams of this end have received. */
   receivedBytes = 0
   /** When each ping was sent. */
@@ -38,16 +41,12 @@ export class LinkEnd implements SessionHost {
     }
     stream.attach({ ...IGNORED, data, end: () => stream.end() })
   }
-  private readonly queue: EventQueue
   private readonly isGoLike: boolean
-  private freeAtMs = 0
-  private arrivesAtMs = 0
 
-  constructor(queue: EventQueue, shape: LinkShape, config: SessionConfig, isGoLike = false) {
-    this.queue = queue
+  constructor(queue: EventQueue, shape: LinkShape, config: SessionConfig, random: Random) {
+    super(queue, shape, random)
+    const isGoLike = shape.goLike === true && config.role === 'client'
     this.isGoLike = isGoLike
-    this.bytesPerSecond = (shape.kbits * 1_000) / 8
-    this.delayMs = shape.rttMs / 2
     this.session = new Session({ ...config, ...(isGoLike && GO_LIKE) }, this, 0)
     const tick = (): void => {
       this.session.tick(queue.nowMs)
@@ -103,20 +102,16 @@ export class LinkEnd implements SessionHost {
   }
 
   private carry(bytes: Uint8Array): void {
-    const { queue } = this
-    const sendMs = (bytes.length * 1_000) / this.bytesPerSecond
-    this.freeAtMs = Math.max(this.freeAtMs, queue.nowMs) + sendMs
-    this.arrivesAtMs = Math.max(this.arrivesAtMs + 1e-6, this.freeAtMs + this.delayMs)
-    if (this.arrivesAtMs === Infinity) return
-    queue.schedule(this.arrivesAtMs - queue.nowMs, () => {
-      this.peer.session.receive(bytes, queue.nowMs)
-    })
+    const arrived = (): void => this.peer.session.receive(bytes, this.queue.nowMs)
+    if (this.tcp === undefined) this.send(bytes.length, arrived)
+    else this.tcp.write(bytes.length, arrived)
   }
 }
 
-export interface LinkShape {
-  readonly kbits: number
-  readonly rttMs: number
+export interface LinkShape extends WireShape {
+  /** The sessions run over a model of TCP, which a link that drops packets needs. */
+  readonly tcp?: 'cubic' | 'bbr'
+  readonly seed?: number
   /** The agent behaves like one of the Go Piko. */
   readonly goLike?: boolean
   /** Settings of the node's session. */
@@ -134,10 +129,13 @@ export class SimulatedLink {
     const watchful = shape.goLike === true ? {} : WATCHFUL_KEEP_ALIVE.server
     const server = { ...both, ...watchful, role: 'server', ...shape.config } as const
     const client = { ...both, ...WATCHFUL_KEEP_ALIVE.listener, role: 'client' } as const
-    this.node = new LinkEnd(this.queue, shape, server)
-    this.agent = new LinkEnd(this.queue, shape, client, shape.goLike)
+    const random = seededRandom(shape.seed ?? 1)
+    this.node = new LinkEnd(this.queue, shape, server, random)
+    this.agent = new LinkEnd(this.queue, shape, client, random)
     this.node.peer = this.agent
     this.agent.peer = this.node
+    if (shape.tcp === undefined) return
+    for (const end of [this.node, this.agent]) end.tcp = new TcpFlow(end, end.peer, shape.tcp)
   }
 
   get errors(): string[] {
