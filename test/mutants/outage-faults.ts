@@ -15,6 +15,14 @@ export const OUTAGE_FAULTS: readonly Fault[] = [
     tests: [CORE],
   },
   {
+    name: 'retry-after-lost-access',
+    file: 'src/server/routing/attempts.ts',
+    search: '    this.refusal = refusal\n',
+    replace: '',
+    why: 'The request of a revoked caller reaches a service after an outage.',
+    tests: [SYSTEM],
+  },
+  {
     name: 'silence-without-end',
     file: 'src/yamux/session.ts',
     search: ' && nowMs - this.silentSinceMs < this.outageTimeoutMs',

@@ -278,6 +278,20 @@ describe('a silent tunnel', () => {
     expect(await node.log.entry('upstream disconnected')).toMatchObject({ reason: 'closed' })
   })
 
+  test('passes on no request whose caller was revoked while it waited', async () => {
+    const fields = `Authorization: Bearer ${await signToken(key, { jti: 'caller' })}\r\n`
+    const flags = ['--proxy.auth.hmac-secret-key', key.verifier]
+    const { notice, node, service, link, download } = await stalled({ flags, fields })
+    const post = await send(node, 'POST', { fields, body: 'late' })
+    await untilInFlight(node, 2)
+    notice('node', 'listener')
+    await node.log.logged('upstream connected', 2)
+    await new ApiClient(node).get('revokeTokens', { body: { jti: 'caller' } })
+    await download.client.ending()
+    link.resume()
+    expect([(await post.message()).status, service.accepted]).toEqual([401, 1])
+  })
+
   test('is ended by the expiry of its token', async () => {
     const options = { token: async () => signToken(key, { exp: secondsFromNow(3) }) }
     const { notice, node, download } = await stalled({ flags: AUTH, options })
@@ -317,6 +331,8 @@ describe('a silent tunnel', () => {
     const link = await StallingLink.to(owner.addresses.upstream)
     await startAgent(link.address, service)
     await knowsEndpoint(nodes[1], 'n1')
+    // A session that has never heard its peer keeps nothing.
+    await expect.poll(async () => (await tunnelsOf(owner))[0]?.rtt_ms).toBeDefined()
     link.stall()
     const get = await send(edge, 'GET')
     const post = await send(edge, 'POST', { body: 'once' })

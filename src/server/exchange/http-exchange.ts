@@ -107,11 +107,12 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   }
 
   /**
-   * A whole request that waits for its response may still get it, since the service acts on it in
-   * any case. If that response is a stream, a later call ends it.
+   * A whole request that an upstream has may still get its response, since the service acts on it
+   * in any case. If that response is a stream, a later call ends it.
    */
   cut(why: LocalReply): boolean {
-    if (this.attempts.isOver || (this.status === 0 && this.isUploaded)) return false
+    if (this.attempts.isOver) return false
+    if (this.status === 0 && this.isUploaded && this.attempts.leaveToUpstream(why)) return false
     this.reply(why)
     return true
   }

@@ -138,6 +138,8 @@ export class Attempts implements Timed {
   private isUnprocessed = true
   /** Until when the request may wait for its endpoint; undefined before its first wait. */
   private heldUntilMs: number | undefined
+  /** Set when the request has lost its access while an upstream had it. */
+  private refusal: LocalReply | undefined
   private reason: string | undefined
   private cause: ErrorCause | undefined
   /** When the response is late; `dueMs` is earlier while the stream's queue has to be checked. */
@@ -252,6 +254,15 @@ export class Attempts implements Timed {
     this.failed(error)
   }
 
+  /**
+   * The request has lost its access. Returns true if an upstream has it, and may finish it. Should
+   * that one fail, the client gets `refusal`, and no other upstream gets the request.
+   */
+  leaveToUpstream(refusal: LocalReply): boolean {
+    this.refusal = refusal
+    return this.stream !== undefined
+  }
+
   /** Ends the request with a response of Piko's own, or breaks off the one that has begun. */
   reply(reply: LocalReply): void {
     if (this.isOver) return
@@ -343,6 +354,10 @@ export class Attempts implements Timed {
     const { route } = this
     assert(route !== undefined, 'a stream was opened for a route')
     const { pinning, routeKey } = route
+    if (this.refusal !== undefined) {
+      this.reply(this.refusal)
+      return true
+    }
     if (this.count >= ATTEMPTS_MAX) return false
     if (code === 'declined') {
       // The service is out of reach for the one agent that the client has logged in through.
