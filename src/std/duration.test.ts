@@ -53,6 +53,10 @@ test.each([
   expect(formatElapsed(durationMs)).toBe(expected)
 })
 
+test('formatElapsed shows no errors of rounding', () => {
+  expect([10_353.102, 109_188.518].map(formatElapsed)).toEqual(['10.353102s', '1m49.188518s'])
+})
+
 test('formatElapsed agrees with formatDuration, to the microsecond', () => {
   fc.assert(
     fc.property(fc.double({ min: 0, max: 100_000, noNaN: true }), (durationMs) => {

@@ -47,7 +47,8 @@ export function formatDuration(durationMs: number): string {
     if (count > 0) text += `${count}${unit}`
     restMs -= count * unitMs
   }
-  return restMs > 0 ? `${text}${restMs / 1_000}s` : text
+  // To the nanosecond, as Go does: further digits are errors of rounding.
+  return restMs > 0 ? `${text}${Math.round(restMs * 1e6) / 1e9}s` : text
 }
 
 /** `.001` to `.999`, without zeros at the end. */

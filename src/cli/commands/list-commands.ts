@@ -162,7 +162,17 @@ const tunnels = listCommand({
     tenant,
     node,
   }),
-  headings: ['ID', 'ENDPOINT', 'NODE', 'AGENT', 'VERSION', 'ADDRESS', 'SINCE', 'IN FLIGHT'],
+  headings: [
+    'ID',
+    'ENDPOINT',
+    'NODE',
+    'AGENT',
+    'VERSION',
+    'ADDRESS',
+    'SINCE',
+    'IN FLIGHT',
+    'STATE',
+  ],
   row: (tunnel: TunnelDocument) => [
     tunnel.id,
     tunnel.endpoint_id,
@@ -172,6 +182,7 @@ const tunnels = listCommand({
     tunnel.remote_addr,
     tunnel.connected_at,
     tunnel.in_flight,
+    tunnel.silent === true ? 'silent' : tunnel.moving ? 'moving' : 'serving',
   ],
 })
 

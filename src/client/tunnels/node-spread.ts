@@ -36,7 +36,7 @@ export class NodeSpread {
       return
     }
     this.sinceMs = undefined
-    if (this.isReported && nodes.length > 0) {
+    if (this.isReported && new Set(nodes).size > 1) {
       this.logger?.info('tunnels lead to several nodes again', this.about)
     }
     this.isReported = false

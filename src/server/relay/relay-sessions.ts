@@ -239,7 +239,7 @@ export class RelaySessions {
     const known = this.outgoing.get(peer.id)
     if (known !== undefined && known.address === peer.gossipAddress && !known.conn.session.peerGone)
       return known
-    const { runtime, budget, windowBytesMax, dial, limited } = this.options
+    const { runtime, budget, windowBytesMax, dial, limited, logger } = this.options
     const ofPeer = {
       peerReadsEnded: peer.features.has('ends-in-order'),
       peerReadsResetCodes: peer.features.has('reset-codes'),
@@ -255,6 +255,7 @@ export class RelaySessions {
       {
         limited,
         silent: (silent, cause) => this.outgoingSilent(silent, cause),
+        resumed: () => logger.info('relay session responds again', { 'node-id': peer.id }),
         closed: (closed, error) => this.outgoingClosed(closed, error),
       },
     )
@@ -303,6 +304,7 @@ interface SessionHandler<Session> {
 
 interface OutgoingHandler extends SessionHandler<OutgoingSession> {
   silent(session: OutgoingSession, cause: YamuxError): void
+  resumed(): void
 }
 
 interface SessionOptions {
@@ -379,6 +381,7 @@ class OutgoingSession implements MuxConnectionHandler {
   }
 
   resumed(): void {
+    this.handler.resumed()
     this.endWhenIdle()
   }
 
