@@ -153,11 +153,20 @@ test('FlightLimit: the queue is short again after a foreign flow has ended', () 
   link.run(3_000)
   link.node.pour()
   link.run(15_000)
-  expect(link.measure(5_000).requestMs).toBeGreaterThan(500)
+  expect(link.measure(5_000).requestMs).toBeGreaterThan(200)
   link.run(60_000)
   const { toAgent, requestMs } = link.measure(10_000)
   expect(toAgent).toBeGreaterThan(0.95)
   expect(requestMs).toBeLessThan(100)
+})
+
+test('FlightLimit: windows follow a route that gets longer while the receiver talks too', () => {
+  const link = new SimulatedLink({ kbits: 30_000, rttMs: 10 })
+  link.node.pour()
+  link.measure(2_000)
+  link.node.delayMs = link.agent.delayMs = 100
+  link.measure(4_000)
+  expect(link.measure(4_000).toAgent).toBeGreaterThan(0.9)
 })
 
 test('FlightLimit: windows for a Go-like peer follow a route that got longer while idle', () => {

@@ -1,3 +1,4 @@
+import { INITIAL_WINDOW_BYTES } from './frame.ts'
 import type { FrameWriter } from './frame.ts'
 import { LinkDelays } from './link-delays.ts'
 import type { Departure } from './link-delays.ts'
@@ -31,6 +32,9 @@ const MARKS_AT_ONCE = 12
 /** The base is old when no delay has come near it for so long, and for so many round trips. */
 const BASE_AGE_MS = 10_000
 const BASE_AGE_ROUND_TRIPS = 32
+
+/** A side that has received so much since its last ping may need larger windows. */
+const UNMEASURED_BYTES_MAX = INITIAL_WINDOW_BYTES / 2
 
 /** The state of the sender at a ping. */
 interface Mark extends Departure {
@@ -77,6 +81,7 @@ export class FlightLimit {
   /** The largest limit since the base was measured. */
   private peakBytes = 0
   private markedBytes = 0
+  private markedReceivedBytes = 0
   private readonly delays = new LinkDelays()
   private baseSeenMs = 0
   private readonly queuesMs: number[] = []
@@ -117,6 +122,12 @@ export class FlightLimit {
     return Math.min(rttMs, Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_MS_MIN))
   }
 
+  /** Whether `creditRttMs` needs a ping, in case the round trip has changed during a transfer. */
+  get isCreditRttOld(): boolean {
+    const unmeasuredBytes = this.receivedBytes - this.markedReceivedBytes
+    return this.pings.peerTellsClock && unmeasuredBytes >= UNMEASURED_BYTES_MAX
+  }
+
   /** Counts a frame that was written. A sparse one did not wait for the limit. */
   sent(byteCount: number, isSparse: boolean): void {
     this.sentBytes += byteCount
@@ -131,6 +142,7 @@ export class FlightLimit {
     const isQuarter = sentBytes - this.markedBytes >= limitBytes / MARKS_PER_LIMIT
     const isDense = isQuarter && nowMs - pings.sentMs < MARK_INTERVAL_MS
     if (!pings.isFull) this.markedBytes = sentBytes
+    this.markedReceivedBytes = receivedBytes
     const followsDrain = this.phase === 'probing'
     const after = this.delays.latest
     pings.send(

@@ -175,7 +175,7 @@ export class Session {
     if (this.isOver) return
     this.streams.nowMs = nowMs
     this.flood.tick()
-    const { sentBytes, pings } = this.streams.flight
+    const { sentBytes, pings, isCreditRttOld } = this.streams.flight
     this.keepAlive.spoke(sentBytes > this.tickedSentBytes ? nowMs : pings.sentMs)
     this.tickedSentBytes = sentBytes
     const pulse = this.keepAlive.tick(nowMs)
@@ -186,7 +186,7 @@ export class Session {
       this.fallSilent(new YamuxError('keep-alive-timeout'), nowMs)
     }
     if (this.isOver) return
-    const isRttDue = nowMs - pings.sentMs >= this.rttIntervalMs
+    const isRttDue = isCreditRttOld || nowMs - pings.sentMs >= this.rttIntervalMs
     if (pulse === 'ping' || isRttDue) this.streams.flight.mark(nowMs)
     const hasDeadlines = !this.isSilent && nowMs - this.resumedMs >= CATCH_UP_MS
     if (this.streams.size > 0) this.streams.tick(nowMs, hasDeadlines)

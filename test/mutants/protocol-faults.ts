@@ -64,7 +64,7 @@ export const PROTOCOL_FAULTS: readonly Fault[] = [
   {
     name: 'foreign-queue-taken-for-own',
     file: 'src/yamux/link-delays.ts',
-    search: 'this.probesDisagree ? pathMs : 0',
+    search: 'this.probesDisagree ? sharedMs : 0',
     replace: '0',
     why: 'A download starves beside a backup on the same line.',
     tests: ['src/yamux/flight-limit.test.ts'],
