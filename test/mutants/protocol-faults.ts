@@ -67,7 +67,7 @@ export const PROTOCOL_FAULTS: readonly Fault[] = [
     search: 'this.probesDisagree ? sharedMs : 0',
     replace: '0',
     why: 'A download starves beside a backup on the same line.',
-    tests: ['src/yamux/flight-limit.test.ts'],
+    tests: ['src/yamux/link-delays.test.ts'],
   },
   {
     name: 'losses-taken-for-a-queue',
