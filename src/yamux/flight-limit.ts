@@ -78,7 +78,10 @@ export class FlightLimit {
   receivedBytes = 0
   private readonly host: FlightHost
   private limitBytes: number
-  /** The largest limit since the base was measured. */
+  /**
+   * The most of the limit that was used since the base was measured. A limit that doubles for a
+   * moment and falls back is no reason for a drain, which costs a round trip on a shared link.
+   */
   private peakBytes = 0
   private markedBytes = 0
   private markedReceivedBytes = 0
@@ -216,7 +219,7 @@ export class FlightLimit {
       this.limitBytes = Math.min(this.limitBytes, wantedBytes)
     }
     this.limitBytes = Math.min(LIMIT_BYTES_MAX, Math.max(this.limitBytes, this.delays.neededBytes))
-    this.peakBytes = Math.max(this.peakBytes, this.limitBytes)
+    this.peakBytes = Math.max(this.peakBytes, Math.min(flightBytes, limitBytes))
   }
 
   private markIfDue(): void {
