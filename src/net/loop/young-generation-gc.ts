@@ -1,4 +1,4 @@
-import { setFlagsFromString } from 'node:v8'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
 /**
@@ -9,6 +9,14 @@ import { runInNewContext } from 'node:vm'
  * much as 16 MiB.
  */
 const COLLECT_EVERY_BYTES = 8 * 1024 * 1024
+
+/**
+ * V8 lets a heap that makes little garbage grow by a tenth before it marks it again, and counts the
+ * buffers outside as growth. Those of a few transfers then keep it marking a small heap without
+ * end, which doubles the CPU time. So a heap below this size may triple.
+ */
+const SMALL_HEAP_BYTES = 64 * 1024 * 1024
+const SMALL_HEAP_GROWTH_PERCENT = 200
 
 type Collect = (options: { type: 'minor' }) => void
 
@@ -28,12 +36,21 @@ export class YoungGenerationGc {
   }
 
   /**
-   * Collects young buffers before they pile up. For programs only: it sets a flag of V8, which a
+   * Collects young buffers before they pile up. For programs only: it sets flags of V8, which a
    * library must not do.
    */
   static collected(): YoungGenerationGc {
     setFlagsFromString('--expose-gc')
-    return new YoungGenerationGc(runInNewContext('gc') as Collect)
+    const collect = runInNewContext('gc') as Collect
+    let wasSmall = false
+    return new YoungGenerationGc((options) => {
+      collect(options)
+      const isSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES
+      if (isSmall === wasSmall) return
+      wasSmall = isSmall
+      // 0 leaves the growth to V8.
+      setFlagsFromString(`--heap-growing-percent=${isSmall ? SMALL_HEAP_GROWTH_PERCENT : 0}`)
+    })
   }
 
   /** A buffer of `byteCount` bytes was read or written and will be garbage soon. */
