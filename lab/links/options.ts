@@ -28,7 +28,7 @@ export const USAGE = `Measures tunnels over slow, far, shared, lossy and interru
 ${['basics', 'rates', 'outages'].map(describeGroup).join('\n')}
                        A row of rates may end in -download or -upload.
   --contenders <list>  direct, piko, previous, frp, deployed, or <node>+<agent> as in piko+previous
-  --runs <n>           trials of each contender in each row (1; noisy rows 3; an outage 10)
+  --runs <n>           trials of each contender in each row (1; noisy rows 3 to 9; an outage 10)
   --seconds <n>        length of each trial, or of the watch after an interruption (8 to 120)
   --mbit <n>           trials run side by side up to this sum of their Mbit/s (200)
   --piko <path>        the built program (build/piko.cjs)

@@ -37,6 +37,9 @@ const FAR = { bytesPerSecond: 200 * MBIT, rttMs: 100 }
 const DSL = { bytesPerSecond: 2 * MBIT, rttMs: 40 }
 const RADIO = { bytesPerSecond: 4_000, rttMs: 600 }
 
+/** Where the luck of single losses decides a rate, runs differ by a third or more. */
+const SCATTERED_RUNS = 5
+
 const CROWD = '2 Mbit/s, 40 ms: a small request beside eight downloads'
 const TRANSFERS = { download: 'download', upload: 'upload', tcp: 'TCP transfer' } as const
 
@@ -89,14 +92,15 @@ function rateRows(name: string, what: string, packets: PacketShape, more?: Parti
 
 function sharedRows(mbit: number, queueMs: number): Row[] {
   const what = `a foreign flow, queue of ${queueMs / 1_000} s`
-  const more = { hasForeignFlow: true, seconds: 32 }
+  const more = { hasForeignFlow: true, seconds: 32, runs: SCATTERED_RUNS }
   return rateRows(`shared-${queueMs}`, what, shapeOf(mbit, 30, queueMs), more)
 }
 
 function lossyRows(congestion: 'bbr' | 'cubic', percent: number, busyMbit: number): Row[] {
   const what = `${percent} % loss, ${congestion.toUpperCase()}`
   const packets = { ...shapeOf(20, 100, 100), loss: percent / 100, congestion }
-  return rateRows(`${congestion}-${percent}`, what, packets, { busyMbit })
+  const runs = congestion === 'cubic' ? SCATTERED_RUNS : 3
+  return rateRows(`${congestion}-${percent}`, what, packets, { busyMbit, runs })
 }
 
 function jitterRows(jitterMs: number, shape: PacketShape): Row[] {
@@ -116,7 +120,7 @@ function outageRows(): Row[] {
     seconds: outageSeconds + 15,
     runs: 10,
   })
-  const failover = { ...usual, table: 'failover', seconds: 60, runs: 3 } as const
+  const failover = { ...usual, table: 'failover', seconds: 60, runs: 9 } as const
   return [
     ...[5, 20, 45].map(outageOf),
     { ...failover, name: 'dead-link', load: 'dead-link', title: "one of two agents' links dies" },
@@ -134,7 +138,7 @@ function describe({ bytesPerSecond, rttMs }: LinkShape): string {
 
 export const ROWS: readonly Row[] = [
   ...basicRows(),
-  ...rateRows('clean', 'clean', shapeOf(50, 100, 100), { runs: 1 }),
+  ...rateRows('clean', 'clean', shapeOf(50, 100, 100), { busyMbit: 100 }),
   ...sharedRows(10, 100),
   ...sharedRows(10, 500),
   ...sharedRows(4, 1_000),
