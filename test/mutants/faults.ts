@@ -17,6 +17,7 @@ import { READINESS_FAULTS } from './readiness-faults.ts'
 import { RECORD_FAULTS } from './record-faults.ts'
 import { ROUTING_FAULTS } from './routing-faults.ts'
 import { TOKEN_FAULTS } from './token-faults.ts'
+import { ZONE_FAULTS } from './zone-faults.ts'
 
 /** All faults of `npm run mutants`. Each was planted, and a test of its `tests` failed. */
 export const FAULTS: readonly Fault[] = [
@@ -36,6 +37,7 @@ export const FAULTS: readonly Fault[] = [
   ...LOGIN_FAULTS,
   ...OAUTH_FAULTS,
   ...ACME_FAULTS,
+  ...ZONE_FAULTS,
   ...ENROLLMENT_FAULTS,
   ...HTTP2_FAULTS,
 ]

@@ -30,6 +30,8 @@ server:
   gossipPort: 8003
   # -- Port for `proxy.redirect_addr`, which the Service for clients offers as port 80; none with 0.
   redirectPort: 0
+  # -- Port for `acme.dns.bind_addr`, which the Service for clients offers as port 53, over UDP and TCP; none with 0.
+  dnsPort: 0
 
 clusterSecret:
   # -- Encrypt everything between the nodes.

@@ -86,8 +86,8 @@ const serverDoctorCommand = defineCommand({
     'store that takes no writes, whether all see each other, their versions, ' +
     'clocks, cluster secret, ports without keys, open networks of agents, tokens without TLS, ' +
     'short HMAC keys, expiring certificates, lasting storage, the DNS records of the public ' +
-    'URLs and automatic certificates. Each finding says what to do. The exit code is 1 when ' +
-    'there is an error, and 0 with warnings.',
+    'URLs and of acme.dns, and automatic certificates. Each finding says what to do. The exit ' +
+    'code is 1 when there is an error, and 0 with warnings.',
   examples: [
     'piko server doctor',
     'piko server doctor --server.url http://10.0.0.1:8002 --output json',

@@ -13,7 +13,8 @@ async function init(dir: string, flags: Record<string, string> = {}): Promise<st
   const all = { domain: 'Piko.example.com', email: 'ops@example.com', dir, ...flags }
   const argv = Object.entries(all).map(([name, value]) => `--${name}=${value}`)
   let printed = ''
-  await COMMANDS[0].execute(argv, { env: {}, print: (text) => (printed += text), warn: () => {} })
+  const print = (text) => (printed += text)
+  await COMMANDS[0].execute(argv, { env: {}, print, warn: print })
   return printed
 }
 
@@ -39,6 +40,24 @@ test('another port is in the URLs, and no secret is printed', async () => {
   for (const name of ['admin.token', 'cluster.secret']) {
     expect(printed).not.toContain(readFileSync(join(dir, name), 'utf8').trim())
   }
+})
+
+test.each([
+  [{ wildcard: 'true' }, { host: '', port: 53 }, 'for UDP and TCP.'],
+  [{ 'acme.dns.bind-addr': '[::1]:8053' }, { host: '::1', port: 8053 }, 'it to port 8053.'],
+])('%j gives the node a name server, and prints its record', async (flags, address, text) => {
+  const dir = newDir()
+  const printed = await init(dir, flags)
+  expect(printed).toMatch(/_acme-challenge\.piko\.example\.com\. +NS +piko\.example\.com\.\n/)
+  expect(printed).toContain(text)
+  const config = loadConfig(serverConfig, { file: join(dir, 'server.yaml'), files: 'check' })
+  expect(config.acme.dns.bindAddr).toEqual(address)
+  await expect(init(newDir(), { ...flags, 'acme.dns.hook': 'a' })).rejects.toThrow('not both')
+})
+
+test('an address at example.com gets a warning', async () => {
+  expect(await init(newDir())).toContain('warning: ops@example.com')
+  expect(await init(newDir(), { email: 'ops@my-example.com' })).not.toContain('warning')
 })
 
 test('nothing is written beside a file of the same name, be it a link to nothing', async () => {

@@ -3,11 +3,12 @@ import { lstatSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { stringify } from 'yaml'
 import { path } from '../../config/schema/file-fields.ts'
+import { flag } from '../../config/schema/number-fields.ts'
 import { type ConfigOf, section } from '../../config/schema/section.ts'
 import { address, text, url } from '../../config/schema/text-fields.ts'
 import { DAY_MS } from '../../std/duration.ts'
 import { isHostOrWildcard } from '../../std/host-name.ts'
-import { formatHostPort } from '../../std/host-port.ts'
+import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { ipBytes } from '../../std/ip-address.ts'
 import { shellWord } from '../../std/shell-word.ts'
 import { type Command, definePlainCommand } from '../command.ts'
@@ -28,6 +29,9 @@ const initFlags = section({
     help: 'Address at which the certificate authority can reach you.',
   }),
   dir: text({ default: 'piko', required: true, help: 'Directory for the files.' }),
+  wildcard: flag({
+    help: 'Get one certificate for all endpoints. It needs an NS record and port 53.',
+  }),
   acme: section({
     directory: url({
       ifEmpty: 'harmless',
@@ -39,6 +43,10 @@ const initFlags = section({
       help: 'PEM file with the authorities that signed that directory.',
     }),
     dns: section({
+      bindAddr: address({
+        ifEmpty: 'harmless',
+        help: 'Address of the name server of --wildcard, if not :53. It implies --wildcard.',
+      }),
       hook: path({
         ifEmpty: 'harmless',
         help: 'Program that creates DNS records, for one wildcard certificate.',
@@ -61,6 +69,14 @@ const initFlags = section({
 
 type InitConfig = ConfigOf<typeof initFlags>
 
+/** Domains for examples (RFC 2606 §3). Let's Encrypt refuses an account with such a contact. */
+const EXAMPLE_MAIL = /[@.]example\.(com|net|org)$/i
+
+/** The address of the node's name server; undefined if it has none. */
+function nameServerAddress({ wildcard, acme }: InitConfig): HostPort | undefined {
+  return acme.dns.bindAddr ?? (wildcard ? { host: '', port: 53 } : undefined)
+}
+
 function domainMistake(domain: string): string | undefined {
   if (/(^|\.)localhost$/i.test(domain)) {
     return 'no authority certifies localhost; on your own machine, piko server needs no settings'
@@ -82,11 +98,21 @@ const initCommand = definePlainCommand({
   examples: [
     'piko init --domain piko.example.com --email ops@example.com',
     'piko init --domain piko.example.com --email ops@example.com --dir /etc/piko',
+    'piko init --domain piko.example.com --email ops@example.com --wildcard',
   ],
   own: initFlags,
   async run({ own, context }) {
+    if (own.acme.dns.hook !== '' && nameServerAddress(own) !== undefined) {
+      throw new UsageError('use --wildcard or --acme.dns.hook, not both: each gets the wildcard')
+    }
     writeAll(own.dir, await nodeFiles(own))
     context.print(nextSteps(own))
+    if (EXAMPLE_MAIL.test(own.email)) {
+      context.warn(
+        `warning: ${own.email} is only an example, and a certificate authority may refuse it; ` +
+          `put your own address into acme.email in ${join(own.dir, 'server.yaml')}\n`,
+      )
+    }
     return ExitCode.ok
   },
 })
@@ -142,10 +168,12 @@ function publicHost({ domain, proxy }: InitConfig): string {
 function serverYaml(config: InitConfig): string {
   const { email, dir, acme, proxy } = config
   const file = (name: string): string => scalar(resolve(dir, name))
+  const dnsAddr = nameServerAddress(config)
   const ofAcme = [
     `email: ${scalar(email)}`,
     acme.directory && `directory: ${scalar(acme.directory)}`,
     acme.rootCas && `root_cas: ${scalar(resolve(acme.rootCas))}`,
+    dnsAddr && `dns:\n    bind_addr: ${scalar(formatHostPort(dnsAddr))}`,
     acme.dns.hook && `dns:\n    hook: ${scalar(resolve(acme.dns.hook))}`,
   ]
   return `# piko server
@@ -199,21 +227,42 @@ function scalar(value: string): string {
   return stringify(value, { lineWidth: 0, blockQuote: false, doubleQuotedAsJSON: true }).trimEnd()
 }
 
+/** The first step: the DNS records and the ports. */
+function networkStep(config: InitConfig): string {
+  const domain = config.domain.toLowerCase()
+  const { bindAddr, redirectAddr } = config.proxy
+  const dnsAddr = nameServerAddress(config)
+  const records = [
+    [`${domain}.`, 'A      <the public address of this machine>'],
+    [`*.${domain}.`, `CNAME  ${domain}.`],
+    ...(dnsAddr ? ([[`_acme-challenge.${domain}.`, `NS     ${domain}.`]] as const) : []),
+  ] as const
+  const width = Math.max(...records.map(([name]) => name.length))
+  const table = records.map(([name, data]) => `   ${name.padEnd(width)}  ${data}`).join('\n')
+  const ports = `${bindAddr.port} and ${redirectAddr.port}`
+  const step = `Create these DNS records, and open the ports ${ports}:\n\n${table}`
+  if (dnsAddr === undefined) return step
+  const forward = dnsAddr.port === 53 ? '' : `, and forward it to port ${dnsAddr.port}`
+  return `${step}
+
+   Open port 53 too, for UDP and TCP${forward}.
+   Keep the first record an A or AAAA record: an NS record must not name a CNAME.`
+}
+
 /** What to do after `piko init`. Commands are indented by four, and can be pasted. */
 function nextSteps(config: InitConfig): string {
-  const { dir, proxy } = config
-  const domain = config.domain.toLowerCase()
+  const { dir, acme } = config
   const host = publicHost(config)
-  const ports = `${proxy.bindAddr.port} and ${proxy.redirectAddr.port}`
+  const certificate =
+    acme.dns.hook === '' && nameServerAddress(config) === undefined
+      ? 'The endpoint has its certificate a few seconds after the agent has connected.'
+      : 'One certificate serves all endpoints.'
   const file = (name: string): string => shellWord(join(dir, name))
   const token = `piko token create --key-file ${file('signing.pem')}`
   const asAdmin = `--token-file ${file('admin.token')}`
   return `Wrote the settings and keys of a node to ${dir}.
 
-1. Create these DNS records, and open the ports ${ports}:
-
-   ${domain}.    A      <the public address of this machine>
-   *.${domain}.  CNAME  ${domain}.
+1. ${networkStep(config)}
 
 2. Start the node, and check it. With that you agree to the terms of the certificate authority.
 
@@ -225,7 +274,7 @@ function nextSteps(config: InitConfig): string {
     ${token} --sub my-agent --listen my-app --expires-in 8760h > agent.token
     piko agent http my-app 3000 --connect.url https://${host} --connect.token-file agent.token
 
-4. Send a request. The endpoint has its certificate a few seconds after the agent has connected.
+4. Send a request. ${certificate}
 
     ${token} --sub me --connect my-app > client.token
     curl -H "Authorization: Bearer $(cat client.token)" https://my-app.${host}

@@ -7,6 +7,7 @@ import { ipBytes } from '../../std/ip-address.ts'
 import { callApi } from '../status/admin-client.ts'
 import type { AdminConfig } from '../status/settings.ts'
 import type { Check } from './check.ts'
+import { delegationChecks } from './delegation-checks.ts'
 
 /** The addresses of a host name. Rejects without any. */
 export type Resolve = (name: string) => Promise<readonly string[]>
@@ -38,7 +39,11 @@ export async function nameChecks(config: AdminConfig): Promise<Check[]> {
   const urls = [addresses?.upstream.url, addresses?.proxy.url].filter((url) => url !== undefined)
   const resolve: Resolve = async (name) =>
     (await lookup(name, { all: true })).map(({ address }) => address)
-  return [...(await dnsChecks(urls, resolve)), ...(certificates ? acmeChecks(certificates) : [])]
+  return [
+    ...(await dnsChecks(urls, resolve)),
+    ...(await delegationChecks(certificates?.delegations ?? [])),
+    ...(certificates ? acmeChecks(certificates) : []),
+  ]
 }
 
 /** As this machine resolves the hosts of the public URLs. */

@@ -21,7 +21,7 @@ const BACKLOG = 4_096
 export async function listen(server: Server, address: HostPort, what: string): Promise<HostPort> {
   await new Promise<void>((resolve, reject) => {
     const fail = (cause: Error): void => {
-      reject(new ListenError('listen', explain(address, what, cause), { cause }))
+      reject(listenError(address, what, cause))
     }
     server.once('error', fail)
     server.listen(
@@ -56,11 +56,21 @@ const PRIVILEGES =
   'AmbientCapabilities=CAP_NET_BIND_SERVICE, or lower net.ipv4.ip_unprivileged_port_start ' +
   'with sysctl'
 
-function explain(address: HostPort, what: string, cause: Error): string {
+/** The error for a socket that could not be bound. `ifTaken` is the remedy for a port in use. */
+export function listenError(
+  address: HostPort,
+  what: string,
+  cause: Error,
+  ifTaken = 'stop what uses it or choose another',
+): ListenError {
+  return new ListenError('listen', explain(address, what, cause, ifTaken), { cause })
+}
+
+function explain(address: HostPort, what: string, cause: Error, ifTaken: string): string {
   const place = `${what} port: listen on ${formatHostPort(address)}`
   switch (errorCode(cause)) {
     case 'EADDRINUSE':
-      return `${place}: port ${address.port} is already in use; stop what uses it or choose another`
+      return `${place}: port ${address.port} is already in use; ${ifTaken}`
     case 'EACCES':
       return `${place}: not permitted; ${PRIVILEGES}`
     case 'EADDRNOTAVAIL':

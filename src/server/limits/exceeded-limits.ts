@@ -36,6 +36,8 @@ export const LIMITS = [
   'dials',
   'requests_per_address',
   'costly_heads',
+  'dns_queries',
+  'dns_connections',
 ] as const
 
 export type Limit = (typeof LIMITS)[number]

@@ -6,7 +6,7 @@ import { BufferBudget } from '../../mux/buffer-budget.ts'
 import type { GossipPortLimits } from '../peers/gossip-port.ts'
 import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
-import { ExceededLimits, type LimitReport } from './exceeded-limits.ts'
+import { ExceededLimits, type Limit, type LimitReport } from './exceeded-limits.ts'
 import { portGuard } from './port-guard.ts'
 import type { PortGuard, PortLimits } from './port-guard.ts'
 import { noteSessionLimit } from './session-limit.ts'
@@ -132,6 +132,11 @@ export class NodeLimits {
       ...this.config.cluster.gossip,
       exceeded: (limit, address) => this.exceeded.note(`cluster.gossip.${limit}`, address),
     }
+  }
+
+  /** Counts a limit that a feature applies by itself. */
+  note(limit: Limit, peer: string): void {
+    this.exceeded.note(limit, peer)
   }
 
   /** Counts the limit that a session or a stream ended for, if there was one. */

@@ -23,6 +23,7 @@ export interface PortSettings {
     readonly tenantNamespaces: boolean | undefined
   }
   readonly admin: PortKeys & { readonly login?: { readonly clientId: string } }
+  readonly acme?: { readonly dns: { readonly bindAddr: HostPort | undefined } }
   /** What a running node has beside its file. */
   readonly made?: { readonly rules: readonly AccessRule[]; readonly hasTenants: boolean }
 }
@@ -65,10 +66,12 @@ export function* sharedPorts(
   settings: PortSettings,
 ): Generator<{ readonly at: string; readonly text: string }> {
   const { redirectAddr } = settings.proxy
+  const dnsAddr = settings.acme?.dns.bindAddr
   const ports = [
     ...PORTS.map((name) => ({ name, ...settings[name].bindAddr })),
     { name: 'cluster.gossip', ...settings.cluster.gossip.bindAddr },
     ...(redirectAddr === undefined ? [] : [{ name: 'proxy.redirect_addr', ...redirectAddr }]),
+    ...(dnsAddr === undefined ? [] : [{ name: 'acme.dns', ...dnsAddr }]),
   ]
   for (const [index, { name, host, port }] of ports.entries()) {
     const other = ports.slice(0, index).find((one) => one.port === port && overlap(one.host, host))

@@ -1,6 +1,7 @@
 import type { FuzzTarget } from './fuzz-target.ts'
 import { clientHello } from './targets/client-hello.ts'
 import { configFile, configFlags } from './targets/config.ts'
+import { dnsQuery } from './targets/dns-query.ts'
 import { edgeHttp1 } from './targets/edge-http1.ts'
 import { edgeHttp2 } from './targets/edge-http2.ts'
 import { gossipCodec, gossipNode } from './targets/gossip.ts'
@@ -23,6 +24,7 @@ export const TARGETS: readonly FuzzTarget[] = [
   edgeHttp2,
   http2,
   clientHello,
+  dnsQuery,
   websocket,
   yamux,
   gossipCodec,

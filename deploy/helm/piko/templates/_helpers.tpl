@@ -87,6 +87,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- with .Values.server.redirectPort -}}
 {{- $_ := set $own.proxy "redirect_addr" (printf ":%d" (int .)) -}}
 {{- end -}}
+{{- with .Values.server.dnsPort -}}
+{{- $_ := set $own "acme" (dict "dns" (dict "bind_addr" (printf ":%d" (int .)))) -}}
+{{- end -}}
 {{- if .Values.state.urlSecret -}}
 {{- $_ := set $own "state_url_file" "/etc/piko/database/url" -}}
 {{- end -}}

@@ -51,4 +51,12 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if .Values.server.dnsPort }}
+    # The resolvers of a certificate authority have no known addresses.
+    - ports:
+        - port: dns
+          protocol: TCP
+        - port: dns-udp
+          protocol: UDP
+    {{- end }}
 {{- end }}

@@ -51,6 +51,17 @@ spec:
       protocol: TCP
       appProtocol: http
     {{- end }}
+    {{- if .Values.server.dnsPort }}
+    - name: dns
+      port: 53
+      targetPort: dns
+      protocol: TCP
+      appProtocol: tcp
+    - name: dns-udp
+      port: 53
+      targetPort: dns-udp
+      protocol: UDP
+    {{- end }}
 ---
 # For agents: WebSockets that stay open.
 apiVersion: v1

@@ -120,6 +120,14 @@ spec:
               containerPort: {{ . }}
               protocol: TCP
             {{- end }}
+            {{- with .Values.server.dnsPort }}
+            - name: dns
+              containerPort: {{ . }}
+              protocol: TCP
+            - name: dns-udp
+              containerPort: {{ . }}
+              protocol: UDP
+            {{- end }}
             - name: upstream
               containerPort: {{ .Values.server.upstreamPort }}
               protocol: TCP

@@ -8,6 +8,7 @@ import {
   type CertificatesDocument,
   certificateList,
 } from './certificate-documents.ts'
+import { DelegatedZones } from './name-server/delegated-zones.ts'
 import type { CertificateManager } from './ordering/certificate-manager.ts'
 import { ACCOUNT, CERTIFICATE, CHALLENGE, PROGRESS } from './records.ts'
 import { serving } from './serving.ts'
@@ -33,17 +34,18 @@ const listCertificates = operation({
  *
  *     CertificateManager ─▶ AcmeClient ─▶ the certificate authority
  *             ▼                                     │ validates
- *     records: certificates, challenges ─▶ serving ◀┘ (or asks DNS, for dns-01)
+ *     records: certificates, challenges ─▶ serving ◀┘ (for dns-01: DelegatedZones, or your DNS)
  */
 export const acme = defineFeature({
   operations: [listCertificates],
   build: (node, primary) => {
     const { records } = node
     const manager = primary && new LazyManager(node, primary)
+    const zones = primary && new DelegatedZones(node, primary)
     const { parts, challengeHandler } = serving(records)
     return {
       ...parts,
-      list: () => manager?.list() ?? { certificates: [] },
+      list: () => ({ certificates: [], ...manager?.list(), ...zones?.documents() }),
       handlers: [
         handler(DIRECTORY, () => manager?.directory ?? ''),
         handler(HAS_CHALLENGE, ({ key, keyAuthorization }) => {
@@ -51,9 +53,15 @@ export const acme = defineFeature({
         }),
       ],
       recordKinds: [CERTIFICATE, CHALLENGE, ACCOUNT, PROGRESS],
-      recordHandlers: [challengeHandler],
-      load: async () => manager?.load(),
+      recordHandlers: [challengeHandler, ...(zones ? [zones.challengeHandler] : [])],
+      load: async () => {
+        await zones?.load()
+        await manager?.load()
+      },
+      restore: async () => zones?.start(),
       start: async () => manager?.start(),
+      reload: (config) => zones?.reload(config),
+      close: () => zones?.close(),
       leave: () => manager?.stop(),
       flush: async () => manager?.stopped,
     }

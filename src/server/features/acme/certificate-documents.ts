@@ -29,9 +29,15 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
   last_error: optional(text('Why the last attempt failed or was deferred.')),
 })
 
+const delegation = object('Delegation', 'An NS record that has to lead to the nodes.', {
+  domain: text('The record is at `_acme-challenge.<domain>`.'),
+  name_server: text('The host that the record names.'),
+})
+
 export const certificateList = object('Certificates', 'The automatic certificates.', {
   directory: optional(text('The authority; missing if no port has `tls.acme`.')),
   certificates: list('Sorted by name.', certificate),
+  delegations: optional(list('Missing without `acme.dns.bind_addr`.', delegation)),
 })
 
 export type CertificateDocument = ValueOf<typeof certificate>

@@ -1,5 +1,6 @@
 import { shaped } from '../../../std/shape.ts'
 import { defineRecordKind, type RecordKind } from '../../records/record-kind.ts'
+import type { ChallengeType } from './settings.ts'
 
 /** How many names a cluster may have certificates for. */
 export const NAMES_MAX = 10_000
@@ -30,8 +31,8 @@ export const CHALLENGE = defineRecordKind({
   budget: 1_000,
 })
 
-/** `subject` is what the authority sends: the token of http-01, the host name of tls-alpn-01. */
-export function challengeKey(type: 'http-01' | 'tls-alpn-01', subject: string): string {
+/** `subject` is the host name for tls-alpn-01, and else the token. */
+export function challengeKey(type: ChallengeType, subject: string): string {
   return `${type} ${subject}`
 }
 

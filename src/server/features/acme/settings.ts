@@ -3,6 +3,8 @@ import { duration, integer } from '../../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf, type Diagnostic } from '../../../config/schema/section.ts'
 import { address, choice, secret, text, url } from '../../../config/schema/text-fields.ts'
 import { unusableAuthorities } from '../../../net/tls/settings.ts'
+import { hostNameOf } from '../../../std/host-name.ts'
+import type { Delegation } from './name-server/challenge-zones.ts'
 
 const CHALLENGE_TYPES = ['dns-01', 'tls-alpn-01', 'http-01'] as const
 
@@ -43,8 +45,39 @@ const rfc2136Section = section(
   },
 )
 
+/** Labels of letters, digits and hyphens. With `_acme-challenge.` it has at most 253 characters. */
+const DOMAIN = /^(?=.{1,237}$)([a-z\d-]{1,63}\.)+(?!\d+$)[a-z\d-]{1,63}$/
+
+function domainMistake(name: string): string | undefined {
+  return DOMAIN.test(hostNameOf(name)) && !name.includes(':')
+    ? undefined
+    : `${name} is not a domain such as piko.example.com`
+}
+
 const dnsSection = section(
   {
+    bindAddr: address({
+      ifEmpty: 'harmless',
+      help:
+        'Address at which the node itself answers dns-01, over UDP and TCP, such as :53. An NS ' +
+        'record must delegate _acme-challenge.<domain> to the nodes.',
+    }),
+    domains: list({
+      ifEmpty: 'harmless',
+      reload: true,
+      of: text({ ifEmpty: 'harmless', check: domainMistake, help: 'A domain.' }),
+      help:
+        'With bind_addr: the domains that have this NS record; by default the domain below the ' +
+        '* of proxy.public_url. Other domains get certificates by name.',
+    }),
+    nameServer: text({
+      ifEmpty: 'harmless',
+      reload: true,
+      check: (name) => (name === '' ? undefined : domainMistake(name)),
+      help:
+        'With bind_addr: the host that the NS records name; by default the domain below the * ' +
+        'of proxy.public_url, else the first of domains. It must not be a CNAME.',
+    }),
     hook: path({
       ifEmpty: 'harmless',
       help: 'Program that creates and removes the TXT record of a challenge.',
@@ -111,7 +144,8 @@ export const acmeSection = section(
       of: choice(CHALLENGE_TYPES, { help: 'A type of challenge.' }),
       help:
         'How Piko proves that it has a name; after a failure it tries the next. By default ' +
-        'dns-01 if dns is set, tls-alpn-01, and http-01 if proxy.redirect_addr is set.',
+        'dns-01 if dns is set (last with dns.bind_addr), tls-alpn-01, and http-01 if ' +
+        'proxy.redirect_addr is set.',
     }),
     dns: dnsSection,
     weeklyBudget: integer({
@@ -129,7 +163,13 @@ export const acmeSection = section(
     *check({ directory, challenges, dns }) {
       if (directory === '') yield { at: 'directory', text: 'missing directory' }
       if (challenges.includes('dns-01') && !hasDns(dns)) {
-        yield { at: 'challenges', text: 'dns-01 needs dns.hook or dns.rfc2136' }
+        yield { at: 'challenges', text: 'dns-01 needs dns.bind_addr, dns.hook or dns.rfc2136' }
+      }
+      if (dns.bindAddr !== undefined && (dns.hook !== '' || dns.rfc2136.server !== undefined)) {
+        yield { at: 'dns', text: 'bind_addr cannot be combined with hook or rfc2136' }
+      }
+      if (dns.bindAddr === undefined && (dns.domains.length > 0 || dns.nameServer !== '')) {
+        yield { at: 'dns', text: 'domains and name_server need bind_addr' }
       }
     },
   },
@@ -147,13 +187,30 @@ export function usesAcme({ proxy, upstream, admin }: Ports): boolean {
   return proxy.tls.acme || upstream.tls.acme || admin.tls.acme
 }
 
-export function hasDns({ hook, rfc2136 }: AcmeDnsConfig): boolean {
-  return hook !== '' || rfc2136.server !== undefined
+function hasDns({ bindAddr, hook, rfc2136 }: AcmeDnsConfig): boolean {
+  return bindAddr !== undefined || hook !== '' || rfc2136.server !== undefined
+}
+
+/** What the node's name server answers for; undefined without one, or without a domain. */
+export function delegationOf({ acme, proxy }: NodeSettings): Delegation | undefined {
+  if (acme.dns.bindAddr === undefined) return undefined
+  const host = URL.canParse(proxy.publicUrl) ? hostNameOf(new URL(proxy.publicUrl).hostname) : ''
+  const usual = host.startsWith('*.') && DOMAIN.test(host.slice(2)) ? [host.slice(2)] : []
+  const domains = acme.dns.domains.length > 0 ? acme.dns.domains.map(hostNameOf) : usual
+  const [first] = [...usual, ...domains]
+  if (first === undefined) return undefined
+  return { domains: [...new Set(domains)], nameServer: hostNameOf(acme.dns.nameServer) || first }
+}
+
+/** Whether the node can publish the record of dns-01 for a host name or a wildcard. */
+export function canPublishTxt(config: NodeSettings, name: string): boolean {
+  const domains = delegationOf(config)?.domains
+  return domains?.includes(name.replace(/^\*\./, '')) ?? hasDns(config.acme.dns)
 }
 
 interface NodeSettings {
-  readonly acme: Pick<AcmeConfig, 'challenges'>
-  readonly proxy: { readonly redirectAddr: object | undefined }
+  readonly acme: Pick<AcmeConfig, 'challenges' | 'dns'>
+  readonly proxy: { readonly redirectAddr: object | undefined; readonly publicUrl: string }
   readonly stateDir: string
   readonly stateUrl: { readonly isSet: boolean }
   readonly cluster: {
@@ -164,6 +221,10 @@ interface NodeSettings {
 
 /** Checks what automatic certificates need from the other settings of the node. */
 export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnostic> {
+  if (config.acme.dns.bindAddr !== undefined && delegationOf(config) === undefined) {
+    const text = 'acme.dns.bind_addr needs acme.dns.domains, or a proxy.public_url with *'
+    yield { at: 'acme', text }
+  }
   if (!usesAcme(config)) return
   const { stateDir, stateUrl, cluster } = config
   if (stateDir === '' && !stateUrl.isSet) {

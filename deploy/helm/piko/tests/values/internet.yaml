@@ -1,7 +1,7 @@
 # Automatic certificates, and one port for clients and agents.
 state: { enabled: true }
 existingSecret: piko-keys
-server: { redirectPort: 8080 }
+server: { redirectPort: 8080, dnsPort: 8053 }
 service:
   proxy: { type: LoadBalancer, port: 443 }
 config:

@@ -1,8 +1,18 @@
-export const TYPE = { cname: 5, soa: 6, txt: 16, tsig: 250 } as const
+export const TYPE = {
+  ns: 2,
+  cname: 5,
+  soa: 6,
+  txt: 16,
+  opt: 41,
+  tsig: 250,
+  ixfr: 251,
+  axfr: 252,
+  any: 255,
+} as const
 export const CLASS = { internet: 1, none: 254, any: 255 } as const
 export const OPCODE = { query: 0, update: 5 } as const
 
-const HEADER_BYTES = 12
+export const HEADER_BYTES = 12
 const NAME_BYTES_MAX = 255
 const LABEL_BYTES_MAX = 63
 
@@ -45,10 +55,14 @@ export function writeMessage(message: {
   return Buffer.concat([header, ...question, ...updates.map(writeRecord)])
 }
 
-export function writeRecord(record: DnsRecord): Buffer {
+/** A number as `name` is the offset at which the message has the name already (RFC 1035 §4.1.4). */
+export function writeRecord(
+  record: Omit<DnsRecord, 'name'> & { readonly name: string | number },
+): Buffer {
   const { name, type, ttl, data } = record
   const fields = words(type, record.class, ttl >>> 16, ttl & 0xffff, data.length)
-  return Buffer.concat([writeName(name), fields, data])
+  const owner = typeof name === 'number' ? words(0xc000 | name) : writeName(name)
+  return Buffer.concat([owner, fields, data])
 }
 
 /** Writes a name in canonical form: lower case, not compressed. Throws for an invalid name. */
@@ -63,10 +77,12 @@ export function writeName(name: string): Buffer {
 
 /** Writes 16-bit numbers in network byte order. */
 export function words(...values: readonly number[]): Buffer {
-  return Buffer.from(values.flatMap((value) => [value >> 8, value & 0xff]))
+  const bytes = Buffer.allocUnsafe(2 * values.length)
+  values.forEach((value, index) => bytes.writeUInt16BE(value & 0xffff, 2 * index))
+  return bytes
 }
 
-/** Throws a RangeError if the message is malformed. */
+/** Reads a response, or the records of a query. Throws a RangeError if it is malformed. */
 export function readResponse(bytes: Buffer): DnsResponse {
   let offset = HEADER_BYTES
   for (let left = bytes.readUInt16BE(4); left > 0; left--) offset = readName(bytes, offset).end + 4
@@ -85,20 +101,32 @@ export function readResponse(bytes: Buffer): DnsResponse {
   return { bytes, code: bytes.readUInt8(3) & 0x0f, records }
 }
 
-/** Reads a name that may be compressed (RFC 1035 §4.1.4). `end` is the offset after it. */
-export function readName(bytes: Buffer, start: number): { name: string; end: number } {
+/**
+ * Reads a name that may be compressed (RFC 1035 §4.1.4). `end` is the offset after it. A dot within
+ * a label becomes `\046`, as in a zone file, so that one label cannot pass for two.
+ */
+export function readName(
+  bytes: Buffer,
+  start: number,
+): { name: string; end: number; isCompressed: boolean } {
   let name = ''
+  let size = 1
   let end: number | undefined
   // The bound on steps ends a loop of pointers.
   for (let offset = start, steps = 0; steps < NAME_BYTES_MAX; steps++) {
     const length = bytes.readUInt8(offset)
-    if (length === 0) return { name: name.toLowerCase() || '.', end: end ?? offset + 1 }
+    if (length === 0) {
+      const isCompressed = end !== undefined
+      return { name: name.toLowerCase() || '.', end: end ?? offset + 1, isCompressed }
+    }
     if (length >= 0xc0) {
       end ??= offset + 2
       offset = bytes.readUInt16BE(offset) & 0x3fff
     } else {
-      if (length > LABEL_BYTES_MAX || name.length + length + 2 > NAME_BYTES_MAX) break
-      name += `${bytes.toString('latin1', offset + 1, offset + 1 + length)}.`
+      size += 1 + length
+      if (length > LABEL_BYTES_MAX || size > NAME_BYTES_MAX) break
+      const label = bytes.toString('latin1', offset + 1, offset + 1 + length)
+      name += `${label.replaceAll('.', String.raw`\046`)}.`
       offset += 1 + length
     }
   }

@@ -5,7 +5,7 @@ import { RepeatFilter } from '../../../../std/repeat-filter.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import { DIRECTORY } from '../calls.ts'
-import { hasDns, type ChallengeType } from '../settings.ts'
+import { canPublishTxt, type ChallengeType } from '../settings.ts'
 import { NameOrders } from './name-orders.ts'
 import { OrderLease } from './order-lease.ts'
 import { OrderPlan, type PlannedName } from './order-plan.ts'
@@ -69,9 +69,10 @@ export class CertificateManager {
   plan(): OrderPlan {
     const { table, tenants, records, tls } = this.node
     const config = this.primary.configuration.inForce
-    const allowsWildcards = challengesOf(config).includes('dns-01')
+    const allowsWildcard = (name: string) =>
+      canPublishTxt(config, name) && challengesOf(config, name).includes('dns-01')
     const namesInFiles = tls.namesInFiles.bind(tls)
-    const sources = { config, table, tenants, records, namesInFiles, allowsWildcards }
+    const sources = { config, table, tenants, records, namesInFiles, allowsWildcard }
     return new OrderPlan(sources, Date.now())
   }
 
@@ -140,7 +141,7 @@ export class CertificateManager {
     if ([...this.running.values()].filter((other) => other === lane).length >= JOBS_MAX) return
     this.running.set(name, lane)
     const { orders } = this
-    const types = challengesOf(this.primary.configuration.inForce)
+    const types = challengesOf(this.primary.configuration.inForce, name)
     void (
       lane === 'renewal-info'
         ? orders.askRenewalInfo(planned, signal)
@@ -203,12 +204,15 @@ function laneOf(planned: PlannedName, nowMs: number): Lane | undefined {
   return mayAsk && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined
 }
 
-/** The types of challenge that a node uses, in the order in which it tries them. */
-function challengesOf({ acme, proxy }: ServerConfig): readonly ChallengeType[] {
-  if (acme.challenges.length > 0) return [...new Set(acme.challenges)] as ChallengeType[]
-  return [
-    ...(hasDns(acme.dns) ? (['dns-01'] as const) : []),
-    'tls-alpn-01',
-    ...(proxy.redirectAddr === undefined ? [] : (['http-01'] as const)),
-  ]
+/**
+ * The types of challenge for a name, in the order in which a node tries them. With its own name
+ * server dns-01 comes last, since the other types work before the delegation does.
+ */
+function challengesOf(config: ServerConfig, name: string): readonly ChallengeType[] {
+  const { acme, proxy } = config
+  const atPorts = ['tls-alpn-01', ...(proxy.redirectAddr === undefined ? [] : ['http-01'])]
+  const usual = acme.dns.bindAddr === undefined ? ['dns-01', ...atPorts] : [...atPorts, 'dns-01']
+  const types = [...new Set(acme.challenges.length > 0 ? acme.challenges : usual)]
+  const usable = types.filter((type) => type !== 'dns-01' || canPublishTxt(config, name))
+  return (usable.length > 0 ? usable : types) as ChallengeType[]
 }

@@ -145,7 +145,8 @@ export class NameOrders {
   }
 
   private solverOf(type: ChallengeType): ChallengeSolver {
-    return type === 'dns-01' ? this.dns : new RecordSolver(type, this.node)
+    const isExternal = type === 'dns-01' && this.node.config.acme.dns.bindAddr === undefined
+    return isExternal ? this.dns : new RecordSolver(type, this.node)
   }
 
   /**

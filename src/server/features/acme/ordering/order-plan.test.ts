@@ -8,6 +8,7 @@ import { serverConfig } from '../../../settings.ts'
 import { routeKeyOf } from '../../../tenants/route-key.ts'
 import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import { CERTIFICATE, PROGRESS } from '../records.ts'
+import { canPublishTxt } from '../settings.ts'
 import { OrderPlan } from './order-plan.ts'
 import { dueMs, retryDelayMs, statusOf, WEEK_MS } from './schedule.ts'
 import { FAILING_NAMES_MAX, registeredDomain } from './weekly-budget.ts'
@@ -51,7 +52,8 @@ function plan({ flags = [], yaml, online = [], keys = {}, tenants = [], files = 
     list: (kind) => Object.entries(held.get(kind)).map(([key, value]) => ({ key, value })),
   }
   const config = load([...FLAGS, ...flags], yaml)
-  const sources = { config, table, records, allowsWildcards, namesInFiles: () => new Set(files) }
+  const allowsWildcard = (name) => allowsWildcards || canPublishTxt(config, name)
+  const sources = { config, table, records, allowsWildcard, namesInFiles: () => new Set(files) }
   const made = new OrderPlan({ ...sources, tenants: new TenantDirectory(tenants) }, NOW_MS)
   return Object.fromEntries(made.documents().map(({ name, state }) => [name, state]))
 }
@@ -88,6 +90,31 @@ test('OrderPlan: wildcards replace the names of endpoints, and files replace bot
   expect(names({ ...SCENE, allowsWildcards: true, files: ['*.shop.test', 'agents.test'] })).toEqual(
     ['*.acme.test', '*.piko.test', '*.preview.test', 'www.customer.test'],
   )
+})
+
+test('OrderPlan: a domain without a delegation keeps its certificates by name', () => {
+  const found = names({ ...SCENE, flags: ['--acme.dns.bind-addr=:53'] })
+  expect(found.filter((name) => /piko|acme/.test(name))).toEqual(['*.piko.test', 'wiki.acme.test'])
+  const flags = ['--acme.dns.bind-addr=:53', '--acme.dns.domains=ACME.test.,piko.test']
+  expect(names({ ...SCENE, flags })).toEqual(
+    expect.arrayContaining(['*.acme.test', '7.preview.test']),
+  )
+})
+
+const aged = (days) => ({ ...lasting(90 - days), notBeforeMs: NOW_MS - days * DAY_MS })
+
+test.each([
+  ['has failed twice', { failures: 2 }, undefined, []],
+  ['has failed three times', { failures: 3 }, undefined, ['shop.piko.test']],
+  ['waits for a day', { failures: 1, retryMs: NOW_MS + DAY_MS }, undefined, ['shop.piko.test']],
+  ['fails with 16 days left', { failures: 9 }, aged(74), []],
+  ['fails with 15 days left', { failures: 9 }, aged(75), ['shop.piko.test']],
+])('OrderPlan: the single names below a wildcard that %s', (_, facts, certificate, single) => {
+  const certificates = certificate && { '*.piko.test': certificate }
+  const replacesMs = certificate?.notAfterMs ?? 0
+  const progresses = { '*.piko.test': progress({ ...facts, replacesMs }) }
+  const scene = { online: ['shop'], allowsWildcards: true, certificates, progresses }
+  expect(names(scene)).toEqual(['*.piko.test', ...single])
 })
 
 test('OrderPlan: the host of logins is wanted without an endpoint', () => {
@@ -171,7 +198,13 @@ test('retryDelayMs: a name that always fails has 30 attempts on its first day', 
 test.each([
   [['--proxy.tls.acme'], 'needs state_dir or state_url'],
   [[...FLAGS, '--cluster.join=127.0.0.1:1'], 'needs cluster.secret'],
-  [[...FLAGS, '--acme.challenges=dns-01'], 'dns-01 needs dns.hook'],
+  [[...FLAGS, '--acme.challenges=dns-01'], 'dns-01 needs dns.bind_addr'],
+  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.hook=/bin/true'], 'bind_addr cannot be'],
+  [[...FLAGS, '--acme.dns.bind-addr=:8000'], 'cannot both listen on port 8000'],
+  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.domains=*.a.test'], 'is not a domain'],
+  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.name-server=10.0.0.1'], 'is not a domain'],
+  [[...FLAGS, '--acme.dns.domains=a.test'], 'need bind_addr'],
+  [['--acme.dns.bind-addr=:53'], 'needs acme.dns.domains'],
   [[...FLAGS, '--acme.challenges=http-01'], 'http-01 needs proxy.redirect_addr'],
   [[...FLAGS, '--acme.external-account.key-id=a'], 'missing hmac key'],
   [[...FLAGS, '--acme.email=a@b.test,c@d.test'], 'not one mail address'],

@@ -3,9 +3,12 @@ import { timeText } from '../../../admin/api/schema.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 import type { CertificateDocument, CertificateState } from '../certificate-documents.ts'
 import { CERTIFICATE, PROGRESS } from '../records.ts'
-import { dueMs, statusOf, type NameStatus } from './schedule.ts'
+import { dueMs, latestRenewalMs, statusOf, type NameStatus } from './schedule.ts'
 import { WantedNames, type NameSources, type WantedName } from './wanted-names.ts'
 import { registeredDomain, WeeklyBudget, type Deferral } from './weekly-budget.ts'
+
+/** A wildcard keeps failing after this many attempts, or if its next one is further away. */
+const WILDCARD_PATIENCE = { failures: 3, waitMs: 600_000 } as const
 
 export interface PlannedName extends WantedName, NameStatus {
   /** Set if the name is new and the budget has no place for it now. */
@@ -32,7 +35,8 @@ export class OrderPlan {
   constructor(sources: PlanSources, nowMs: number) {
     this.sources = sources
     this.nowMs = nowMs
-    const { names, unserved } = new WantedNames(sources)
+    const isFailing = (wildcard: string) => keepsFailing(this.status(wildcard), nowMs)
+    const { names, unserved } = new WantedNames(sources, isFailing)
     this.unserved = unserved
     for (const [name, wanted] of names) this.names.set(name, { ...wanted, ...this.status(name) })
     const fresh = [...this.names.values()].filter((one) => !one.isRenewal && !one.progress)
@@ -89,6 +93,16 @@ export class OrderPlan {
     }
     return budget
   }
+}
+
+/**
+ * Whether the names below a wildcard need certificates of their own: its orders keep failing, and
+ * it has no certificate, or one in the last sixth of its lifetime.
+ */
+function keepsFailing({ certificate, progress }: NameStatus, nowMs: number): boolean {
+  if (certificate !== undefined && latestRenewalMs(certificate) > nowMs) return false
+  const { failures = 0, retryMs = 0 } = progress ?? {}
+  return failures >= WILDCARD_PATIENCE.failures || retryMs > nowMs + WILDCARD_PATIENCE.waitMs
 }
 
 /** Returns a function that tells whether several tenants have names below a registered domain. */

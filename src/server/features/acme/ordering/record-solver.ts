@@ -5,6 +5,7 @@ import type { NodeServices } from '../../feature.ts'
 import { HAS_CHALLENGE } from '../calls.ts'
 import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts'
 import { CHALLENGE, challengeKey } from '../records.ts'
+import type { ChallengeType } from '../settings.ts'
 
 /** When the record of a challenge expires if nobody cleans it up. Validation takes less time. */
 const KEPT_MS = 600_000
@@ -15,11 +16,16 @@ const CHECK_MS = 200
 type Services = Pick<NodeServices, 'records' | 'calls' | 'table'>
 
 /**
- * Publishes the responses to http-01 and tls-alpn-01 as shared records. The authority's request may
- * reach any process of any node, so all must have the response before it is asked to validate.
+ * Publishes the responses to challenges as shared records, for the ports and the name server. The
+ * authority's request may reach any process of any node, so all must have the response before it is
+ * asked to validate.
+ *
+ * A node confirms that it holds the record, and not that it has a port for the challenge. So a node
+ * without a name server, such as one of 0.3.0, holds up no order: it gives resolvers no answer, and
+ * so no wrong one.
  */
 export class RecordSolver implements ChallengeSolver {
-  readonly type: 'http-01' | 'tls-alpn-01'
+  readonly type: ChallengeType
   private readonly node: Services
 
   constructor(type: RecordSolver['type'], node: Services) {
@@ -64,6 +70,6 @@ export class RecordSolver implements ChallengeSolver {
   }
 
   private keyOf({ name, token }: Challenge): string {
-    return challengeKey(this.type, this.type === 'http-01' ? token : name)
+    return challengeKey(this.type, this.type === 'tls-alpn-01' ? name : token)
   }
 }

@@ -28,8 +28,8 @@ export interface NameSources {
   readonly tenants: Pick<TenantDirectory, 'all' | 'routeKeyOf' | 'get'>
   /** The names in the certificate files of a port. */
   readonly namesInFiles: (port: Port) => ReadonlySet<string>
-  /** Whether dns-01 can be used. No other challenge can validate a wildcard. */
-  readonly allowsWildcards: boolean
+  /** Whether dns-01 can be used for a wildcard. No other challenge can validate one. */
+  readonly allowsWildcard: (name: string) => boolean
 }
 
 /**
@@ -45,8 +45,10 @@ export class WantedNames {
   readonly unserved = new Set<string>()
   private readonly sources: NameSources
   private readonly inFiles: Readonly<Record<Port, ReadonlySet<string>>>
+  /** The wanted wildcards that stand in for the names below them. */
+  private readonly covering = new Set<string>()
 
-  constructor(sources: NameSources) {
+  constructor(sources: NameSources, keepsFailing: (wildcard: string) => boolean) {
     const { config, namesInFiles } = sources
     this.sources = sources
     this.inFiles = {
@@ -56,14 +58,16 @@ export class WantedNames {
     }
     const named = namesOfSettings(sources).filter(({ port }) => config[port].tls.acme)
     // Wildcards first: the names that they cover need no certificate of their own.
-    for (const { port, name } of named) if (isWildcard(name)) this.add(port, name)
+    const wildcards = named.filter(({ name }) => isWildcard(name))
+    for (const { port, name } of wildcards) this.add(port, name)
+    for (const name of this.names.keys()) if (!keepsFailing(name)) this.covering.add(name)
     for (const { port, name } of named) this.add(port, name)
     if (!config.proxy.tls.acme) return
     for (const { host, endpoint } of config.proxy.hosts) {
       if (!endpoint.includes(LABEL)) this.noteUnserved(host)
     }
     this.addClaims()
-    this.addEndpoints()
+    if (wildcards.some(({ name }) => !this.covering.has(name))) this.addEndpoints()
   }
 
   /** Adds the host names that listeners have claimed, except those with TLS passthrough. */
@@ -77,10 +81,9 @@ export class WantedNames {
     }
   }
 
-  /** Without wildcards, adds each host name at which an online endpoint can be reached. */
+  /** Adds each host name at which an online endpoint can be reached, unless it is covered. */
   private addEndpoints(): void {
-    const { config, table, tenants, allowsWildcards } = this.sources
-    if (allowsWildcards) return
+    const { config, table, tenants } = this.sources
     const publicHost = hostOf(config.proxy.publicUrl)
     const rules = config.proxy.hosts.filter(({ endpoint }) => endpoint.includes(LABEL))
     const domains = new Map(tenants.all().map((tenant) => [tenant.id, domainsOf(tenant)]))
@@ -104,7 +107,7 @@ export class WantedNames {
   }
 
   private add(port: Port, name: string, routeKey?: RouteKey): void {
-    if (isWildcard(name) && !this.sources.allowsWildcards) return
+    if (isWildcard(name) && !this.sources.allowsWildcard(name)) return
     if (this.isCovered(port, name) || !isOrderable(name)) return
     const source = routeKey === undefined ? 'settings' : 'endpoint'
     const tenantId = routeKey === undefined ? '' : splitRouteKey(routeKey).tenantId
@@ -122,7 +125,7 @@ export class WantedNames {
   private isCovered(port: Port, name: string): boolean {
     const [files, wildcard] = [this.inFiles[port], name.replace(/^[^.]+/, '*')]
     if (files.has(name) || files.has(wildcard) || this.names.has(name)) return true
-    return this.names.get(wildcard)?.source === 'settings'
+    return this.covering.has(wildcard)
   }
 }
 

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import type { ChallengeType } from '../settings.ts'
 
 /** One proof of control that the authority asks for (RFC 8555 §8). */
@@ -7,6 +8,11 @@ export interface Challenge {
   /** Contains only characters of base64url, so it is safe in a path. */
   readonly token: string
   readonly keyAuthorization: string
+}
+
+/** The text of the TXT record that answers dns-01 (RFC 8555 §8.4). */
+export function txtValueOf({ keyAuthorization }: Pick<Challenge, 'keyAuthorization'>): string {
+  return createHash('sha256').update(keyAuthorization).digest('base64url')
 }
 
 /** Publishes the responses to challenges of one type. */

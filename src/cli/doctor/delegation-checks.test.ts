@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest'
+import { MAILBOX } from '../../server/features/acme/name-server/challenge-zones.ts'
+import { delegationChecks } from './delegation-checks.ts'
+
+/** A text is the code of an error. */
+const lookup = (result) => async () => {
+  if (typeof result === 'string') throw Object.assign(new Error('failed'), { code: result })
+  return result
+}
+const CREATE = 'error create the record _acme-challenge.piko.test. NS ns.piko.test.'
+
+test.each([
+  ['a node answers', 'ENODATA', { hostmaster: MAILBOX }, 'ok'],
+  ['the wildcard leads to a zone', 'ENODATA', { hostmaster: 'ops.piko.test' }, CREATE],
+  ['the name does not exist', 'ENODATA', 'ENOTFOUND', CREATE],
+  ['no node is reached', 'ENODATA', 'ESERVFAIL', 'error let UDP and TCP reach the nodes'],
+  ['the host is an alias', ['lb.test'], { hostmaster: MAILBOX }, 'error name a host with an A'],
+])('delegationChecks: %s', async (_, alias, soa, expected) => {
+  const resolver = { resolveCname: lookup(alias), resolveSoa: lookup(soa) }
+  const delegation = { domain: 'piko.test', name_server: 'ns.piko.test' }
+  const [{ status, advice }] = await delegationChecks([delegation], resolver)
+  expect(`${status} ${advice}`.slice(0, expected.length)).toBe(expected)
+})

@@ -1,0 +1,94 @@
+import { expect, test } from 'vitest'
+import { dnsQuery, edns, testZones, ZONE } from '../../../../../test/support/dns-queries.ts'
+import { readResponse, TYPE } from '../dns/dns-message.ts'
+import { ChallengeZones, MESSAGE_BYTES_MAX, VALUES_MAX } from './challenge-zones.ts'
+
+const CODES = ['ok', 'FORMERR', 'SERVFAIL', 'NXDOMAIN', 'NOTIMP', 'REFUSED']
+const TYPES = new Map(Object.entries(TYPE).map(([name, type]) => [type, name]))
+
+/** The code, the flags, and the types of the records. */
+function ask(query, zones = testZones(), transport = 'udp') {
+  const response = zones.respond(query, transport)
+  if (response === undefined) return undefined
+  const { code, records } = readResponse(response)
+  const flags = [response[2] & 4 ? 'aa' : [], response[2] & 2 ? 'tc' : []]
+  return [CODES[code], flags, records.map(({ type }) => TYPES.get(type))].flat(2).join(' ')
+}
+
+const named = (name) => dnsQuery({ labels: name.split('.') })
+const padded = (size) => {
+  const data = Buffer.alloc(size - dnsQuery({ additional: [edns()] }).length)
+  data.writeUInt16BE(data.length - 4, 2)
+  return dnsQuery({ additional: [edns({ data })] })
+}
+const replaced = (query, at, ...bytes) => query.fill(Buffer.from(bytes), at, at + bytes.length)
+const longest = (bytes) =>
+  ['a', 'b', 'c'].map((it) => it.repeat(63)).concat('d'.repeat(bytes - 220))
+
+test.each([
+  ['a challenge', dnsQuery(), 'ok aa txt'],
+  ['a zone without a challenge', named('_acme-challenge.other.test'), 'ok aa soa'],
+  ['a name below the zone', named(`a.${ZONE}`), 'NXDOMAIN aa soa'],
+  ['the first label twice', named(`_acme-challenge.${ZONE}`), 'NXDOMAIN aa soa'],
+  ['the longest name', named([...longest(255), ZONE].join('.')), 'NXDOMAIN aa soa'],
+  ['a longer name', named([...longest(256), ZONE].join('.')), 'FORMERR'],
+  ['the name above the zone', named('piko.test'), 'REFUSED'],
+  ['a name that ends like the zone', named(`a${ZONE}`), 'REFUSED'],
+  ['the challenge of an endpoint', named('_acme-challenge.shop.piko.test'), 'REFUSED'],
+  ['a label with a dot', dnsQuery({ labels: ['_acme-challenge.piko', 'test'] }), 'REFUSED'],
+  ['the root', dnsQuery({ labels: [] }), 'REFUSED'],
+  ['a transfer', dnsQuery({ type: TYPE.ixfr }), 'REFUSED'],
+  ['an update', dnsQuery({ flags: 5 << 11 }), 'NOTIMP'],
+  ['a response', dnsQuery({ flags: 0x8000 }), undefined],
+  ['less than a header', dnsQuery().subarray(0, 11), undefined],
+  ['half a question', dnsQuery().subarray(0, -1), 'FORMERR'],
+  ['two questions', replaced(dnsQuery(), 5, 2), 'FORMERR'],
+  [
+    'a pointer in the question',
+    replaced(dnsQuery({ labels: ['a'] }), 12, 0xc0, 4).subarray(0, -1),
+    'FORMERR',
+  ],
+  ['two OPT records', dnsQuery({ additional: [edns(), edns()] }), 'FORMERR opt'],
+  [
+    'half an option',
+    dnsQuery({ additional: [edns({ data: Buffer.of(0, 9, 0, 1) })] }),
+    'FORMERR opt',
+  ],
+  ['the largest query', padded(MESSAGE_BYTES_MAX), 'ok aa txt opt'],
+  ['a larger query', padded(MESSAGE_BYTES_MAX + 1), 'FORMERR'],
+])('ChallengeZones: the response to %s', (_, query, expected) => {
+  expect(ask(query)).toBe(expected)
+})
+
+test('ChallengeZones: the question keeps its case, and nothing may be cached', () => {
+  const query = named('_aCmE-ChaLLenge.PIKO.tesT')
+  const response = testZones().respond(query, 'udp')
+  expect(response.subarray(12, query.length)).toEqual(query.subarray(12))
+  expect(readResponse(response).records).toMatchObject([{ name: `${ZONE}.`, ttl: 0 }])
+})
+
+test('ChallengeZones: a node that lacks the records denies nothing', () => {
+  expect(ask(dnsQuery(), new ChallengeZones())).toBe('SERVFAIL')
+})
+
+test('ChallengeZones: a withdrawn challenge leaves the others', () => {
+  const zones = testZones(['one', 'two'])
+  zones.withdraw('one')
+  const { records } = readResponse(zones.respond(dnsQuery(), 'udp'))
+  expect(records.map(({ data }) => String(data.subarray(1)))).toEqual(['two'])
+})
+
+// Each record has 56 bytes, and the header with the question 43.
+test.each([
+  [8, [], 'udp', 8],
+  [9, [], 'udp', 0],
+  [8, [edns({ size: 100 })], 'udp', 8],
+  [21, [edns({ size: 4_096 })], 'udp', 21],
+  [22, [edns({ size: 4_096 })], 'udp', 0],
+  [VALUES_MAX + 1, [edns({ size: 512 })], 'tcp', VALUES_MAX],
+])('ChallengeZones: %i values fit or are truncated (%#)', (count, additional, transport, sent) => {
+  const zones = testZones(Array.from({ length: count }, (_, i) => String(i).padEnd(43)))
+  const records = sent === 0 ? ' tc' : ' txt'.repeat(sent)
+  const expected = `ok aa${records}${' opt'.repeat(additional.length)}`
+  expect(ask(dnsQuery({ additional }), zones, transport)).toBe(expected)
+})

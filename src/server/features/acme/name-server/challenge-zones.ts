@@ -1,0 +1,211 @@
+// The answers of the name server. No network and no clock: a query goes in, a response comes out.
+
+import { BoundedMap } from '../../../../std/bounded-map.ts'
+import { CLASS, HEADER_BYTES, OPCODE, readName, readResponse, TYPE } from '../dns/dns-message.ts'
+import { words, writeName, writeRecord, type DnsRecord } from '../dns/dns-message.ts'
+
+/** The largest query and the largest datagram. IPv6 carries it whole on every link. */
+export const MESSAGE_BYTES_MAX = 1_232
+/** The largest datagram for a client without EDNS (RFC 1035 §2.3.4). */
+const PLAIN_BYTES_MAX = 512
+/** A query has at most an OPT record, a signature, and the SOA record of an IXFR. */
+const QUERY_RECORDS_MAX = 3
+/** How many challenges are answered at once, the newest ones. Eight orders run at most. */
+export const VALUES_MAX = 64
+
+const PREFIX = '_acme-challenge.'
+/** The mailbox of the SOA record. Nobody reads mail for the zone (as in RFC 6303 §3). */
+export const MAILBOX = 'nobody.invalid'
+/** A serial, and times for secondary servers, which the zone never has. The last is TTL_SECONDS. */
+const SOA_NUMBERS = words(0, 1, 0, 3_600, 0, 600, 0, 36_000, 0, 0)
+/**
+ * Resolvers may cache nothing, and no absence either (RFC 2308 §5). A wildcard and its base name
+ * are validated at one name within a second, and a new attempt must see its new value.
+ */
+const TTL_SECONDS = 0
+
+const FLAG = {
+  response: 0x8000,
+  opcode: 0x7800,
+  authoritative: 0x0400,
+  truncated: 0x0200,
+  recursionDesired: 0x0100,
+} as const
+const DNSSEC_OK = 0x8000
+const CODE = {
+  ok: 0,
+  malformed: 1,
+  failure: 2,
+  noSuchName: 3,
+  notImplemented: 4,
+  refused: 5,
+  badVersion: 16,
+} as const
+
+/** The domains whose `_acme-challenge` names lead to the nodes, and the host in the NS records. */
+export interface Delegation {
+  /** In lower case, without a last dot. */
+  readonly domains: readonly string[]
+  readonly nameServer: string
+}
+
+/** `truncated` is a datagram beyond the rate. It sends the client to TCP (RFC 1035 §4.1.1). */
+export type Transport = 'tcp' | 'udp' | 'truncated'
+
+interface Query {
+  /** The question as it came, since resolvers check the case of its letters. May be empty. */
+  readonly question: Buffer
+  readonly name: string
+  readonly options: readonly DnsRecord[]
+}
+
+interface Outcome {
+  readonly code: number
+  readonly answers?: readonly Buffer[]
+  /** The SOA record of an empty answer (RFC 2308 §3). */
+  readonly authority?: Buffer
+}
+
+/**
+ * The zones `_acme-challenge.<domain>` of the delegated domains. Each has a single name, with an
+ * SOA record, an NS record, and a TXT record for each pending challenge (RFC 8555 §8.4).
+ *
+ *     the zone's name    TXT, SOA, NS     the records; ANY gets the SOA record (RFC 8482 §4.1)
+ *                        another type     no records, and the SOA record
+ *     a name below it                     NXDOMAIN, and the SOA record
+ *     other names and classes, transfers  REFUSED
+ *
+ * The zone's name exists even without a challenge: a resolver that has seen NXDOMAIN may deny the
+ * name for every type (RFC 8020 §2).
+ */
+export class ChallengeZones {
+  /** Undefined until the node has the records of its cluster. Until then queries get SERVFAIL. */
+  private zones: { readonly names: ReadonlySet<string>; readonly server: Buffer } | undefined
+  private readonly values = new BoundedMap<string, { zone: string; text: string }>(VALUES_MAX)
+
+  delegate({ domains, nameServer }: Delegation): void {
+    this.zones = { names: new Set(domains.map(zoneOf)), server: writeName(nameServer) }
+  }
+
+  /** Adds a TXT record, under a key of the caller's choice. `text` has at most 255 bytes. */
+  present(key: string, domain: string, text: string): void {
+    this.values.set(key, { zone: zoneOf(domain), text })
+  }
+
+  withdraw(key: string): void {
+    this.values.delete(key)
+  }
+
+  /** Never throws. Undefined for what is no query: two servers must not answer each other. */
+  respond(bytes: Buffer, transport: Transport): Buffer | undefined {
+    if (bytes.length < HEADER_BYTES || (bytes.readUInt16BE(2) & FLAG.response) !== 0) {
+      return undefined
+    }
+    const query = readQuery(bytes)
+    const isQuery = (bytes.readUInt16BE(2) & FLAG.opcode) >> 11 === OPCODE.query
+    const outcome = isQuery ? this.outcomeOf(query) : { code: CODE.notImplemented }
+    return writeResponse(bytes, query, outcome, transport)
+  }
+
+  private outcomeOf({ question, name, options }: Query): Outcome {
+    const [option] = options
+    // RFC 6891 §6.1.1 to §6.1.3. Unknown options and flags are ignored.
+    if (options.length > 1 || (option && option.name !== '.')) return { code: CODE.malformed }
+    if (option && ((option.ttl >>> 16) & 0xff) !== 0) return { code: CODE.badVersion }
+    if (question.length === 0 || (option && !hasWholeOptions(option.data))) {
+      return { code: CODE.malformed }
+    }
+    if (this.zones === undefined) return { code: CODE.failure }
+    const type = question.readUInt16BE(question.length - 4)
+    const isInternet = question.readUInt16BE(question.length - 2) === CLASS.internet
+    // A domain has no `_`, so only the last such label can begin a zone.
+    const zone = name.slice(name.lastIndexOf(`.${PREFIX}`) + 1)
+    const isTransfer = type === TYPE.axfr || type === TYPE.ixfr
+    if (!this.zones.names.has(zone) || !isInternet || isTransfer) return { code: CODE.refused }
+
+    // The zone's name is the end of the question's name, and one byte longer than its text.
+    const owner = HEADER_BYTES + question.length - 4 - (zone.length + 1)
+    const record = (kind: number, ...data: readonly Buffer[]): Buffer => {
+      const fields = { type: kind, class: CLASS.internet, ttl: TTL_SECONDS }
+      return writeRecord({ name: owner, ...fields, data: Buffer.concat(data) })
+    }
+    const soa = record(TYPE.soa, this.zones.server, writeName(MAILBOX), SOA_NUMBERS)
+    if (name !== zone) return { code: CODE.noSuchName, authority: soa }
+    if (type === TYPE.soa || type === TYPE.any) return { code: CODE.ok, answers: [soa] }
+    if (type === TYPE.ns) return { code: CODE.ok, answers: [record(type, this.zones.server)] }
+    const texts = type === TYPE.txt ? this.textsOf(zone) : []
+    const answers = texts.map((text) => record(type, Buffer.of(text.length), Buffer.from(text)))
+    return answers.length > 0 ? { code: CODE.ok, answers } : { code: CODE.ok, authority: soa }
+  }
+
+  private textsOf(zone: string): string[] {
+    return [...this.values.values()].filter((one) => one.zone === zone).map(({ text }) => text)
+  }
+}
+
+function zoneOf(domain: string): string {
+  return `${PREFIX}${domain}.`
+}
+
+/** Whether the data of an OPT record is a row of code, length and value (RFC 6891 §6.1.2, §7). */
+function hasWholeOptions(data: Buffer): boolean {
+  let offset = 0
+  while (offset + 4 <= data.length) offset += 4 + data.readUInt16BE(offset + 2)
+  return offset === data.length
+}
+
+const MALFORMED: Query = { question: Buffer.of(), name: '', options: [] }
+
+/** The counts are checked first, since they bound the work. */
+function readQuery(bytes: Buffer): Query {
+  const [questions, additional] = [bytes.readUInt16BE(4), bytes.readUInt16BE(10)]
+  const count = bytes.readUInt16BE(6) + bytes.readUInt16BE(8) + additional
+  if (bytes.length > MESSAGE_BYTES_MAX || questions > 1 || count > QUERY_RECORDS_MAX) {
+    return MALFORMED
+  }
+  try {
+    const { records } = readResponse(bytes)
+    const options = records.slice(count - additional).filter(({ type }) => type === TYPE.opt)
+    if (questions === 0) return { ...MALFORMED, options }
+    const { name, end, isCompressed } = readName(bytes, HEADER_BYTES)
+    // No name precedes the first one, so a pointer in it is wrong (RFC 1035 §4.1.4).
+    if (isCompressed) return MALFORMED
+    return { question: bytes.subarray(HEADER_BYTES, end + 4), name, options }
+  } catch {
+    return MALFORMED
+  }
+}
+
+/**
+ * A truncated response has the header, the question and the OPT record alone (RFC 6891 §7). So it
+ * is never larger than its query, and a forged sender's address amplifies nothing.
+ */
+function writeResponse(bytes: Buffer, query: Query, outcome: Outcome, how: Transport): Buffer {
+  const { question, options } = query
+  const [option] = options
+  const { code, answers = [], authority } = outcome
+  const records = authority === undefined ? answers : [authority]
+  const additional = option === undefined ? [] : [optionsRecord(option, code)]
+  const flags =
+    (bytes.readUInt16BE(2) & (FLAG.opcode | FLAG.recursionDesired)) |
+    FLAG.response |
+    (records.length > 0 ? FLAG.authoritative : 0) |
+    (code & 0x0f)
+  const write = (more: number, counts: readonly number[], body: readonly Buffer[]): Buffer => {
+    const all = [Math.sign(question.length), ...counts, additional.length]
+    const header = words(bytes.readUInt16BE(0), flags | more, ...all)
+    return Buffer.concat([header, question, ...body, ...additional])
+  }
+  const whole = write(0, [answers.length, records.length - answers.length], records)
+  // RFC 6891 §6.2.3: the class of OPT is the client's limit, and less than 512 counts as 512.
+  const bytesMax = Math.min(MESSAGE_BYTES_MAX, Math.max(PLAIN_BYTES_MAX, option?.class ?? 0))
+  const fits = how === 'tcp' || records.length === 0 || (how === 'udp' && whole.length <= bytesMax)
+  return fits ? whole : write(FLAG.truncated, [0, 0], [])
+}
+
+/** Version 0, the upper bits of the code, and the query's DO bit (RFC 3225 §3). */
+function optionsRecord(ofQuery: DnsRecord, code: number): Buffer {
+  const ttl = ((code >> 4) << 24) | (ofQuery.ttl & DNSSEC_OK)
+  const fields = { type: TYPE.opt, class: MESSAGE_BYTES_MAX, ttl }
+  return writeRecord({ name: '.', ...fields, data: Buffer.of() })
+}

@@ -1,0 +1,72 @@
+import { formatHostPort } from '../../../../std/host-port.ts'
+import { recordHandler } from '../../../records/record-kind.ts'
+import type { ServerConfig } from '../../../settings.ts'
+import type { NodeServices, PrimaryServices } from '../../feature.ts'
+import type { CertificatesDocument } from '../certificate-documents.ts'
+import { txtValueOf } from '../protocol/challenge-solver.ts'
+import { CHALLENGE, challengeKey } from '../records.ts'
+import { delegationOf } from '../settings.ts'
+import type { NameServer } from './name-server.ts'
+
+const KEY_PREFIX = challengeKey('dns-01', '')
+
+/**
+ * Runs the NameServer of a node with `acme.dns.bind_addr`, and feeds it with the settings and the
+ * records. Other nodes never load its code.
+ */
+export class DelegatedZones {
+  readonly challengeHandler = recordHandler(CHALLENGE, (key) => this.update(key))
+  private readonly node: NodeServices
+  private readonly primary: PrimaryServices
+  private server: NameServer | undefined
+  private isStarted = false
+
+  constructor(node: NodeServices, primary: PrimaryServices) {
+    this.node = node
+    this.primary = primary
+  }
+
+  /** Opens the port early, so that a node which cannot have it never joins its cluster. */
+  async load(): Promise<void> {
+    const { config, limits, logger } = this.node
+    const { bindAddr } = config.acme.dns
+    if (bindAddr === undefined) return
+    const loaded = await import('./name-server.ts')
+    this.server = new loaded.NameServer((limit, address) => limits.note(limit, address))
+    const address = formatHostPort(await this.server.listen(bindAddr))
+    logger.child('acme').info('name server started', { address })
+  }
+
+  /** Begins to answer, now that the node has the records of its cluster. */
+  start(): void {
+    if (this.server === undefined) return
+    this.isStarted = true
+    for (const { key } of this.node.records.list(CHALLENGE)) this.update(key)
+    this.reload(this.primary.configuration.inForce)
+  }
+
+  reload(config: ServerConfig): void {
+    const delegation = delegationOf(config)
+    if (this.isStarted && delegation !== undefined) this.server?.zones.delegate(delegation)
+  }
+
+  /** The NS records that the operator has to create, for the API. */
+  documents(): Pick<CertificatesDocument, 'delegations'> {
+    const delegation = delegationOf(this.primary.configuration.inForce)
+    if (delegation === undefined) return {}
+    const { domains, nameServer } = delegation
+    return { delegations: domains.map((domain) => ({ domain, name_server: nameServer })) }
+  }
+
+  close(): void {
+    this.server?.close()
+  }
+
+  private update(key: string): void {
+    if (this.server === undefined || !key.startsWith(KEY_PREFIX)) return
+    const { zones } = this.server
+    const value = this.node.records.get(CHALLENGE, key)?.value
+    if (value === undefined) zones.withdraw(key)
+    else zones.present(key, value.name, txtValueOf(value))
+  }
+}

@@ -1,0 +1,127 @@
+import { createSocket, type Socket as DatagramSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { createServer, isIPv6, type AddressInfo, type Socket } from 'node:net'
+import { SYSTEM_TIMERS, type Timers } from '../../../../net/loop/timers.ts'
+import { listen, listenError, ListenError } from '../../../../net/socket/listen.ts'
+import { peerAddress } from '../../../../net/socket/peer-address.ts'
+import { clientNetwork } from '../../../../std/client-network.ts'
+import { errorCode, toError } from '../../../../std/errors.ts'
+import type { HostPort } from '../../../../std/host-port.ts'
+import { ChallengeZones } from './challenge-zones.ts'
+import { QueryLimits } from './query-limits.ts'
+
+export const CONNECTIONS_MAX = 256
+/** How long a connection lasts, whatever its client sends or fails to read (RFC 7766 §6.2.3). */
+export const CONNECTION_MS = 10_000
+/** Datagrams that may wait for a full link. */
+const UNSENT_MAX = 1_000
+/** With port 0, the port that TCP gets may be taken for UDP. */
+const ATTEMPTS_MAX = 5
+
+const PORT_NAME = 'acme.dns'
+const RESOLVER_REMEDY =
+  'a local resolver, such as systemd-resolved or dnsmasq, may hold it on loopback; set ' +
+  'acme.dns.bind_addr to the address of this machine at which queries arrive, ' +
+  'as in 10.0.0.5:53'
+
+export type NameServerLimit = 'dns_queries' | 'dns_connections'
+
+/**
+ * The sockets of `acme.dns.bind_addr`: an authoritative name server for the challenges of dns-01.
+ * It runs in the primary process, and never sends a query.
+ *
+ *     UDP, TCP ─▶ QueryLimits ─▶ ChallengeZones ◀─ the records of challenges, the settings
+ */
+export class NameServer {
+  readonly zones = new ChallengeZones()
+  private readonly exceeded: (limit: NameServerLimit, address: string) => void
+  private readonly timers: Pick<Timers, 'after'>
+  private readonly limits: QueryLimits
+  private readonly server = createServer({ noDelay: true }, (socket) => this.accept(socket))
+  private readonly datagramSockets: DatagramSocket[] = []
+  /** The network of each connection's client, the oldest connection first. */
+  private readonly connections = new Map<Socket, string>()
+
+  constructor(exceeded: NameServer['exceeded'], timers: NameServer['timers'] = SYSTEM_TIMERS) {
+    this.exceeded = exceeded
+    this.timers = timers
+    this.limits = new QueryLimits(this.zones, (address) => exceeded('dns_queries', address))
+    // A failed accept, as without descriptors, costs only that connection.
+    this.server.on('error', () => {})
+  }
+
+  /** Binds TCP and UDP to the same port. Rejects with a ListenError. */
+  async listen(address: HostPort, attempt = 1): Promise<HostPort> {
+    try {
+      const bound = await listen(this.server, address, PORT_NAME)
+      const { address: host } = this.server.address() as AddressInfo
+      // Whether one socket receives both families of IP depends on the system's settings.
+      for (const one of host === '::' ? ['0.0.0.0', host] : [host]) await this.bind(one, bound)
+      return bound
+    } catch (error) {
+      this.close()
+      if (!(error instanceof ListenError) || errorCode(error.cause) !== 'EADDRINUSE') throw error
+      if (address.port === 0 && attempt < ATTEMPTS_MAX) return this.listen(address, attempt + 1)
+      if (address.port !== 53) throw error
+      throw listenError(address, PORT_NAME, toError(error.cause), RESOLVER_REMEDY)
+    }
+  }
+
+  close(): void {
+    this.server.close()
+    for (const socket of this.datagramSockets.splice(0)) socket.close()
+    for (const socket of this.connections.keys()) socket.destroy()
+  }
+
+  private async bind(host: string, address: HostPort): Promise<void> {
+    const socket = createSocket(isIPv6(host) ? { type: 'udp6', ipv6Only: true } : { type: 'udp4' })
+    this.datagramSockets.push(socket)
+    socket.on('message', (bytes, from) => {
+      const response = this.limits.datagram(bytes, from, performance.now())
+      if (response === undefined || socket.getSendQueueCount() >= UNSENT_MAX) return
+      socket.send(response, from.port, from.address)
+    })
+    // A sender that cannot be reached loses only its response.
+    socket.on('error', () => {})
+    await once(socket.bind(address.port, host), 'listening').catch((cause: unknown) => {
+      throw listenError(address, PORT_NAME, toError(cause))
+    })
+  }
+
+  private accept(socket: Socket): void {
+    const address = peerAddress(socket)
+    if (this.connections.size >= CONNECTIONS_MAX) this.makeRoom()
+    this.connections.set(socket, clientNetwork(address))
+    const cancel = this.timers.after(CONNECTION_MS, () => socket.destroy())
+    const read = this.limits.stream(address)
+    socket.on('error', () => {})
+    socket.once('close', () => {
+      cancel()
+      this.connections.delete(socket)
+    })
+    socket.on('data', (piece: Buffer) => {
+      const { bytes, isLast } = read(piece, performance.now())
+      if (bytes.length > 0) socket.write(bytes)
+      if (isLast) socket.pause().end()
+    })
+  }
+
+  /**
+   * Closes the oldest connection of the client that has the most. To refuse the new one would let
+   * anyone keep the authority out with idle connections.
+   */
+  private makeRoom(): void {
+    const counts = new Map<string, number>()
+    for (const client of this.connections.values()) {
+      counts.set(client, (counts.get(client) ?? 0) + 1)
+    }
+    const most = Math.max(...counts.values())
+    for (const [socket, client] of this.connections) {
+      if (counts.get(client) !== most) continue
+      this.exceeded('dns_connections', peerAddress(socket))
+      this.connections.delete(socket)
+      socket.destroy()
+      return
+    }
+  }
+}

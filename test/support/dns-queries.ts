@@ -1,0 +1,38 @@
+import { ChallengeZones } from '../../src/server/features/acme/name-server/challenge-zones.ts'
+
+export const ZONE = '_acme-challenge.piko.test'
+
+/** The zones of `piko.test` and `other.test`, with these TXT records in the first. */
+export function testZones(texts = ['one'], zones = new ChallengeZones()): ChallengeZones {
+  zones.delegate({ domains: ['piko.test', 'other.test'], nameServer: 'ns.piko.test' })
+  for (const text of texts) zones.present(text, 'piko.test', text)
+  return zones
+}
+
+function numbers(...values: number[]): Buffer {
+  return Buffer.from(values.flatMap((value) => [value >> 8, value & 0xff]))
+}
+
+/** An OPT record (RFC 6891 §6.1.2). */
+export function edns({ size = 1_232, version = 0, flags = 0, data = Buffer.of() } = {}): Buffer {
+  return Buffer.concat([Buffer.of(0), numbers(41, size, version, flags, data.length), data])
+}
+
+/** A query with the id 7, written without the program's code. By default it asks for TXT. */
+export function dnsQuery({
+  labels = ZONE.split('.'),
+  type = 16,
+  flags = 0,
+  additional = [] as Buffer[],
+} = {}): Buffer {
+  const name = labels.map((label) =>
+    Buffer.from(String.fromCodePoint(label.length) + label, 'latin1'),
+  )
+  const header = numbers(7, flags, 1, 0, 0, additional.length)
+  return Buffer.concat([header, ...name, Buffer.of(0), numbers(type, 1), ...additional])
+}
+
+/** A message as it travels over TCP. */
+export function framed(message: Buffer): Buffer {
+  return Buffer.concat([numbers(message.length), message])
+}
