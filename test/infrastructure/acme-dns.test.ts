@@ -47,7 +47,7 @@ const update = (changes: object, txt = {}) =>
 function order(pebble: Pebble, names: string[], config: object) {
   const tls = new ClientTls({ rootCas: readFileSync(pebble.directoryCa) })
   const client = new AcmeClient({ directory: pebble.directory, tls, accountKey: newPrivateKey() })
-  return client.order(names, dnsSolver({ hook: '', delayMs: 0, ...config }))
+  return client.order(names, dnsSolver({ hook: '', target: '', delayMs: 0, ...config }))
 }
 
 const NAMES = ['*.example.test', 'example.test']
@@ -84,6 +84,27 @@ test.each(KEY_ALGORITHMS)('updateZone: %s adds and removes single values', async
 test('updateZone: it follows an alias into another zone', async () => {
   expect(await update({}, { name: '_acme-challenge.alias.fixed.test.' })).toBeUndefined()
   expect(await bind.txt('proof.example.test')).toEqual(['one'])
+})
+
+test.each([
+  ['_acme-challenge.near', '_acme-challenge.near'],
+  ['_acme-challenge.far', '_acme-challenge.far'],
+  ['_acme-challenge.shop.far', '_acme-challenge.shop.far'],
+  ['_acme-challenge.own.far', 'own'],
+])('updateZone: below a wildcard that is an alias, the record of %s is at %s', async (from, to) => {
+  const name = `${from}.example.test.`
+  expect(await update({}, { name })).toBeUndefined()
+  expect(await bind.txt(`${to}.example.test`)).toEqual(['one'])
+  expect(await bind.txt('ns.example.test')).toEqual([])
+  expect(await update({}, { name, action: 'cleanup' })).toBeUndefined()
+})
+
+test('dnsSolver: the records go to the target that the settings name', async () => {
+  const pebble = await Pebble.start({ dnsServer: `127.0.0.1:${bind.port}` })
+  // With a zone, Piko asks for no alias.
+  const config = { rfc2136: rfc2136({ zone: 'example.test' }), target: 'Own.example.test' }
+  const { chain } = await order(pebble, ['*.own.far.example.test'], config)
+  expect(new X509Certificate(chain).checkHost('a.own.far.example.test')).toBeDefined()
 })
 
 test.each([

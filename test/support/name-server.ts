@@ -27,13 +27,16 @@ export interface NameServer {
 /**
  * BIND on loopback, which asks no other server. The keys may change TXT records of `example.test`,
  * and nothing in `fixed.test`. The challenge of `alias.fixed.test` is an alias into the first zone.
+ * Wildcards make every name below `near.example.test` and `far.example.test` an alias.
  */
 export async function startNameServer(): Promise<NameServer> {
   const folder = mkdtempSync(join(tmpdir(), 'piko-bind-'))
   const port = await reservedPort()
   const secret = randomBytes(32).toString('base64')
   const zone = '$TTL 60\n@ SOA ns ops 1 60 60 60 1\n@ NS ns\nns A 127.0.0.1\n'
-  writeFileSync(join(folder, 'example'), zone)
+  const wildcards = '*.near CNAME ns\n*.far CNAME balancer.cloud.test.\n'
+  const delegated = '_acme-challenge.own.far CNAME own.example.test.\n'
+  writeFileSync(join(folder, 'example'), zone + wildcards + delegated)
   writeFileSync(join(folder, 'fixed'), `${zone}_acme-challenge.alias CNAME proof.example.test.\n`)
   const keys = KEY_ALGORITHMS.map((it) => `key ${it} { algorithm ${it}; secret "${secret}"; };`)
   const grants = KEY_ALGORITHMS.map((name) => `grant ${name} zonesub TXT;`).join(' ')

@@ -1,3 +1,4 @@
+import { accessSync, constants, statSync } from 'node:fs'
 import { orFile, path } from '../../../config/schema/file-fields.ts'
 import { duration, integer } from '../../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf, type Diagnostic } from '../../../config/schema/section.ts'
@@ -5,10 +6,13 @@ import { address, choice, secret, text, url } from '../../../config/schema/text-
 import { unusableAuthorities } from '../../../net/tls/settings.ts'
 import { hostNameOf } from '../../../std/host-name.ts'
 import type { Delegation } from './name-server/challenge-zones.ts'
+import { errorCode } from '../../../std/errors.ts'
 
 const CHALLENGE_TYPES = ['dns-01', 'tls-alpn-01', 'http-01'] as const
 
 export type ChallengeType = (typeof CHALLENGE_TYPES)[number]
+
+const DNS_NAME = /^(?=.{1,254}$)(\w[\w-]{0,62}\.)+\w[\w-]{0,62}\.?$/
 
 const rfc2136Section = section(
   {
@@ -83,6 +87,14 @@ const dnsSection = section(
       help: 'Program that creates and removes the TXT record of a challenge.',
     }),
     rfc2136: rfc2136Section,
+    target: text({
+      ifEmpty: 'harmless',
+      check: (name) =>
+        name === '' || DNS_NAME.test(name) ? undefined : 'target is not a DNS name',
+      help:
+        'The name at which hook or rfc2136 create the TXT records, if your _acme-challenge names ' +
+        'are CNAME records that lead to it.',
+    }),
     delayMs: duration({
       default: '30s',
       max: '10m',
@@ -91,11 +103,26 @@ const dnsSection = section(
   },
   {
     help: 'How Piko creates the DNS records of dns-01. A wildcard certificate needs it.',
-    *check({ hook, rfc2136 }) {
+    checkFiles: ({ hook }) => unusableHook(hook),
+    *check({ hook, rfc2136, target }) {
+      if (target !== '' && hook === '' && rfc2136.server === undefined) {
+        yield { at: 'target', text: 'target needs hook or rfc2136' }
+      }
       if (hook !== '' && rfc2136.server !== undefined) yield 'set hook or rfc2136, not both'
     },
   },
 )
+
+function* unusableHook(hook: string): Generator<Diagnostic> {
+  if (hook === '') return
+  try {
+    if (!statSync(hook).isFile()) yield { at: 'hook', text: `the hook ${hook} is not a file` }
+    accessSync(hook, constants.X_OK)
+  } catch (error) {
+    const reason = errorCode(error) === 'ENOENT' ? 'does not exist' : 'is not executable: chmod +x'
+    yield { at: 'hook', text: `the hook ${hook} ${reason}` }
+  }
+}
 
 const externalAccountSection = section(
   {

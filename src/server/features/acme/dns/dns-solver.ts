@@ -20,19 +20,23 @@ export function dnsSolver(
   onLeftOver: (error: unknown) => void = () => {},
 ): ChallengeSolver {
   const queue = new SerialQueue()
-  const change = (txt: TxtChange, signal?: AbortSignal): Promise<void> =>
-    queue.run(() => apply(config, txt, signal))
+  const change = (action: TxtChange['action'], challenge: Challenge, signal?: AbortSignal) =>
+    queue.run(() => apply(config, { action, ...recordOf(challenge, config) }, signal))
   return {
     type: 'dns-01',
-    present: (challenge, signal) => change({ action: 'present', ...recordOf(challenge) }, signal),
+    present: (challenge, signal) => change('present', challenge, signal),
     settle: (_challenges, signal) => delay(config.delayMs, undefined, { signal }),
-    cleanUp: (challenge) => change({ action: 'cleanup', ...recordOf(challenge) }).catch(onLeftOver),
+    cleanUp: (challenge) => change('cleanup', challenge).catch(onLeftOver),
   }
 }
 
-function recordOf({ name, keyAuthorization }: Challenge): Omit<TxtChange, 'action'> {
+function recordOf(
+  { name, keyAuthorization }: Challenge,
+  { target }: AcmeDnsConfig,
+): Omit<TxtChange, 'action'> {
   const value = createHash('sha256').update(keyAuthorization).digest('base64url')
-  return { name: `_acme-challenge.${name}.`, value }
+  const owner = target === '' ? `_acme-challenge.${name}` : target.toLowerCase().replace(/\.$/, '')
+  return { name: `${owner}.`, value }
 }
 
 async function apply(config: AcmeDnsConfig, txt: TxtChange, signal?: AbortSignal): Promise<void> {

@@ -27,6 +27,8 @@ interface Request {
   readonly updates: readonly DnsRecord[]
 }
 
+type Ask = (request: Request) => Promise<DnsResponse>
+
 const TTL_SECONDS = 30
 const IDLE_TIMEOUT_MS = 10_000
 const ALIASES_MAX = 8
@@ -51,8 +53,7 @@ export async function updateZone(
 ): Promise<void> {
   const { server } = target
   assert(server !== undefined, 'rfc2136 has a server')
-  const ask = (request: Request): Promise<DnsResponse> =>
-    exchange({ ...target, server }, request, signal)
+  const ask: Ask = (request) => exchange({ ...target, server }, request, signal)
   try {
     const { name, zone } =
       target.zone === '' ? await locate(change.name, ask) : { ...change, zone: target.zone }
@@ -71,24 +72,42 @@ export async function updateZone(
   }
 }
 
-/** Follows CNAME records to the final name, and reads its zone from the answer's SOA record. */
-async function locate(
-  first: string,
-  ask: (request: Request) => Promise<DnsResponse>,
-): Promise<{ name: string; zone: string }> {
+/**
+ * Follows CNAME records to the final name, and finds its zone. A CNAME that a wildcard has made is
+ * no delegation: it leads to the nodes, and a record at the name itself overrides it (RFC 4592).
+ */
+async function locate(first: string, ask: Ask): Promise<{ name: string; zone: string }> {
   let name = first
   for (let aliases = 0; aliases <= ALIASES_MAX; aliases++) {
-    const { bytes, code, records } = await ask({ opcode: OPCODE.query, name, updates: [] })
-    const owner = name
-    const alias = records.find((record) => record.type === TYPE.cname && record.name === owner)
-    if (alias === undefined) {
-      const zone = records.find(({ type }) => type === TYPE.soa)?.name
-      if (zone !== undefined && (code === 0 || code === NO_SUCH_NAME)) return { name, zone }
-      throw new Error(`it has no zone for ${name}${code === 0 ? '' : ` (${CODES[code] ?? code})`}`)
+    const { alias } = await lookUp(name, ask)
+    if (alias === undefined || alias === (await lookUp(`*.${parentOf(name)}`, ask)).alias) {
+      return { name, zone: await zoneOf(name, ask) }
     }
-    name = readName(bytes, alias.dataStart).name
+    name = alias
   }
   throw new Error('the name has too many aliases')
+}
+
+/** The answer for an alias is about its target, so the nearest name that is none tells the zone. */
+async function zoneOf(name: string, ask: Ask): Promise<string> {
+  const { alias, zone, code } = await lookUp(name, ask)
+  if (alias !== undefined && parentOf(name) !== '') return zoneOf(parentOf(name), ask)
+  if (zone !== undefined && (code === 0 || code === NO_SUCH_NAME)) return zone
+  throw new Error(`it has no zone for ${name}${code === 0 ? '' : ` (${CODES[code] ?? code})`}`)
+}
+
+async function lookUp(
+  name: string,
+  ask: Ask,
+): Promise<{ alias: string | undefined; zone: string | undefined; code: number }> {
+  const { bytes, code, records } = await ask({ opcode: OPCODE.query, name, updates: [] })
+  const cname = records.find((record) => record.type === TYPE.cname && record.name === name)
+  const zone = records.find(({ type }) => type === TYPE.soa)?.name
+  return { alias: cname && readName(bytes, cname.dataStart).name, zone, code }
+}
+
+function parentOf(name: string): string {
+  return name.slice(name.indexOf('.') + 1)
 }
 
 async function exchange(
