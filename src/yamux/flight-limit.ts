@@ -181,9 +181,9 @@ export class FlightLimit {
     // The first delay has nothing to be compared with.
     const isFirst = this.delays.latest === undefined
     this.delays.measured(roundTrip, endsDrain || mark.flightBytes === 0, nowMs)
-    const { queueMs, pathMs } = this.delays
+    const { queueMs, pathMs, packetMs } = this.delays
     const excessMs = (queueMs + this.standingQueueMs(queueMs)) / 2
-    const targetMs = Math.max(TARGET_MS_MIN, pathMs / 2)
+    const targetMs = Math.max(TARGET_MS_MIN, (pathMs - packetMs) / 2)
     const isQueueShort = queueMs < targetMs / 4
     if (isQueueShort) this.baseSeenMs = nowMs
     else if (this.phase === 'starting') this.phase = 'steady'
