@@ -1,6 +1,7 @@
 interface Types {
   readonly text: string
   readonly integer: number
+  readonly boolean: boolean
   readonly list: readonly unknown[]
   readonly object: Readonly<Record<string, unknown>>
 }
@@ -8,6 +9,7 @@ interface Types {
 const CHECKS = {
   text: (value) => typeof value === 'string',
   integer: Number.isSafeInteger,
+  boolean: (value) => typeof value === 'boolean',
   list: Array.isArray,
   object: isObject,
 } as const satisfies Record<keyof Types, (value: unknown) => boolean>

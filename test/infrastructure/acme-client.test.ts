@@ -3,12 +3,13 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createSecureContext, createServer as createTlsServer } from 'node:tls'
-import { beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { SecretText } from '../../src/config/schema/secret-text.ts'
 import { ClientTls } from '../../src/net/tls/client-tls.ts'
 import { AcmeClient } from '../../src/server/features/acme/protocol/acme-client.ts'
 import type { PlacedOrder } from '../../src/server/features/acme/protocol/acme-client.ts'
 import type { ChallengeSolver } from '../../src/server/features/acme/protocol/challenge-solver.ts'
+import { rootsOf } from '../../src/server/features/acme/protocol/issued-certificate.ts'
 import { alpnCertificate, newPrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
 import { describeError } from '../../src/std/errors.ts'
 import { readCertificate, TestAuthority } from '../support/certificates.ts'
@@ -111,6 +112,17 @@ test('AcmeClient: it reads the window of ARI, and refuses an empty one', async (
   await pebble.setRenewalWindow(chain, new Date(1_000), new Date(2_000))
   const info = { startMs: 1_000, endMs: 2_000, retryAfterMs: 6 * 3_600_000 }
   expect(await client.renewalInfo(chain)).toEqual(info)
+  for (const [sent, shown] of [
+    ['https://ca.test/why', 'https://ca.test/why'],
+    ['data:text/html,why', undefined],
+    [7, undefined],
+  ]) {
+    const suggestedWindow = { start: new Date(1_000), end: new Date(2_000) }
+    const body = JSON.stringify({ suggestedWindow, explanationURL: sent })
+    pebble.intercept = () => ({ status: 200, body })
+    expect(await client.renewalInfo(chain)).toEqual({ ...info, explanationUrl: shown })
+  }
+  pebble.intercept = undefined
   await pebble.setRenewalWindow(chain, new Date(1_000), new Date(1_000))
   await expect(client.renewalInfo(chain)).rejects.toMatchObject({ code: 'response' })
   change('dir', replacing('"renewalInfo"', '"other"'))
@@ -143,7 +155,7 @@ test('AcmeClient: a failed proof is explained, and its order gives way to a new 
   const wrong = { ...http, present: (it, signal) => http.present({ ...it, token: 'x' }, signal) }
   const failed = client.order(['wrong.test'], wrong, { onPlaced: (it) => void (resume = it) })
   await expect(failed).rejects.toMatchObject({
-    code: 'refused',
+    code: 'validation',
     type: 'unauthorized',
     message: expect.stringMatching(/could not validate wrong.test: unauthorized: .*did not match/),
   })
@@ -160,23 +172,121 @@ test('AcmeClient: a rate limit is reported with its wait, and not tried again', 
   pebble.requests.length = 0
   await expect(client.order(['limit.test'], http, { replaces: chain })).rejects.toMatchObject({
     type: 'rateLimited',
-    detail: expect.stringMatching(/^too \[1m many!{488}$/),
+    detail: expect.stringMatching(/^too \[1m many!{788}$/),
     retryAfterMs: 3_600_000,
   })
   expect(pebble.requests).toHaveLength(1)
 })
 
-test('AcmeClient: polls obey Retry-After, and give up on one that is too long', async () => {
-  const asking = (seconds: string) => (response: AuthorityResponse) => ({
-    headers: { ...response.headers, 'retry-after': seconds },
-  })
-  change('chalZ', asking('1'))
+test('AcmeClient: polls obey Retry-After', async () => {
+  change('chalZ', ({ headers }) => ({ headers: { ...headers, 'retry-after': '1' } }))
   await newClient().order(['patient.test'], http)
   const waitedMs = requestsTo('authZ').at(-1)!.timeMs - requestsTo('chalZ').at(-1)!.timeMs
   expect(waitedMs).toBeGreaterThan(990)
-  change('chalZ', asking('7200'))
-  const failure = { code: 'timeout', retryAfterMs: 7_200_000 }
-  await expect(newClient().order(['patient.test'], http)).rejects.toMatchObject(failure)
+})
+
+const stuck =
+  (status: string, facts = {}) =>
+  (response: AuthorityResponse) => {
+    const resource = JSON.parse(String(response.body))
+    const challenges = resource.challenges?.map((each) => ({ ...each, ...facts }))
+    return { body: JSON.stringify({ ...resource, status, challenges }) }
+  }
+
+test.each([
+  ['authZ', stuck('pending'), 100, 'undecided', 'not decided on the http-01 challenge'],
+  ['authZ', stuck('pending', { error: { detail: 'no route' } }), 20, 'validation', 'no route'],
+  ['finalize-order', stuck('processing'), 100, 'timeout', 'still processing'],
+])('AcmeClient: the wait after %s ends (%#)', async (step, edit, seconds, code, text) => {
+  const now = performance.now.bind(performance)
+  let aheadMs = 0
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + aheadMs)
+  onTestFinished(() => clock.mockRestore())
+  // Each response from this step on takes so many seconds.
+  pebble.intercept = async ({ resource }, pass) => {
+    const response = await pass()
+    const isStuck = resource === step || (aheadMs > 0 && resource === 'my-order')
+    if (!isStuck || response.status !== 200) return response
+    aheadMs += seconds * 1_000
+    return { ...response, ...edit(response) }
+  }
+  const failure = { code, message: expect.stringContaining(text), retryAfterMs: 0 }
+  await expect(newClient().order(['stuck.test'], http)).rejects.toMatchObject(failure)
+  expect(aheadMs).toBeLessThanOrEqual(5 * seconds * 1_000)
+})
+
+test('AcmeClient: a valid order is downloaded also after its end', async () => {
+  const client = newClient()
+  let resume: PlacedOrder | undefined
+  const { chain } = await client.order(['late.test'], http, {
+    onPlaced: (it) => void (resume = it),
+  })
+  change('my-order', replacing(/"expires": "\d+/, '"expires": "2001'))
+  const again = await client.order(['late.test'], http, { resume, onlyIfFinalized: true })
+  expect(again.chain).toBe(chain)
+})
+
+test.each([
+  ['its account', true, 4, [200]],
+  ['its key, if that is compromised', true, 1, [200]],
+  ['its key, for another account', false, 4, [403, 200]],
+  ['its key, without an account', undefined, 0, [200]],
+])('AcmeClient: it revokes a certificate with %s', async (_, isOwner, reason, statuses) => {
+  const { signal } = new AbortController()
+  const owner = newClient()
+  const { chain, key } = await owner.order(['revoked.test'], http)
+  await expect(newClient().revoke(chain, newPrivateKey(), 1, signal)).rejects.toThrow(
+    'unauthorized',
+  )
+  const client = isOwner ? owner : newClient()
+  if (isOwner === false) await client.register(signal)
+  const seen = []
+  pebble.intercept = async ({ resource }, pass) => {
+    const response = await pass()
+    const isCounted = resource === 'revoke-cert' && !String(response.body).includes('badNonce')
+    if (isCounted) seen.push(response.status)
+    return response
+  }
+  pebble.requests.length = 0
+  // The account needs no key of the certificate.
+  await client.revoke(chain, isOwner && reason === 4 ? '' : key, reason, signal)
+  expect(seen).toEqual(statuses)
+  expect(requestsTo('revoke-cert').at(-1)!.payload!['reason']).toBe(reason || undefined)
+  expect((await client.renewalInfo(chain))!.endMs).toBeLessThan(Date.now())
+  await client.revoke(chain, key, reason, signal)
+  expect(requestsTo('sign-me-up').filter(({ payload }) => !payload!['onlyReturnExisting'])).toEqual(
+    [],
+  )
+})
+
+test('AcmeClient: it orders a profile that is offered, and takes the preferred chain', async () => {
+  const options = { httpPort: pebble.httpPort, profiles: { week: 7 * 86_400 }, alternateRoots: 2 }
+  const rich = await Pebble.start({ ...options, reusesAuthorizations: true })
+  const client = newClient({}, rich)
+  const order = (wishes: object) => client.order(['wish.test'], http, wishes)
+  await expect(order({ profile: 'month' })).rejects.toThrow(
+    'no profile month; it offers default, week',
+  )
+  const [[usual], [preferredChain]] = [rootsOf(rich.rootPem), rootsOf(await rich.root(2))]
+  expect(preferredChain).not.toBe(usual)
+  const issued = await order({ profile: 'week', preferredChain })
+  expect(rich.requests.findLast(({ resource }) => resource === 'order-plz')!.payload).toMatchObject(
+    { profile: 'week' },
+  )
+  expect(Math.round((issued.notAfterMs - issued.notBeforeMs) / 86_400_000)).toBe(7)
+  expect(rootsOf(issued.chain)).toEqual([preferredChain])
+  rich.intercept = ({ path }, pass) => (path.endsWith('/alternate/2') ? 'drop' : pass())
+  expect(rootsOf((await order({ preferredChain })).chain)).toEqual([usual])
+})
+
+test('AcmeClient: it names the page at which new terms wait', async () => {
+  const type = 'urn:ietf:params:acme:error:userActionRequired'
+  const body = JSON.stringify({ type, detail: 'new terms', instance: 'https://ca.test/agree' })
+  pebble.intercept = ({ resource }, pass) =>
+    resource === 'order-plz' ? { status: 403, body } : pass()
+  await expect(newClient().order(['terms.test'], http)).rejects.toThrow(
+    'new terms; visit https://ca.test/agree',
+  )
 })
 
 test('AcmeClient: it stops after ten refused nonces', async () => {

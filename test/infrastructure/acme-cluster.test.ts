@@ -154,11 +154,14 @@ test('another node finishes the order of a killed one, and a restart orders noth
 
 test('certificates of 30 s renew twice under load without a failure', async ({ annotate }) => {
   const pebble = await Pebble.start({ lifetimeSeconds: 30 })
-  // Pebble's window is the whole lifetime. One in the past gives renewals after a third of it.
+  // Pebble's window is the whole lifetime. This one gives renewals after a third of it.
   pebble.intercept = async (_, pass) => {
     const response = await pass()
     if (!String(response.body).includes('suggestedWindow')) return response
-    const suggestedWindow = { start: new Date(0), end: new Date(1_000) }
+    const suggestedWindow = {
+      start: new Date(Date.now() + 9_000),
+      end: new Date(Date.now() + 10_000),
+    }
     return { ...response, body: JSON.stringify({ suggestedWindow }) }
   }
   const cluster = await AcmeCluster.start(pebble, 'tls-alpn-01')

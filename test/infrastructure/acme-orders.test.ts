@@ -1,10 +1,12 @@
 import { once } from 'node:events'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { createServer as createHttpServer } from 'node:http'
 import { get } from 'node:https'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { connect, createSecureContext } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { ACCOUNT } from '../../src/server/features/acme/records.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { adminPage, metricOf, startMember } from '../support/cluster.ts'
@@ -163,6 +165,44 @@ test('another type of challenge follows one that failed', async () => {
   expect(types).toEqual(['tls-alpn-01', 'http-01'])
 })
 
+test('HTTP-01 follows a redirect to a port without a certificate', async () => {
+  const pebble = await Pebble.start()
+  const balancer = createHttpServer(({ url }, response) => {
+    response.writeHead(301, { location: `https://piko.test:${pebble.tlsPort}${url}` }).end()
+  })
+  await once(balancer.listen(pebble.httpPort, '127.0.0.1'), 'listening')
+  onTestFinished(() => balancer.close().closeAllConnections())
+  const node = await startMember('n1', [
+    ...flagsOf(pebble),
+    atTlsPort(pebble),
+    '--proxy.public-url=https://piko.test',
+    '--acme.challenges=http-01',
+    '--acme.profile=default',
+    '--acme.preferred-chain=No Such Root',
+    `--proxy.auth.hmac-secret-key=${'k'.repeat(32)}`,
+  ])
+  await shows(node, 'piko.test', { state: 'valid' })
+  expect(await visit(node, pebble, 'piko.test')).toBe(401)
+  expect(pebble.requests.map(({ payload }) => payload?.profile)).toContain('default')
+  expect(node.log.count('the authority does not offer acme.preferred_chain')).toBe(1)
+})
+
+test('an account without a URL in its record is kept, and gets one', async () => {
+  const pebble = await Pebble.start()
+  const flags = [...flagsOf(pebble), ...byDns(pebble)]
+  const node = await startMember('n1', flags)
+  const { records } = node.server.parts
+  let before
+  pebble.intercept = async ({ resource }, pass) => {
+    if (resource !== 'certZ' || before !== undefined) return pass()
+    before = records.list(ACCOUNT)[0]
+    await records.put(ACCOUNT, before.key, { key: before.value.key })
+    return pass()
+  }
+  await node.log.logged('certificate issued')
+  await eventually(() => expect(records.list(ACCOUNT)[0].value).toEqual(before.value))
+})
+
 test('another node finishes the order of one that has gone, and renews later', async () => {
   const pebble = await Pebble.start({ lifetimeSeconds: 12 })
   pebble.intercept = async ({ resource }, pass) =>
@@ -247,10 +287,17 @@ test('private keys leave a node only in a sealed backup, which spares the orders
   }
   await run('export', node)
   const empty = stateFolder()
-  const plain = await startMember('n2', [`--state-dir=${empty}`])
-  await run('import', plain)
-  await plain.stop()
+  const { account_url: account } = await api.get('listCertificates')
+  expect(account).toContain('/my-account/')
+  // The new node has tried to order, but has no account that would be newer than the backup's.
+  pebble.intercept = () => 'drop'
   const restored = await startMember('n2', [...flagsOf(pebble, empty), ...byDns(pebble)])
+  await shows(restored, WILDCARD, { state: 'failing' })
+  await run('import', restored)
   expect(await visit(restored, pebble, 'a.piko.test')).toBe(502)
+  expect(await new ApiClient(restored).get('listCertificates')).toMatchObject({
+    account_url: account,
+  })
+  await shows(restored, WILDCARD, { state: 'valid', failures: 0 })
   expect(pebble.orderCount()).toBe(1)
 })

@@ -38,12 +38,17 @@ export interface PebbleOptions {
   readonly badNoncePercent?: number
   /** Whether a new order takes over valid authorizations. By default each is validated anew. */
   readonly reusesAuthorizations?: boolean
+  /** Lifetimes in seconds by further profiles. An order that names none gets any of them. */
+  readonly profiles?: Readonly<Record<string, number>>
+  /** How many further chains each certificate has. */
+  readonly alternateRoots?: number
 }
 
 /** A request of a client. */
 export interface AuthorityRequest {
   /** The first segment of the path: `dir`, `order-plz`, `authZ`, `chalZ`, `finalize-order`, … */
   readonly resource: string
+  readonly path: string
   /** The content of its JWS. */
   readonly payload: Record<string, unknown> | undefined
   readonly timeMs: number
@@ -122,6 +127,12 @@ export class Pebble {
     if (reply.status !== 200) throw new Error(`Pebble refused: ${String(reply.body)}`)
   }
 
+  /** The root of the default chain (0), or of an alternate one, as PEM. */
+  async root(index: number): Promise<string> {
+    const target = { method: 'GET', url: `/roots/${index}`, headers: { 'user-agent': 'test' } }
+    return String((await this.ask(this.managementPort, target)).body)
+  }
+
   private async startDns(): Promise<string> {
     const [dns, management] = [await reservedPort(), await reservedPort()]
     const off = ['doh', 'http01', 'https01', 'tlsalpn01', 'defaultIPv6'].map((it) => `-${it}=`)
@@ -143,6 +154,7 @@ export class Pebble {
   private async startAuthority(options: PebbleOptions): Promise<void> {
     this.port = await reservedPort()
     this.managementPort = await reservedPort()
+    const lifetimes = { default: options.lifetimeSeconds ?? 90 * 86_400, ...options.profiles }
     const pebble = {
       listenAddress: `127.0.0.1:${this.port}`,
       managementListenAddress: `127.0.0.1:${this.managementPort}`,
@@ -154,12 +166,15 @@ export class Pebble {
       externalAccountBindingRequired: options.requiresBinding ?? false,
       externalAccountMACKeys: { [this.binding.keyId]: this.binding.hmacKey },
       domainBlocklist: ['blocked.test'],
-      profiles: { default: { validityPeriod: options.lifetimeSeconds ?? 90 * 86_400 } },
+      profiles: Object.fromEntries(
+        Object.entries(lifetimes).map(([name, validityPeriod]) => [name, { validityPeriod }]),
+      ),
     }
     const config = join(this.folder, 'pebble.json')
     writeFileSync(config, JSON.stringify({ pebble }))
     const output = run('pebble', ['-strict', '-config', config, '-dnsserver', this.dnsServer], {
       PEBBLE_VA_NOSLEEP: '1',
+      PEBBLE_ALTERNATE_ROOTS: String(options.alternateRoots ?? 0),
       PEBBLE_WFE_NONCEREJECT: String(options.badNoncePercent ?? 5),
       PEBBLE_AUTHZREUSE: options.reusesAuthorizations === true ? '100' : '0',
     })
@@ -187,7 +202,8 @@ export class Pebble {
     const body = await text(incoming)
     const encoded = body === '' ? '' : JSON.parse(body).payload
     const payload = encoded ? JSON.parse(Buffer.from(encoded, 'base64url').toString()) : undefined
-    const seen = { resource: incoming.url!.split('/')[1]!, payload, timeMs: Date.now() }
+    const path = incoming.url!
+    const seen = { resource: path.split('/')[1]!, path, payload, timeMs: Date.now() }
     this.requests.push(seen)
     const pass = async () => {
       const reply = await this.ask(this.port, incoming, body)

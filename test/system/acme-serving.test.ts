@@ -184,6 +184,28 @@ test('the redirect port responds to HTTP-01 for its name, and redirects the rest
   }
 })
 
+test('the proxy port responds to HTTP-01, with a stand-in until it has a certificate', async () => {
+  const { addresses, records, store } = await startNode()
+  const key = challengeKey('http-01', 't')
+  await records.put(CHALLENGE, key, { name: NAME, keyAuthorization: 't.k' })
+  const ask = async (host, token) => {
+    const tls = { servername: NAME, rejectUnauthorized: false }
+    const path = `/.well-known/acme-challenge/${token}`
+    const { status, body } = await send(addresses.proxy, { tls, path, headers: { host } })
+    return status === 200 ? String(body) : status
+  }
+  expect([await ask(NAME, 't'), await ask(NAME, 'u'), await ask('a.example.com', 't')]).toEqual([
+    't.k',
+    502,
+    502,
+  ])
+  await expect(serialAt(addresses.proxy, 'a.example.com')).rejects.toThrow('handshake failure')
+  await records.delete(CHALLENGE, key)
+  await expect(serialAt(addresses.proxy, NAME)).rejects.toThrow('handshake failure')
+  await records.put(CHALLENGE, key, { name: NAME, keyAuthorization: 't.k' })
+  expect(await store(NAME)).toBe(await serialAt(addresses.proxy, NAME))
+})
+
 test('the redirect port takes the PROXY protocol, and has limits', async () => {
   const url = '--proxy.public-url=https://*.example.com'
   const limit = '--proxy.limits.max-connections-per-address=1'

@@ -4,6 +4,7 @@ import { operation, type DescribedOperation, type BoundOperation } from '../admi
 import { table } from '../admin/api/schema.ts'
 import { access } from '../features/access/access.ts'
 import { acme } from '../features/acme/acme.ts'
+import { usesAcme } from '../features/acme/settings.ts'
 import { agentDirectory } from '../features/agents/directory/agent-directory.ts'
 import { enrollment } from '../features/agents/enrollment/enrollment.ts'
 import { backup } from '../features/backup/backup.ts'
@@ -41,6 +42,7 @@ import { usage } from '../features/usage/usage.ts'
 import { webhooks } from '../features/webhooks/webhooks.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { Tunnel } from '../tunnels/tunnel.ts'
+import { httpChallengeReply } from './http-challenge.ts'
 
 /** The features of a node, in the order in which they start and in which the API lists them. */
 const FEATURES: readonly Feature[] = [
@@ -121,7 +123,12 @@ export class Features {
       if (watcher !== undefined) node.telemetry.watch(watcher)
       if (certificateFor !== undefined) node.tls.add(certificateFor)
     }
-    node.tls.challenges = soleHook(this.all, 'challenges')
+    const challenges = soleHook(this.all, 'challenges')
+    node.tls.challenges = challenges
+    // First: the hosts of features need certificates too.
+    if (challenges !== undefined && usesAcme(node.config)) {
+      node.ownHosts.unshift(({ request }) => httpChallengeReply(request, challenges))
+    }
     node.upstream.enrollment = soleHook(this.all, 'enrollment')
     node.authentication.upstream.verifyEnrolled = soleHook(this.all, 'enrollment')?.verify
     this.adminLogin = soleHook(this.all, 'adminLogin')

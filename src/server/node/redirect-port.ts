@@ -6,8 +6,8 @@ import { hostNameOf, isHostOrWildcard } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
 import { type Balancers, balancerHeaders } from '../admin/balancer-headers.ts'
 import type { PortBounds } from '../limits/node-limits.ts'
+import { httpChallengeReply } from './http-challenge.ts'
 
-const CHALLENGE_PATH = '/.well-known/acme-challenge/'
 const HEAD_MS = 10_000
 
 export interface RedirectPortOptions extends Pick<PortBounds, 'guard' | 'exceeded'> {
@@ -47,13 +47,8 @@ function responseTo({ url, headers }: LocalRequest, options: RedirectPortOptions
   const name = hostNameOf(headers.host ?? '')
   if (!isHost(name)) return badRequest('invalid host')
   if (!url.startsWith('/')) return badRequest('invalid target')
-  const body = url.startsWith(CHALLENGE_PATH)
-    ? options.keyAuthorizationOf(name, url.slice(CHALLENGE_PATH.length))
-    : undefined
-  if (body !== undefined) {
-    const fields = { 'Content-Type': 'application/octet-stream' }
-    return { status: 200, error: '', kind: 'empty', body, fields }
-  }
+  const challenge = httpChallengeReply({ host: name, target: url }, options)
+  if (challenge !== undefined) return challenge
   const fields = { Location: `https://${name}${portSuffix(options)}${url}` }
   return { status: 308, error: '', kind: 'empty', fields }
 }

@@ -10,7 +10,7 @@ import {
 } from './certificate-documents.ts'
 import { DelegatedZones } from './name-server/delegated-zones.ts'
 import type { CertificateManager } from './ordering/certificate-manager.ts'
-import { ACCOUNT, CERTIFICATE, CHALLENGE, PROGRESS } from './records.ts'
+import { ACCOUNT, accountIdOf, CERTIFICATE, CHALLENGE, PROGRESS } from './records.ts'
 import { serving } from './serving.ts'
 import { usesAcme } from './settings.ts'
 
@@ -105,7 +105,8 @@ class LazyManager {
   list(): CertificatesDocument {
     const { directory, manager } = this
     if (directory === undefined) return { certificates: [] }
-    return { directory, certificates: manager?.plan().documents() ?? [] }
+    const account = this.node.records.get(ACCOUNT, accountIdOf(directory))?.value
+    return { directory, account_url: account?.url, certificates: manager?.plan().documents() ?? [] }
   }
 
   async load(): Promise<void> {

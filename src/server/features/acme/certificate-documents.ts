@@ -25,6 +25,7 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
   issued: optional(time('From when the certificate is valid; missing without one.')),
   expires: optional(time('When the certificate expires; missing without one.')),
   next_attempt: optional(time('When it is ordered or renewed next; missing if nothing needs it.')),
+  explanation_url: optional(text('A page on which the authority explains the time of renewal.')),
   failures: integer('How many attempts in a row have failed.'),
   last_error: optional(text('Why the last attempt failed or was deferred.')),
 })
@@ -36,6 +37,7 @@ const delegation = object('Delegation', 'An NS record that has to lead to the no
 
 export const certificateList = object('Certificates', 'The automatic certificates.', {
   directory: optional(text('The authority; missing if no port has `tls.acme`.')),
+  account_url: optional(text("The cluster's account at the authority, once it is registered.")),
   certificates: list('Sorted by name.', certificate),
   delegations: optional(list('Missing without `acme.dns.bind_addr`.', delegation)),
 })

@@ -1,4 +1,5 @@
 import { shaped } from '../../../std/shape.ts'
+import { hashOf } from '../../records/record.ts'
 import { defineRecordKind, type RecordKind } from '../../records/record-kind.ts'
 import type { ChallengeType } from './settings.ts'
 
@@ -39,10 +40,21 @@ export function challengeKey(type: ChallengeType, subject: string): string {
 /** The private key of the cluster's account at an authority, by the hash of the directory's URL. */
 export const ACCOUNT = defineRecordKind({
   name: 'acme-account',
-  parse: shaped({ key: 'text' }),
+  parse: shaped({
+    key: 'text',
+    /** The authority's URL for the account. 0.3.0 stored keys without it. */
+    url: 'text?',
+    /** When it took the place of a dead account, if no operator asked for that. */
+    replacedMs: 'integer?',
+  }),
   budget: 100,
   hasPrivateKeys: true,
 })
+
+/** The key of the ACCOUNT record for a directory. */
+export function accountIdOf(directory: string): string {
+  return hashOf(directory).toString('hex')
+}
 
 /** The state of the orders for one name, by that name. With it, any node can continue them. */
 export const PROGRESS = defineRecordKind({
@@ -59,13 +71,28 @@ export const PROGRESS = defineRecordKind({
     /** The order in progress, and the private key for its certificate. */
     orderUrl: 'text?',
     orderKey: 'text?',
+    /** The id of the account that placed it, when it did, and how often the order has failed. */
+    orderAccount: 'text?',
+    orderedMs: 'integer?',
+    orderFailures: 'integer?',
     /** The failed attempts in a row, the last error, and when to try again. */
     failures: 'integer',
     error: 'text?',
     retryMs: 'integer?',
+    /** Whether `retryMs` is the end of a rate limit of the authority. */
+    isLimited: 'boolean?',
+    /** Those of the failures that count against the authority's limits, as validations do. */
+    failedValidations: 'integer?',
     /** When to renew according to the authority (RFC 9773), and when to ask it again. */
     renewMs: 'integer?',
     askMs: 'integer?',
+    /** The temporary errors in a row of that question, and the page that explains the answer. */
+    askFailures: 'integer?',
+    explanationUrl: 'text?',
+    /** The end of the advised window, if that is within the certificate's first day. */
+    urgentMs: 'integer?',
+    /** How many certificates in a row were replaced after such advice. */
+    urgentRenewals: 'integer?',
   }),
   budget: NAMES_MAX,
   hasPrivateKeys: true,
@@ -74,4 +101,5 @@ export const PROGRESS = defineRecordKind({
 type ValueOf<Kind> = Kind extends RecordKind<infer Value> ? Value : never
 
 export type StoredCertificate = ValueOf<typeof CERTIFICATE>
+export type StoredAccount = ValueOf<typeof ACCOUNT>
 export type Progress = ValueOf<typeof PROGRESS>

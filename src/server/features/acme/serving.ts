@@ -2,10 +2,11 @@ import type { CertificatePair } from '../../../net/tls/server-tls.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import type { RecordStore } from '../../records/record-store.ts'
 import type { FeatureParts } from '../feature.ts'
-import { alpnCertificate } from './protocol/x509.ts'
+import { alpnCertificate, selfSigned } from './protocol/x509.ts'
 import { CERTIFICATE, CHALLENGE, challengeKey } from './records.ts'
 
 const ALPN_PREFIX = challengeKey('tls-alpn-01', '')
+const HTTP_PREFIX = challengeKey('http-01', '')
 
 /**
  * Gives the ports of a process the certificates and the responses to challenges from the records.
@@ -16,6 +17,7 @@ const ALPN_PREFIX = challengeKey('tls-alpn-01', '')
  */
 export function serving(records: Pick<RecordStore, 'get'>) {
   const pendingAlpn = new Set<string>()
+  const pendingHttp = new Map<string, { readonly name: string }>()
   const pairs = new WeakMap<object, CertificatePair>()
 
   const pairOf = (value: object, make: () => CertificatePair): CertificatePair => {
@@ -27,11 +29,17 @@ export function serving(records: Pick<RecordStore, 'get'>) {
     const value = records.get(CERTIFICATE, name)?.value
     return value !== undefined && value.notAfterMs > Date.now() ? value : undefined
   }
+  // An authority that follows a redirect to https needs a handshake, but checks no certificate.
+  const standInFor = (name: string) => {
+    const value = [...pendingHttp.values()].find((challenge) => challenge.name === name)
+    return value && pairOf(value, () => selfSigned(name))
+  }
 
   const parts: Pick<FeatureParts, 'certificateFor' | 'challenges'> = {
     certificateFor: (name) => {
       const value = validFor(name) ?? validFor(name.replace(/^[^.]+/, '*'))
-      return value && pairOf(value, () => ({ cert: value.chain, key: value.key }))
+      if (value === undefined) return standInFor(name)
+      return pairOf(value, () => ({ cert: value.chain, key: value.key }))
     },
     challenges: {
       isPending: () => pendingAlpn.size > 0,
@@ -48,6 +56,8 @@ export function serving(records: Pick<RecordStore, 'get'>) {
   const challengeHandler = recordHandler(CHALLENGE, (key, record) => {
     if (record === undefined) pendingAlpn.delete(key)
     else if (key.startsWith(ALPN_PREFIX)) pendingAlpn.add(key)
+    if (record === undefined) pendingHttp.delete(key)
+    else if (key.startsWith(HTTP_PREFIX)) pendingHttp.set(key, record.value)
   })
   return { parts, challengeHandler }
 }

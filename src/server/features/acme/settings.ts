@@ -175,6 +175,18 @@ export const acmeSection = section(
         'proxy.redirect_addr is set.',
     }),
     dns: dnsSection,
+    profile: text({
+      ifEmpty: 'harmless',
+      help:
+        "The kind of certificate, among those that the directory lists, such as Let's Encrypt's " +
+        'tlsserver or shortlived. By default the authority chooses.',
+    }),
+    preferredChain: text({
+      ifEmpty: 'harmless',
+      help:
+        'Common name of the root that chains should lead to, such as ISRG Root X2. If the ' +
+        'authority offers no such chain, Piko takes its default.',
+    }),
     weeklyBudget: integer({
       default: 40,
       min: 0,
@@ -202,7 +214,6 @@ export const acmeSection = section(
   },
 )
 
-type AcmeConfig = ConfigOf<typeof acmeSection>
 export type AcmeDnsConfig = ConfigOf<typeof dnsSection>
 
 type Ports = Readonly<
@@ -236,8 +247,8 @@ export function canPublishTxt(config: NodeSettings, name: string): boolean {
 }
 
 interface NodeSettings {
-  readonly acme: Pick<AcmeConfig, 'challenges' | 'dns'>
-  readonly proxy: { readonly redirectAddr: object | undefined; readonly publicUrl: string }
+  readonly acme: { readonly dns: AcmeDnsConfig }
+  readonly proxy: { readonly publicUrl: string }
   readonly stateDir: string
   readonly stateUrl: { readonly isSet: boolean }
   readonly cluster: {
@@ -257,9 +268,6 @@ export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnosti
   if (stateDir === '' && !stateUrl.isSet) {
     const reason = 'each start would order all certificates again'
     yield { at: 'acme', text: `tls.acme needs state_dir or state_url: ${reason}` }
-  }
-  if (config.acme.challenges.includes('http-01') && config.proxy.redirectAddr === undefined) {
-    yield { at: 'acme', text: 'acme.challenges: http-01 needs proxy.redirect_addr' }
   }
   if (cluster.join.length > 0 && !cluster.secret.isSet) {
     const reason = 'nodes share certificates and challenges only with it'

@@ -5,26 +5,22 @@ import { timeText } from '../../../admin/api/schema.ts'
 import { eventId } from '../../../events/event-bus.ts'
 import type { NodeServices } from '../../feature.ts'
 import { dnsSolver } from '../dns/dns-solver.ts'
-import { AcmeError } from '../protocol/acme-error.ts'
+import type { RenewalInfo } from '../protocol/acme-client.ts'
 import type { ChallengeSolver } from '../protocol/challenge-solver.ts'
-import type { IssuedCertificate } from '../protocol/issued-certificate.ts'
-import { CERTIFICATE, PROGRESS, type Progress } from '../records.ts'
+import { rootsOf, type IssuedCertificate } from '../protocol/issued-certificate.ts'
+import { CERTIFICATE, PROGRESS, type Progress, type StoredCertificate } from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
-import { Authority } from './authority.ts'
+import { Authority, type Account } from './authority.ts'
 import { RecordSolver } from './record-solver.ts'
+import { dueMs, progressAfterIssue, statusOf, WEEK_MS, type NameStatus } from './schedule.ts'
 import {
-  dueMs,
-  retryDelayMs,
-  progressAfterIssue,
-  statusOf,
-  WEEK_MS,
-  type NameStatus,
-} from './schedule.ts'
+  afterFailedAsk,
+  afterFailure,
+  ASK_AGAIN_MS,
+  NO_ORDER,
+  ORDER_FAILURES_MAX,
+} from './setbacks.ts'
 import { isWildcard, type WantedName } from './wanted-names.ts'
-
-/** When to ask again if the authority gave no renewal information (RFC 9773 §4.3.3). */
-const ASK_AGAIN_MS = DAY_MS / 4
-const ERROR_CHARACTERS_MAX = 1_000
 
 type Services = Pick<NodeServices, 'config' | 'records' | 'calls' | 'table' | 'events'>
 
@@ -49,9 +45,9 @@ interface Attempt extends WantedName, NameStatus {
  * not reject. The methods reject when the records cannot be read or written, or the signal aborts.
  */
 export class NameOrders {
+  readonly authority: Authority
   private readonly node: Services
   private readonly logger: Logger
-  private readonly authority: Authority
   /** All orders share this solver, so that only one DNS record changes at a time. */
   private readonly dns: ChallengeSolver
 
@@ -92,16 +88,17 @@ export class NameOrders {
     const attempt = await this.read(wanted, signal)
     const { name, certificate, progress } = attempt
     if (certificate === undefined || (progress.askMs ?? 0) > Date.now()) return
-    const client = await this.authority.client()
-    const advice = await client.renewalInfo(certificate.chain, signal).catch((error: unknown) => {
+    let change: Partial<Progress>
+    try {
+      const client = await this.authority.client()
+      change = afterAdvice(await client.renewalInfo(certificate.chain, signal), certificate)
+    } catch (error) {
       this.logger.debug('no advice on renewal', { name, reason: describeError(error) })
-    })
-    const askMs = Date.now() + (advice?.retryAfterMs ?? ASK_AGAIN_MS)
-    const renewMs = advice && advice.startMs + Math.random() * (advice.endMs - advice.startMs)
-    await this.save(attempt, {
-      askMs: Math.ceil(askMs),
-      renewMs: renewMs === undefined ? progress.renewMs : Math.round(renewMs),
-    })
+      change = afterFailedAsk(progress, error, Date.now())
+    }
+    await this.save(attempt, change)
+    // If the account is dead, the next order replaces it.
+    await this.authority.learnUrl(signal).catch(() => {})
   }
 
   /**
@@ -128,18 +125,36 @@ export class NameOrders {
   }
 
   private async obtain(attempt: Attempt, challenge: ChallengeType): Promise<IssuedCertificate> {
-    const { name, certificate, isRenewal, signal } = attempt
-    const { orderUrl: url, orderKey: key } = attempt.progress
+    const { name, isRenewal, signal } = attempt
     this.logger.info(isRenewal ? 'renewing certificate' : 'ordering certificate', {
       name,
       challenge,
     })
-    const client = await this.authority.client()
-    return client.order([name], this.solverOf(challenge), {
+    const solver = this.solverOf(challenge)
+    return this.authority.withAccount(signal, async (account) =>
+      this.obtainWith(account, attempt, solver),
+    )
+  }
+
+  private async obtainWith(
+    { client, id }: Account,
+    attempt: Attempt,
+    solver: ChallengeSolver,
+  ): Promise<IssuedCertificate> {
+    const { name, certificate, isRenewal, progress, signal } = attempt
+    const { orderUrl: url, orderKey: key, orderAccount = id, orderFailures = 0 } = progress
+    const { profile, preferredChain } = this.node.config.acme
+    const isOwn = url !== undefined && key !== undefined && orderAccount === id
+    return client.order([name], solver, {
       replaces: isRenewal ? certificate?.chain : undefined,
-      resume: url === undefined || key === undefined ? undefined : { url, key },
-      onPlaced: async (placed) =>
-        this.save(attempt, { orderUrl: placed.url, orderKey: placed.key }),
+      profile,
+      preferredChain,
+      resume: isOwn ? { url, key } : undefined,
+      onlyIfFinalized: orderFailures >= ORDER_FAILURES_MAX,
+      onPlaced: async (placed) => {
+        const order = { orderUrl: placed.url, orderKey: placed.key, orderAccount: id }
+        await this.save(attempt, { ...NO_ORDER, ...order, orderedMs: Date.now() })
+      },
       signal,
     })
   }
@@ -161,6 +176,10 @@ export class NameOrders {
     await this.node.records.put(CERTIFICATE, name, certificate, notAfterMs)
     const expires = timeText(notAfterMs)
     this.logger.info('certificate issued', { name, expires })
+    const { preferredChain } = this.node.config.acme
+    if (preferredChain !== '' && !rootsOf(chain).includes(preferredChain)) {
+      this.logger.warn('the authority does not offer acme.preferred_chain', { name })
+    }
     const id = eventId('certificate.issued', chain)
     const data = { expires, renewal: isRenewal }
     this.node.events.emit({ type: 'certificate.issued', subject: name, tenantId, data, id })
@@ -173,21 +192,12 @@ export class NameOrders {
     )
   }
 
-  /** Saves the error and the time of the next attempt. It obeys Retry-After for up to a week. */
+  /** Saves the error, the time of the next attempt, and what becomes of the order. */
   private async failed(attempt: Attempt, error: unknown, nextType: ChallengeType): Promise<void> {
-    const { name, tenantId, certificate, progress } = attempt
-    const problem = error instanceof AcmeError ? error : undefined
-    const waitMs = Math.max(retryDelayMs(attempt), Math.min(problem?.retryAfterMs ?? 0, WEEK_MS))
-    const retryMs = Math.ceil(Date.now() + waitMs)
-    const reason = describeError(error).slice(0, ERROR_CHARACTERS_MAX)
-    const failures = progress.failures + 1
-    await this.save(attempt, {
-      failures,
-      error: reason,
-      retryMs,
-      ...(problem && isChallengeAtFault(problem) && { challenge: nextType }),
-      ...(problem && isOrderAtFault(problem) && { orderUrl: undefined, orderKey: undefined }),
-    })
+    const { name, tenantId, certificate } = attempt
+    const change = afterFailure(attempt, { error, nextType, nowMs: Date.now() })
+    const { failures, error: reason, retryMs } = change
+    await this.save(attempt, change)
     const next = timeText(retryMs)
     this.logger.warn('certificate not issued; retrying', { name, reason, 'next-attempt': next })
     const expires = certificate && timeText(certificate.notAfterMs)
@@ -209,15 +219,15 @@ export class NameOrders {
   }
 }
 
-/**
- * Whether another type of challenge may succeed. `refused` without an HTTP status means that the
- * validation or the order failed; with a status, the authority refused the request itself.
- */
-function isChallengeAtFault({ code, status }: AcmeError): boolean {
-  return code === 'solver' || code === 'timeout' || (code === 'refused' && status === undefined)
-}
-
-/** Whether the order itself is at fault, so that resuming it would fail again. */
-function isOrderAtFault({ code }: AcmeError): boolean {
-  return code === 'timeout' || code === 'certificate'
+/** The change after a request for renewal information. Without advice, the earlier one stays. */
+function afterAdvice(
+  advice: RenewalInfo | undefined,
+  { notBeforeMs, receivedMs = notBeforeMs }: StoredCertificate,
+): Partial<Progress> {
+  const askMs = Math.ceil(Date.now() + (advice?.retryAfterMs ?? ASK_AGAIN_MS))
+  if (advice === undefined) return { askMs, askFailures: undefined }
+  const { startMs, endMs, explanationUrl } = advice
+  const renewMs = Math.round(startMs + Math.random() * (endMs - startMs))
+  const urgentMs = endMs < receivedMs + DAY_MS ? endMs : undefined
+  return { askMs, askFailures: undefined, renewMs, urgentMs, explanationUrl }
 }

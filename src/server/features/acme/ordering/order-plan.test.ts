@@ -10,7 +10,7 @@ import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import { CERTIFICATE, PROGRESS } from '../records.ts'
 import { canPublishTxt } from '../settings.ts'
 import { OrderPlan } from './order-plan.ts'
-import { dueMs, retryDelayMs, statusOf, WEEK_MS } from './schedule.ts'
+import { dueMs, statusOf, WEEK_MS } from './schedule.ts'
 import { FAILING_NAMES_MAX, registeredDomain } from './weekly-budget.ts'
 
 const directory = 'https://localhost/dir'
@@ -170,7 +170,10 @@ test('registeredDomain: knows the usual suffixes of two labels', () => {
 test.each([
   ['in the last third without advice', {}, 60],
   ['as advised', { renewMs: NOW_MS + 10 * DAY_MS }, 10],
-  ['not at once, whatever the advice', { renewMs: 0 }, 0.25],
+  ['not at once, if the window lasts', { renewMs: 0, urgentMs: NOW_MS + DAY_MS / 2 }, 0.25],
+  ['at once, if the window is over', { renewMs: 0, urgentMs: 1 }, 0],
+  ['later, the third time in a row', { renewMs: 0, urgentMs: 1, urgentRenewals: 2 }, 1 / 24],
+  ['four times a day at most, in the end', { renewMs: 0, urgentMs: 1, urgentRenewals: 3 }, 0.25],
   ['before its end, whatever the advice', { renewMs: NOW_MS + 100 * DAY_MS }, 75],
   ['after the delay that follows a failure', { retryMs: NOW_MS + 70 * DAY_MS }, 70],
   [
@@ -184,15 +187,8 @@ test.each([
   expect(dueMs(statusOf(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
 })
 
-test('retryDelayMs: a name that always fails has 30 attempts on its first day', () => {
-  let failures = 0
-  for (let atMs = 0; atMs < DAY_MS; failures++) {
-    atMs += retryDelayMs(statusOf(directory, undefined, progress({ failures })))
-  }
-  expect(failures).toBe(30)
-  const short = lasting(1 / 1_440)
-  const saved = progress({ failures: 9, replacesMs: short.notAfterMs })
-  expect(retryDelayMs(statusOf(directory, short, saved))).toBe(3_000)
+test('dueMs: a certificate of less than 10 days is renewed after half of them', () => {
+  expect(dueMs(statusOf(directory, lasting(6), undefined))).toBe(NOW_MS + 3 * DAY_MS)
 })
 
 test.each([
@@ -205,7 +201,6 @@ test.each([
   [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.name-server=10.0.0.1'], 'is not a domain'],
   [[...FLAGS, '--acme.dns.domains=a.test'], 'need bind_addr'],
   [['--acme.dns.bind-addr=:53'], 'needs acme.dns.domains'],
-  [[...FLAGS, '--acme.challenges=http-01'], 'http-01 needs proxy.redirect_addr'],
   [[...FLAGS, '--acme.external-account.key-id=a'], 'missing hmac key'],
   [[...FLAGS, '--acme.email=a@b.test,c@d.test'], 'not one mail address'],
 ])('acme: the settings %j are refused', (argv, text) => {

@@ -58,6 +58,7 @@ export class OrderPlan {
           source,
           ...validityOf(certificate),
           next_attempt: nextMs === undefined ? undefined : timeText(nextMs),
+          explanation_url: progress?.explanationUrl,
           failures: progress?.failures ?? 0,
           last_error: deferral?.reason ?? progress?.error,
         }

@@ -1,8 +1,10 @@
 // When a name is ordered next. No clock and no I/O: all times are milliseconds since 1970.
 
 import { growingMs } from '../../../../std/backoff.ts'
+import { DAY_MS } from '../../../../std/duration.ts'
 import type { Progress, StoredCertificate } from '../records.ts'
 
+const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
 export const WEEK_MS = 168 * HOUR_MS
 
@@ -10,10 +12,32 @@ export const WEEK_MS = 168 * HOUR_MS
 const RETRY = { minMs: 5_000, factor: 3, maxMs: HOUR_MS } as const
 
 /**
+ * The delays after failed validations; a day follows all further ones. Let's Encrypt allows a name
+ * 5 in an hour and forgives one every 12 minutes. It pauses a name after 1,152 in a row, and
+ * forgives one a day. The first delays are short, so that each type of challenge soon has its turn,
+ * and at all times they leave one validation for an operator who asks for an attempt.
+ */
+const VALIDATION_DELAYS_MS = [
+  5_000,
+  15_000,
+  ...[2, 15, 45].map((minutes) => minutes * MINUTE_MS),
+  ...[1, 1, 1, 1, 2, 2, 4, 4, 8, 12].map((hours) => hours * HOUR_MS),
+]
+
+/**
  * No certificate is renewed before it has this age, or a third of the time that it had left when it
- * arrived. So an authority that always asks for a renewal cannot cause a loop of orders.
+ * arrived, unless the authority's window ends before that.
  */
 const AGE_MIN_MS = 6 * HOUR_MS
+
+/**
+ * The least age in that case, by the number of such renewals in a row; then AGE_MIN_MS. A revoked
+ * certificate is replaced at once, but an authority that always says "now" causes no loop.
+ */
+const URGENT_AGES_MS = [0, 10 * MINUTE_MS, HOUR_MS]
+
+/** Let's Encrypt wants a certificate with a shorter lifetime renewed after half of it. */
+const SHORT_LIFETIME_MS = 10 * DAY_MS
 
 type Validity = Pick<StoredCertificate, 'directory' | 'notBeforeMs' | 'notAfterMs' | 'receivedMs'>
 
@@ -46,22 +70,39 @@ export function statusOf<Certificate extends Validity>(
 
 /** The progress of a name that has just got `certificate`. */
 export function progressAfterIssue(progress: Progress, { notAfterMs }: Validity): Progress {
-  const { directory, admittedMs, tenantId, challenge } = progress
-  return { directory, admittedMs, tenantId, challenge, replacesMs: notAfterMs, failures: 0 }
+  const { directory, admittedMs, tenantId, challenge, urgentMs, urgentRenewals = 0 } = progress
+  return {
+    directory,
+    admittedMs,
+    tenantId,
+    challenge,
+    replacesMs: notAfterMs,
+    failures: 0,
+    ...(urgentMs !== undefined && { urgentRenewals: urgentRenewals + 1 }),
+  }
 }
 
 /**
  * When the next order is due; 0 for at once. A renewal is due when the authority has advised it, or
- * else after two thirds of the lifetime, within the bounds of AGE_MIN_MS and `latestRenewalMs`.
+ * else after two thirds of the lifetime, within `earliestRenewalMs` and `latestRenewalMs`.
  */
 export function dueMs({ certificate, isRenewal, progress }: NameStatus<Validity>): number {
   if (progress?.retryMs !== undefined) return progress.retryMs
   if (certificate === undefined || !isRenewal || progress?.orderUrl !== undefined) return 0
-  const { notBeforeMs, notAfterMs, receivedMs = notBeforeMs } = certificate
+  const { notBeforeMs, notAfterMs } = certificate
   const lifetimeMs = notAfterMs - notBeforeMs
-  const advisedMs = progress?.renewMs ?? notAfterMs - lifetimeMs / 3
-  const earliestMs = receivedMs + Math.min(AGE_MIN_MS, (notAfterMs - receivedMs) / 3)
+  const leftMs = lifetimeMs / (lifetimeMs < SHORT_LIFETIME_MS ? 2 : 3)
+  const advisedMs = progress?.renewMs ?? notAfterMs - leftMs
+  const earliestMs = earliestRenewalMs(certificate, progress)
   return Math.round(Math.max(earliestMs, Math.min(advisedMs, latestRenewalMs(certificate))))
+}
+
+function earliestRenewalMs(certificate: Validity, progress: Progress | undefined): number {
+  const { notBeforeMs, notAfterMs, receivedMs = notBeforeMs } = certificate
+  const { urgentMs = Infinity, urgentRenewals = 0 } = progress ?? {}
+  const usualMs = receivedMs + Math.min(AGE_MIN_MS, (notAfterMs - receivedMs) / 3)
+  const soonestMs = receivedMs + (URGENT_AGES_MS[urgentRenewals] ?? AGE_MIN_MS)
+  return Math.min(usualMs, Math.max(urgentMs, soonestMs))
 }
 
 /** The latest time to begin a renewal. It leaves a sixth of the lifetime for failed attempts. */
@@ -70,11 +111,19 @@ export function latestRenewalMs({ notBeforeMs, notAfterMs }: Validity): number {
 }
 
 /**
- * The delay after a failure. A renewal waits at most a twentieth of the certificate's lifetime (but
- * 1 s or more), so that a short-lived certificate gets several attempts before it expires.
+ * The delay after a failure that `progress` does not count yet. A renewal waits at most a twentieth
+ * of the certificate's lifetime (but 1 s or more), so that a short-lived certificate gets several
+ * attempts, and at most a quarter of the time that is left (but an hour or more).
  */
-export function retryDelayMs({ certificate, isRenewal, progress }: NameStatus<Validity>): number {
-  const lifetimeMs = certificate && isRenewal ? certificate.notAfterMs - certificate.notBeforeMs : 0
-  const maxMs = lifetimeMs > 0 ? Math.max(1_000, lifetimeMs / 20) : Infinity
-  return Math.min(maxMs, growingMs(progress?.failures ?? 0, RETRY))
+export function retryDelayMs(
+  { certificate, isRenewal, progress }: NameStatus<Validity>,
+  { isValidation, nowMs }: { readonly isValidation: boolean; readonly nowMs: number },
+): number {
+  const delayMs = isValidation
+    ? (VALIDATION_DELAYS_MS[progress?.failedValidations ?? 0] ?? DAY_MS)
+    : growingMs(progress?.failures ?? 0, RETRY)
+  if (certificate === undefined || !isRenewal) return delayMs
+  const { notBeforeMs, notAfterMs } = certificate
+  const ofLifetimeMs = Math.max(1_000, (notAfterMs - notBeforeMs) / 20)
+  return Math.min(delayMs, ofLifetimeMs, Math.max(HOUR_MS, (notAfterMs - nowMs) / 4))
 }

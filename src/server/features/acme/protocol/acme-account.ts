@@ -3,8 +3,8 @@ import type { FlattenedJWS, JWK, JWSHeaderParameters } from 'jose'
 import type { SecretText } from '../../../../config/schema/secret-text.ts'
 import type { ClientTls } from '../../../../net/tls/client-tls.ts'
 import { shaped } from '../../../../std/shape.ts'
-import { AcmeError } from './acme-error.ts'
-import { accepted, exchange, required, type AcmeResponse } from './acme-transport.ts'
+import { AcmeError, hasType } from './acme-error.ts'
+import { accepted, exchange, httpsUrl, required, type AcmeResponse } from './acme-transport.ts'
 
 export interface AcmeAccountOptions {
   readonly directory: URL | string
@@ -26,8 +26,11 @@ const parseDirectory = shaped({
   newNonce: 'text',
   newAccount: 'text',
   newOrder: 'text',
+  revokeCert: 'text?',
   renewalInfo: 'text?',
+  meta: 'object?',
 })
+const parseAccount = shaped({ status: 'text' })
 
 type Directory = NonNullable<ReturnType<typeof parseDirectory>>
 
@@ -80,13 +83,47 @@ export class AcmeAccount {
     try {
       return await send()
     } catch (error) {
-      if (!hasType(error, 'accountDoesNotExist')) throw error
-      this.registration = undefined
-      return send()
+      if (hasType(error, 'accountDoesNotExist')) {
+        this.registration = undefined
+        return send()
+      }
+      if (hasType(error, 'unauthorized')) await this.checkAlive(signal)
+      throw error
     }
   }
 
-  private async accountUrl(signal: AbortSignal): Promise<string> {
+  /** Sends a request that another key of the curve P-256 signs, without any account. */
+  async postWithKey(
+    { url, key: pem }: { readonly url: string; readonly key: string },
+    payload: object,
+    signal: AbortSignal,
+  ): Promise<AcmeResponse> {
+    const key = createPrivateKey(pem)
+    const jwk = createPublicKey(key).export({ format: 'jwk' })
+    return this.send({ url, jwk }, payload, signal, key)
+  }
+
+  /**
+   * Asks for the account's URL, and creates nothing (RFC 8555 §7.3.1). Undefined if the authority
+   * does not know the key. Rejects with the code `account` if the account is dead.
+   */
+  async lookUp(signal: AbortSignal): Promise<string | undefined> {
+    const { newAccount: url } = await this.directory(signal)
+    let response: AcmeResponse
+    try {
+      response = await this.send({ url, jwk: this.jwk }, { onlyReturnExisting: true }, signal)
+    } catch (error) {
+      if (hasType(error, 'accountDoesNotExist')) return undefined
+      if (!hasType(error, 'unauthorized')) throw error
+      throw new AcmeError('account', 'the authority refuses the account', { cause: error })
+    }
+    const status = parseAccount(response.json)?.status
+    if (status !== 'deactivated' && status !== 'revoked') return accountUrlOf(response)
+    throw new AcmeError('account', `the account is ${status}`)
+  }
+
+  /** The account's URL. It registers the key if the authority does not know it. */
+  async accountUrl(signal: AbortSignal): Promise<string> {
     const registration = (this.registration ??= { url: this.register(signal), signal })
     try {
       return await registration.url
@@ -99,18 +136,21 @@ export class AcmeAccount {
   }
 
   /**
-   * Returns the account's URL. It tries a look-up first: some authorities accept a binding once.
+   * Rejects if the account is dead. `unauthorized` is also the error for a name or an order that
+   * the account may not use, so only a request about the account itself can tell.
    */
+  private async checkAlive(signal: AbortSignal): Promise<void> {
+    await this.lookUp(signal).catch((error: unknown) => {
+      if (error instanceof AcmeError && error.code === 'account') throw error
+    })
+  }
+
+  /** It tries a look-up first: some authorities accept a binding once. */
   private async register(signal: AbortSignal): Promise<string> {
+    const known = await this.lookUp(signal)
+    if (known !== undefined) return known
     const { newAccount: url } = await this.directory(signal)
-    const header = { url, jwk: this.jwk }
-    const response = await this.send(header, { onlyReturnExisting: true }, signal).catch(
-      async (error: unknown) => {
-        if (!hasType(error, 'accountDoesNotExist')) throw error
-        return this.send(header, await this.newAccount(url), signal)
-      },
-    )
-    return required(response.location, 'account URL')
+    return accountUrlOf(await this.send({ url, jwk: this.jwk }, await this.newAccount(url), signal))
   }
 
   private async newAccount(url: string): Promise<object> {
@@ -129,12 +169,13 @@ export class AcmeAccount {
     header: JWSHeaderParameters & { readonly url: string },
     payload: object | undefined,
     signal: AbortSignal,
+    key = this.#key,
   ): Promise<AcmeResponse> {
     const { url } = header
     const { tls } = this.options
     for (let attempt = 1; ; attempt++) {
       const nonce = this.nonces.pop() ?? (await this.newNonce(signal))
-      const jws = await signJws({ ...header, alg: 'ES256', nonce }, payload, this.#key)
+      const jws = await signJws({ ...header, alg: 'ES256', nonce }, payload, key)
       const body = JSON.stringify(jws)
       const response = await exchange({ method: 'POST', url, body, tls, signal })
       if (response.nonce !== undefined) this.nonces.push(response.nonce)
@@ -165,6 +206,8 @@ async function signJws(
   return new FlattenedSign(bytes).setProtectedHeader(header).sign(key)
 }
 
-function hasType(error: unknown, type: string): boolean {
-  return error instanceof AcmeError && error.type === type
+function accountUrlOf({ location }: AcmeResponse): string {
+  const url = required(location, 'account URL')
+  httpsUrl(url)
+  return url
 }

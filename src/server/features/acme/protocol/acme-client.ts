@@ -1,10 +1,12 @@
-import { setTimeout as delay } from 'node:timers/promises'
-import { shaped } from '../../../../std/shape.ts'
+import { X509Certificate } from 'node:crypto'
+import { isObject, shaped } from '../../../../std/shape.ts'
 import { AcmeAccount, type AcmeAccountOptions } from './acme-account.ts'
-import { AcmeError, oneLine, problemError } from './acme-error.ts'
-import { httpsUrl, required, type AcmeResponse } from './acme-transport.ts'
-import type { Challenge, ChallengeSolver } from './challenge-solver.ts'
-import { issuedCertificate, type IssuedCertificate } from './issued-certificate.ts'
+import { AcmeError, hasType, isPermanent, oneLine, problemError } from './acme-error.ts'
+import { httpsUrl, pageUrl, required, type AcmeResponse } from './acme-transport.ts'
+import { authorize, type Proof } from './authorize.ts'
+import type { ChallengeSolver } from './challenge-solver.ts'
+import { issuedCertificate, rootsOf, type IssuedCertificate } from './issued-certificate.ts'
+import { poll } from './poll.ts'
 import { certificateId, certificateRequest, newPrivateKey } from './x509.ts'
 
 /** All that another process with the same account needs to finish an order. */
@@ -17,8 +19,14 @@ export interface PlacedOrder {
 interface OrderOptions {
   /** The chain of the certificate that this one renews (RFC 9773 §5). */
   readonly replaces?: string | undefined
+  /** One of the profiles that the directory lists; '' leaves the choice to the authority. */
+  readonly profile?: string | undefined
+  /** The common name of the root that the chain should lead to; '' takes the default chain. */
+  readonly preferredChain?: string | undefined
   /** An earlier order for the same names. A new one is placed only if it cannot be finished. */
   readonly resume?: PlacedOrder | undefined
+  /** Gives up `resume`, unless the authority says that it is finalized. */
+  readonly onlyIfFinalized?: boolean | undefined
   /** Called with a new order, so that the caller can save it. The order waits until it resolves. */
   readonly onPlaced?: ((order: PlacedOrder) => Promise<void> | void) | undefined
   /** Makes the call reject with the signal's reason. */
@@ -26,20 +34,21 @@ interface OrderOptions {
 }
 
 /** When the authority wants a renewal (RFC 9773 §4.2), in milliseconds since 1970. */
-interface RenewalInfo {
+export interface RenewalInfo {
   readonly startMs: number
   readonly endMs: number
+  /** A page that tells operators why. */
+  readonly explanationUrl: string | undefined
   /** When to ask again: between a minute and a day from now. */
   readonly retryAfterMs: number
 }
 
-interface Job {
-  readonly names: readonly string[]
-  readonly solver: ChallengeSolver
-  readonly signal: AbortSignal
-}
+type Job = Proof & Omit<OrderOptions, 'signal'>
 
 const HOUR_MS = 3_600_000
+const ALTERNATES_MAX = 5
+/** The code of the reason `keyCompromise` (RFC 5280 §5.3.1). */
+const KEY_COMPROMISE = 1
 
 const parseOrder = shaped({
   status: 'text',
@@ -61,9 +70,9 @@ type Order = NonNullable<ReturnType<typeof parseOrder>>
  *     pending ──challenges──▶ ready ──finalize──▶ processing ──▶ valid ──download──▶ certificate
  *        └──────────────────────┴─────────────────────┴──▶ invalid
  *
- * A slow authority cannot hold an order for ever: each request has a timeout, and each wait for a
- * decision ends after POLL_TIMEOUT_MS. The client then rejects with an AcmeError, as for any other
- * failure of the authority. It is the caller's job to try again later.
+ * A slow authority cannot hold a call for ever: each request and each wait for a decision has a
+ * timeout. The client then rejects with an AcmeError, as for any other failure of the authority. It
+ * is the caller's job to try again later.
  */
 export class AcmeClient {
   private readonly account: AcmeAccount
@@ -72,18 +81,23 @@ export class AcmeClient {
     this.account = new AcmeAccount(options)
   }
 
+  /** Resolves with the account's URL. It creates the account if the key is new to the authority. */
+  async register(signal: AbortSignal): Promise<string> {
+    return this.account.accountUrl(signal)
+  }
+
   /** Orders one certificate for all `names`, which are in lower case and may begin with `*.`. */
   async order(
     names: readonly string[],
     solver: ChallengeSolver,
     options: OrderOptions = {},
   ): Promise<IssuedCertificate> {
-    const { replaces, resume, onPlaced, signal = new AbortController().signal } = options
-    const job = { names, solver, signal }
+    const { resume, onPlaced, signal = new AbortController().signal } = options
+    const job = { ...options, names, solver, signal }
     try {
       const resumed = resume === undefined ? undefined : await this.resume(resume, job)
       if (resumed !== undefined) return resumed
-      const { location, json } = await this.place(job, replaces)
+      const { location, json } = await this.place(job)
       const url = required(location, 'order URL')
       httpsUrl(url)
       const placed = { url, key: newPrivateKey() }
@@ -104,24 +118,64 @@ export class AcmeClient {
     const id = certificateId(chain)
     if (renewalInfo === undefined || id === undefined) return undefined
     const response = await this.account.get(`${renewalInfo.replace(/\/$/, '')}/${id}`, signal)
-    const window = parseWindow(parseRenewal(response.json)?.suggestedWindow)
+    const { json } = response
+    const window = parseWindow(parseRenewal(json)?.suggestedWindow)
     const [startMs, endMs] = [Date.parse(window?.start ?? ''), Date.parse(window?.end ?? '')]
     required(startMs < endMs || undefined, 'renewal window')
+    const explanationUrl = isObject(json) ? pageUrl(json['explanationURL']) : undefined
     // The bounds and the default are those of RFC 9773 §4.3.2 and §4.3.3.
     const askedMs = response.retryAfterMs || 6 * HOUR_MS
-    return { startMs, endMs, retryAfterMs: Math.min(Math.max(askedMs, 60_000), 24 * HOUR_MS) }
+    const retryAfterMs = Math.min(Math.max(askedMs, 60_000), 24 * HOUR_MS)
+    return { startMs, endMs, explanationUrl, retryAfterMs }
+  }
+
+  /**
+   * Revokes the chain's certificate (RFC 8555 §7.6), and resolves also if it was revoked before.
+   * `key` is its private key, and `reason` a code of RFC 5280 §5.3.1. It creates no account.
+   *
+   * The account signs where it may, because Let's Encrypt takes a signature of the certificate's
+   * key as proof that the key is compromised, whatever the reason says.
+   */
+  async revoke(chain: string, key: string, reason: number, signal: AbortSignal): Promise<void> {
+    const { account } = this
+    const url = required((await account.directory(signal)).revokeCert, 'URL for revocations')
+    const certificate = new X509Certificate(chain).raw.toString('base64url')
+    // RFC 5280 §5.3.1 wants no code in place of `unspecified`.
+    const payload = { certificate, ...(reason !== 0 && { reason }) }
+    try {
+      if (reason !== KEY_COMPROMISE && (await this.postIfPermitted(url, payload, signal))) return
+      await account.postWithKey({ url, key }, payload, signal)
+    } catch (error) {
+      if (!hasType(error, 'alreadyRevoked')) throw error
+    }
+  }
+
+  /** Resolves with false if the account does not exist, is dead, or may not do this. */
+  private async postIfPermitted(url: string, body: object, signal: AbortSignal): Promise<boolean> {
+    try {
+      if ((await this.account.lookUp(signal)) === undefined) return false
+      await this.account.post(url, body, signal)
+      return true
+    } catch (error) {
+      if (!(error instanceof AcmeError)) throw error
+      if (error.code === 'account' || error.type === 'unauthorized') return false
+      throw error
+    }
   }
 
   /**
    * Places a new order. It names the certificate that it replaces, if the authority accepts that.
    */
-  private async place({ names, signal }: Job, chain: string | undefined): Promise<AcmeResponse> {
-    const { newOrder, renewalInfo } = await this.account.directory(signal)
+  private async place(job: Job): Promise<AcmeResponse> {
+    const { names, replaces: chain, profile = '', signal } = job
+    const { newOrder, renewalInfo, meta } = await this.account.directory(signal)
+    if (profile !== '') checkProfile(profile, meta?.['profiles'])
     const identifiers = names.map((value) => ({ type: 'dns', value }))
+    const order = { identifiers, ...(profile !== '' && { profile }) }
     const replaces = chain === undefined ? undefined : certificateId(chain)
     if (replaces !== undefined && renewalInfo !== undefined) {
       try {
-        return await this.account.post(newOrder, { identifiers, replaces }, signal)
+        return await this.account.post(newOrder, { ...order, replaces }, signal)
       } catch (error) {
         // Try again without `replaces`. The certificate may have been replaced already, or belong
         // to another account or authority. Only the first case has an error type of its own, and
@@ -129,12 +183,12 @@ export class AcmeClient {
         if (!isPermanent(error, 500)) throw error
       }
     }
-    return this.account.post(newOrder, { identifiers }, signal)
+    return this.account.post(newOrder, order, signal)
   }
 
   /**
    * Finishes an earlier order. Resolves with undefined if a new order is needed: the earlier one is
-   * unknown, invalid or expired, or its certificate cannot be downloaded or used.
+   * unknown or in no state to go on, or its certificate cannot be downloaded or used.
    */
   private async resume(placed: PlacedOrder, job: Job): Promise<IssuedCertificate | undefined> {
     let order: Order
@@ -142,15 +196,15 @@ export class AcmeClient {
       const { json } = await this.account.post(placed.url, undefined, job.signal)
       order = required(parseOrder(json), 'order')
     } catch (error) {
-      if (isPermanent(error, 499)) return undefined
+      if (isPermanent(error)) return undefined
       throw error
     }
-    if (order.status === 'invalid' || Date.parse(order.expires ?? '') < Date.now()) return undefined
+    if (!isWorthResuming(order, job)) return undefined
     try {
       return await this.finish(order, placed, job)
     } catch (error) {
       const isUnusable = error instanceof AcmeError && error.code === 'certificate'
-      if (order.status === 'valid' && (isUnusable || isPermanent(error, 499))) return undefined
+      if (order.status === 'valid' && isUnusable) return undefined
       throw error
     }
   }
@@ -164,155 +218,62 @@ export class AcmeClient {
     let after: AcmeResponse | undefined
     if (order.status === 'pending') {
       await authorize(account, order.authorizations.map(String), job)
-      order = await poll(account, { ...resource, during: ['pending'] })
+      order = await poll(account, { ...resource, goesOn: ({ status }) => status === 'pending' })
     }
     if (order.status === 'ready') {
       const csr = certificateRequest(names, placed.key).toString('base64url')
       after = await account.post(order.finalize, { csr }, signal)
       order = required(parseOrder(after.json), 'order')
     }
-    const during = ['ready', 'processing']
-    if (during.includes(order.status)) order = await poll(account, { ...resource, during, after })
+    if (isIssuing(order)) order = await poll(account, { ...resource, goesOn: isIssuing, after })
+    if (isIssuing(order) || order.status === 'pending') {
+      throw new AcmeError('timeout', `the order is still ${order.status} at the authority`)
+    }
     if (order.status !== 'valid') throw problemError('the order failed', parseFailure(order)?.error)
-    const url = required(order.certificate, 'certificate URL')
-    const { text } = await account.post(url, undefined, signal)
-    return issuedCertificate(text, { names, key: placed.key })
+    return this.download(required(order.certificate, 'certificate URL'), placed.key, job)
   }
-}
 
-/** Whether the authority refused with a status up to `statusMax`, and waiting will not help. */
-function isPermanent(error: unknown, statusMax: number): boolean {
-  if (!(error instanceof AcmeError) || error.status === undefined) return false
-  const { status, type, retryAfterMs } = error
-  const isTemporary = status === 429 || type === 'rateLimited' || type === 'badNonce'
-  return status >= 400 && status <= statusMax && !isTemporary && retryAfterMs === 0
-}
-
-/** An authorization whose challenge the authority has not validated yet. */
-interface PendingAuthorization {
-  readonly url: string
-  readonly challenge: Challenge
-  /** Undefined if the authority is validating already. */
-  readonly challengeUrl: string | undefined
-}
-
-const parseAuthorization = shaped({ status: 'text', identifier: 'object', challenges: 'list' })
-const parseChallenge = shaped({ type: 'text', url: 'text', status: 'text', token: 'text' })
-
-type Authorization = NonNullable<ReturnType<typeof parseAuthorization>>
-
-/** Proves control of each name that the account has no valid authorization for (RFC 8555 §7.5). */
-async function authorize(account: AcmeAccount, urls: readonly string[], job: Job): Promise<void> {
-  const { names, solver, signal } = job
-  required(urls.length <= names.length || undefined, 'list of authorizations')
-  const open: PendingAuthorization[] = []
-  for (const url of urls) open.push(...(await readPending(account, url, job)))
-  if (open.length === 0) return
-  const presented: Challenge[] = []
-  try {
-    try {
-      for (const { challenge } of open) {
-        presented.push(challenge)
-        await solver.present(challenge, signal)
+  /** The preferred chain if the authority offers it (RFC 8555 §7.4.2), or else its default. */
+  private async download(url: string, key: string, job: Job): Promise<IssuedCertificate> {
+    const { names, preferredChain = '', signal } = job
+    const { text, alternates } = await this.account
+      .post(url, undefined, signal)
+      .catch((cause: unknown) => {
+        if (!isPermanent(cause)) throw cause
+        throw new AcmeError('certificate', 'the issued certificate cannot be downloaded', { cause })
+      })
+    const usual = issuedCertificate(text, { names, key })
+    if (preferredChain === '' || rootsOf(usual.chain).includes(preferredChain)) return usual
+    for (const link of alternates.slice(0, ALTERNATES_MAX)) {
+      try {
+        const response = await this.account.post(new URL(link, url).href, undefined, signal)
+        const other = issuedCertificate(response.text, { names, key })
+        if (rootsOf(other.chain).includes(preferredChain)) return other
+      } catch {
+        // Any chain is better than no certificate.
+        signal.throwIfAborted()
       }
-      await solver.settle?.(presented, signal)
-    } catch (cause) {
-      throw new AcmeError('solver', `cannot publish the ${solver.type} challenge`, { cause })
     }
-    await validate(account, open, signal)
-  } finally {
-    // Clean up one at a time, since two runs of a hook may edit the same DNS record. After an abort
-    // the responses stay: another node may be resuming the order.
-    for (const challenge of signal.aborted ? [] : presented) {
-      await solver.cleanUp(challenge).catch(() => {})
-    }
+    return usual
   }
 }
 
-/** Reads an authorization and picks the solver's challenge. Returns none if it is valid already. */
-async function readPending(
-  account: AcmeAccount,
-  url: string,
-  { names, solver, signal }: Job,
-): Promise<PendingAuthorization[]> {
-  const { json } = await account.post(url, undefined, signal)
-  const authorization = required(parseAuthorization(json), 'authorization')
-  // The name goes to a solver, and perhaps to a hook. So only a name of the order is accepted.
-  const bases = names.map((name) => name.replace(/^\*\./, ''))
-  const base = bases.find((each) => each === authorization.identifier['value'])
-  const name = required(base, 'name in an authorization')
-  if (authorization.status === 'valid') return []
-  if (authorization.status !== 'pending') throw failureOf(name, authorization)
-  const offer = authorization.challenges.map(parseChallenge).find((it) => it?.type === solver.type)
-  if (offer === undefined) {
-    throw new AcmeError('refused', `the authority offers no ${solver.type} challenge for ${name}`)
-  }
-  const token = required(/^[\w-]{1,256}$/.exec(offer.token)?.[0], 'token')
-  const challenge = { name, token, keyAuthorization: await account.keyAuthorization(token) }
-  return [{ url, challenge, challengeUrl: offer.status === 'pending' ? offer.url : undefined }]
+function isIssuing({ status }: Order): boolean {
+  return status === 'ready' || status === 'processing'
 }
 
-/** Asks the authority to validate the challenges, and waits until all are valid. */
-async function validate(
-  account: AcmeAccount,
-  open: readonly PendingAuthorization[],
-  signal: AbortSignal,
-): Promise<void> {
-  let after: AcmeResponse | undefined
-  for (const { challengeUrl } of open) {
-    if (challengeUrl !== undefined) after = await account.post(challengeUrl, {}, signal)
-  }
-  const resource = { what: 'authorization', parse: parseAuthorization, during: ['pending'] }
-  for (const { url, challenge } of open) {
-    const authorization = await poll(account, { ...resource, url, after, signal })
-    if (authorization.status !== 'valid') throw failureOf(challenge.name, authorization)
-    after = undefined
-  }
+/** A certificate outlasts its order, so `expires` does not end an order that is valid. */
+function isWorthResuming({ status, expires = '' }: Order, { onlyIfFinalized }: Job): boolean {
+  if (status === 'valid') return true
+  if (Date.parse(expires) < Date.now()) return false
+  if (status === 'processing') return true
+  return onlyIfFinalized !== true && (status === 'pending' || status === 'ready')
 }
 
-function failureOf(name: string, { status, challenges }: Authorization): AcmeError {
-  const problem = challenges.map(parseFailure).find((each) => each !== undefined)?.error
-  const what = `the authority could not validate ${name}`
-  return problemError(what, problem ?? { detail: `the authorization is ${oneLine(status)}` })
-}
-
-const POLL_FIRST_WAIT_MS = 250
-const POLL_WAIT_MAX_MS = 5_000
-const POLL_TIMEOUT_MS = 180_000
-
-interface Poll<Resource> {
-  readonly url: string
-  /** The name of the resource in errors. */
-  readonly what: string
-  readonly parse: (json: unknown) => Resource | undefined
-  /** The states in which the authority is still at work. */
-  readonly during: readonly string[]
-  /** The response to the request that began the work. */
-  readonly after?: AcmeResponse | undefined
-  readonly signal: AbortSignal
-}
-
-/** Reads a resource until the authority has decided, and obeys its `Retry-After`. */
-async function poll<Resource extends { readonly status: string }>(
-  account: AcmeAccount,
-  { url, what, parse, during, after, signal }: Poll<Resource>,
-): Promise<Resource> {
-  const deadlineMs = performance.now() + POLL_TIMEOUT_MS
-  let retryAfterMs = after?.retryAfterMs ?? 0
-  for (
-    let backoffMs = POLL_FIRST_WAIT_MS;
-    ;
-    backoffMs = Math.min(2 * backoffMs, POLL_WAIT_MAX_MS)
-  ) {
-    const waitMs = Math.max(backoffMs, retryAfterMs)
-    if (performance.now() + waitMs > deadlineMs) {
-      const message = `the authority has not decided on the ${what} yet`
-      throw new AcmeError('timeout', message, { retryAfterMs })
-    }
-    await delay(waitMs, undefined, { signal })
-    const response = await account.post(url, undefined, signal)
-    const resource = required(parse(response.json), what)
-    if (!during.includes(resource.status)) return resource
-    retryAfterMs = response.retryAfterMs
-  }
+/** An authority that knows no profiles would ignore the wish, and issue another certificate. */
+function checkProfile(profile: string, offered: unknown): void {
+  const names = isObject(offered) ? Object.keys(offered) : []
+  if (names.includes(profile)) return
+  const known = oneLine(names.join(', ')) || 'none'
+  throw new AcmeError('response', `the authority has no profile ${profile}; it offers ${known}`)
 }

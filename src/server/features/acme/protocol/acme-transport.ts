@@ -24,6 +24,8 @@ export interface AcmeResponse {
   /** Undefined if the text is not JSON. */
   readonly json: unknown
   readonly location: string | undefined
+  /** The URLs of Link with the relation `alternate` (RFC 8288 §3). */
+  readonly alternates: readonly string[]
   readonly nonce: string | undefined
   /** The wait that Retry-After asks for; 0 without that header. */
   readonly retryAfterMs: number
@@ -78,6 +80,19 @@ export function httpsUrl(text: string): URL {
   throw new AcmeError('response', `the authority named a URL that is not https: ${oneLine(text)}`)
 }
 
+/** A URL that may be shown to operators as a link; undefined for any other text. */
+export function pageUrl(text: unknown): string | undefined {
+  const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : undefined
+  const isPage = url?.protocol === 'https:' || url?.protocol === 'http:'
+  return isPage && url.href.length <= URL_LENGTH_MAX ? url.href : undefined
+}
+
+function alternatesOf(links: string): string[] {
+  return [...links.matchAll(/<([^<>]*)>([^<]*)/g)].flatMap(([, url = '', parameters = '']) =>
+    /;\s*rel\s*=\s*"?alternate\b/i.test(parameters) ? [url] : [],
+  )
+}
+
 function responseOf(status: number, headers: IncomingHttpHeaders, text: string): AcmeResponse {
   const nonce = headers['replay-nonce']
   return {
@@ -85,6 +100,7 @@ function responseOf(status: number, headers: IncomingHttpHeaders, text: string):
     text,
     json: jsonOf(text),
     location: headers.location,
+    alternates: alternatesOf(String(headers['link'] ?? '')),
     // RFC 8555 §6.5.1: clients ignore invalid values.
     nonce: typeof nonce === 'string' && /^[\w-]+$/.test(nonce) ? nonce : undefined,
     retryAfterMs: retryAfterMs(headers['retry-after'], Date.now()),

@@ -34,6 +34,11 @@ export function issuedCertificate(
   return { chain, key, notBeforeMs: Date.parse(leaf.validFrom), notAfterMs }
 }
 
+/** The common names of the root that a chain leads to: the issuer of its last certificate. */
+export function rootsOf(chain: string): string[] {
+  return [parseChain(chain).at(-1)?.toLegacyObject().issuer.CN ?? []].flat()
+}
+
 function parseChain(text: string): X509Certificate[] {
   const blocks = text.split(/(?=-----BEGIN )/).filter((block) => block.startsWith('-----BEGIN '))
   if (blocks.length > CHAIN_LENGTH_MAX) throw unusable('has too long a chain')

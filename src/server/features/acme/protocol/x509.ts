@@ -60,9 +60,16 @@ export function alpnCertificate(
   name: string,
   keyAuthorization: string,
 ): { cert: string; key: string } {
-  const key = newPrivateKey()
   const digest = der(TAG.octetString, createHash('sha256').update(keyAuthorization).digest())
-  const proof = sequence(OID.acmeIdentifier, CRITICAL, der(TAG.octetString, digest))
+  return selfSigned(name, sequence(OID.acmeIdentifier, CRITICAL, der(TAG.octetString, digest)))
+}
+
+/** A certificate for the name that no client trusts, with a new key, as PEM. */
+export function selfSigned(
+  name: string,
+  ...extensions: readonly Buffer[]
+): { cert: string; key: string } {
+  const key = newPrivateKey()
   const commonName = der(TAG.utf8String, Buffer.from('ACME challenge'))
   const subject = sequence(der(TAG.set, sequence(OID.commonName, commonName)))
   const content = sequence(
@@ -73,7 +80,7 @@ export function alpnCertificate(
     sequence(time(Date.now() - DAY_MS), time(Date.now() + 7 * DAY_MS)),
     subject,
     publicKeyInfo(key),
-    der(0xa3, sequence(alternativeNames([name]), proof)),
+    der(0xa3, sequence(alternativeNames([name]), ...extensions)),
   )
   return { cert: new X509Certificate(signed(content, key)).toString(), key }
 }
