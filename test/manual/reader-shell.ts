@@ -3,7 +3,8 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
-import { onTestFinished } from 'vitest'
+import { onTestFinished, vi } from 'vitest'
+import { PATIENCE_MS } from '../support/eventually.ts'
 import { BUNDLE } from '../support/running-program.ts'
 
 /** Inside of this package, so that a page's programs find it and the packages that it has. */
@@ -66,6 +67,16 @@ export class ReaderShell {
     this.bash.stdin.write(`{ ${command}\n} >${log} 2>&1 </dev/null; echo $?\n`)
     const { value } = (await this.codes.next()) as { value?: string }
     return { code: Number(value), output: readFileSync(log, 'utf8').replaceAll('\r', '') }
+  }
+
+  /** Repeats a command until it succeeds and prints `wanted`. Resolves with its output. */
+  async until(command: string, wanted = ''): Promise<string> {
+    const asAReader = { timeout: PATIENCE_MS, interval: 500 }
+    return vi.waitFor(async () => {
+      const { code, output } = await this.run(command)
+      if (code === 0 && output.includes(wanted)) return output
+      throw new Error(`$ ${command}\nexit code ${code}:\n${output}\n${this.jobLogs()}`)
+    }, asAReader)
   }
 
   /** Starts a command without its `&`. The result reads what it has printed so far. */
