@@ -28,6 +28,8 @@ test('a failed order is an error only while its name has no valid certificate', 
     'error new: refused',
     'warning renewed: refused',
   ])
+  const wildcard = { directory: 'a', certificates: [{ ...failing, name: '*.piko.test' }] }
+  expect(acmeChecks(wildcard)[0].advice).toContain('TXT records of _acme-challenge.piko.test')
   expect(acmeChecks({ certificates: [] })).toEqual([])
   const unused = acmeChecks({ directory: 'https://ca.example', certificates: [] })
   expect(unused).toMatchObject([{ status: 'warning' }])

@@ -83,10 +83,11 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
       return [{ check: 'acme', status: 'warning', detail: `${name} waits for its certificate` }]
     }
     const status = Date.parse(expires) > Date.now() ? 'warning' : 'error'
+    const ofFailure = name.startsWith('*.')
+      ? `check that the Internet gets the TXT records of _acme-challenge.${name.slice(2)}`
+      : 'check that the name leads to the nodes, and that the Internet reaches port 443'
     const remedy =
-      state === 'deferred'
-        ? 'set acme.dns, so that one wildcard serves all endpoints'
-        : 'check that the name leads to the nodes, and that the Internet reaches port 443'
+      state === 'deferred' ? 'set acme.dns, so that one wildcard serves all endpoints' : ofFailure
     const advice = next === undefined ? remedy : `${remedy}; the next attempt is at ${next}`
     return [{ check: 'acme', status, detail: `${name}: ${error ?? state}`, advice }]
   })

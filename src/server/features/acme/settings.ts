@@ -260,8 +260,8 @@ interface NodeSettings {
 /** Checks what automatic certificates need from the other settings of the node. */
 export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnostic> {
   if (config.acme.dns.bindAddr !== undefined && delegationOf(config) === undefined) {
-    const text = 'acme.dns.bind_addr needs acme.dns.domains, or a proxy.public_url with *'
-    yield { at: 'acme', text }
+    const needs = 'acme.dns.domains, or a proxy.public_url with *'
+    yield { at: 'acme', text: `acme.dns.bind_addr needs ${needs}` }
   }
   if (!usesAcme(config)) return
   const { stateDir, stateUrl, cluster } = config
