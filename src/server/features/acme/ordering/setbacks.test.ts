@@ -13,11 +13,11 @@ const failure = (code, facts) => new AcmeError(code, code, facts)
 /** The progress after each attempt, with its time, while all fail with `errors` in turn. */
 function attempts(errors, { untilMs, fromMs = 0, certificate, begun = {} }) {
   const all = []
-  let progress = { ...FRESH, ...begun }
+  const progress = { ...FRESH, ...begun }
   for (let nowMs = fromMs; nowMs < untilMs; nowMs = progress.retryMs) {
     const error = errors[all.length % errors.length]
     const status = { certificate, isRenewal: certificate !== undefined, progress }
-    progress = { ...progress, ...afterFailure(status, { error, nextType: 'next', nowMs }) }
+    Object.assign(progress, afterFailure(status, { error, nextType: 'next', nowMs }))
     all.push({ ...progress, nowMs, code: error.code })
   }
   return all
