@@ -11,7 +11,13 @@ import { Until } from '../parts/time.tsx'
 const SHOWN_MAX = 20
 
 /** In the order of the list: what needs an operator comes first. */
-const TONES = { failing: 'bad', deferred: 'warning', pending: 'warning', valid: 'good' } as const
+const TONES = {
+  failing: 'bad',
+  deferred: 'warning',
+  pending: 'warning',
+  ineligible: 'warning',
+  valid: 'good',
+} as const
 const ORDER: readonly string[] = Object.keys(TONES)
 
 const COLUMNS: readonly Column<CertificateDocument>[] = [

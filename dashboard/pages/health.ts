@@ -127,11 +127,11 @@ function reportedProblems({ problems }: ProblemsDocument): Problem[] {
     const nodes = [...new Set(same.map(({ node_id: id }) => id))].toSorted()
     return [
       {
-        tone: 'bad',
+        tone: code === 'certificate-expiring' ? 'warning' : 'bad',
         text: `${nodes.join(', ')}: ${sentence(text)}`,
         detail: sentence(`Remedy: ${remedy}`),
         since: same.map(({ since }) => since).toSorted()[0] ?? problem.since,
-        page: code === 'invalid-rule' ? 'security' : 'nodes',
+        page: code === 'invalid-rule' || code.startsWith('certificate-') ? 'security' : 'nodes',
       },
     ]
   })
@@ -168,9 +168,10 @@ export function recentFailures(traffic: TrafficDocument): number {
   return share < FAILED_SHARE ? 0 : share
 }
 
-/** A certificate that several nodes have is one problem. */
+/** For nodes before 0.4.0, which list no problems. A certificate that several have is one. */
 function certificateProblems(limits: LimitsDocument, nowMs: number): Problem[] {
-  return certificatesOf(limits).flatMap(({ port, expires_at: expiresAt, nodes }): Problem[] => {
+  const older = certificatesOf(limits).filter(({ renew_by: renewBy }) => renewBy === undefined)
+  return older.flatMap(({ port, expires_at: expiresAt, nodes }): Problem[] => {
     const expiresMs = Date.parse(expiresAt)
     if (expiresMs - nowMs > EXPIRES_SOON_MS) return []
     const whose = `The certificate of the ${port} port of ${nodes.join(', ')}`

@@ -84,13 +84,17 @@ function Ports({ limits }: LimitsProps): JSX.Element {
 
 function Certificates({ limits }: LimitsProps): JSX.Element {
   const { nowMs } = useApp()
-  const isSoon = (time: string) => Date.parse(time) - nowMs.value < EXPIRES_SOON_MS
+  const toneOf = (end: string, renewBy: string | undefined) => {
+    if (Date.parse(end) <= nowMs.value) return 'bad'
+    const soonMs = renewBy === undefined ? Date.parse(end) - EXPIRES_SOON_MS : Date.parse(renewBy)
+    return soonMs <= nowMs.value ? 'warning' : 'good'
+  }
   return (
     <Part title="Certificates" none="No port has a certificate: connections are not encrypted.">
-      {certificatesOf(limits).map(({ port, expires_at: end, nodes }) => (
-        <li key={`${port} ${end}`}>
+      {certificatesOf(limits).map(({ port, expires_at: end, renew_by: renewBy, nodes }) => (
+        <li key={`${port} ${end} ${renewBy}`}>
           <span>
-            <State tone={isSoon(end) ? 'warning' : 'good'}>{port} port</State>
+            <State tone={toneOf(end, renewBy)}>{port} port</State>
             <span class="detail">{nodes.join(', ')}</span>
           </span>
           <span class="number">

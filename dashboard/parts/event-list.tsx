@@ -24,7 +24,7 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'endpoint.offline': { tone: 'bad', text: 'has no agent' },
   'agent.enrolled': { tone: 'good', text: 'enrolled' },
   'agent.duplicated': { tone: 'warning', text: 'runs on several machines' },
-  'certificate.expiring': { tone: 'warning', text: 'port: its certificate expires soon' },
+  'certificate.expiring': { tone: 'warning', text: 'has a certificate that expires soon' },
   'certificate.issued': { tone: 'good', text: 'got a certificate' },
   'certificate.failed': { tone: 'bad', text: 'got no certificate' },
   'config.reloaded': { tone: 'idle', text: 'took over a changed configuration' },

@@ -225,6 +225,7 @@ export class Agent implements Reloadable<AgentConfig> {
   ): TcpListener {
     const features: AgentFeature[] = ['connection-per-stream', 'confirms-connections']
     if (config.protocol === 'tls') features.push('serves-tls')
+    if (config.protocol === 'tcp' && !config.servesHttp) features.push('tcp-only')
     const isNetwork = config.protocol === 'network'
     if (isNetwork) features.push('dials-targets')
     const readsProxyHeader = config.proxyProtocol === 'v2'

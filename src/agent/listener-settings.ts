@@ -153,6 +153,12 @@ const proxyProtocol = choice(['none', 'v2'], {
     'which names the client. The service has to expect it.',
 })
 
+const servesHttp = flag({
+  help:
+    'The service of a tcp listener is a web server, which clients reach by the host name of the ' +
+    'endpoint. Nodes with tls.acme then order a certificate for that name.',
+})
+
 const HEADER_FOR_TCP =
   'proxy protocol is for tcp and tls listeners: http services get X-Forwarded-For'
 
@@ -216,6 +222,7 @@ export const listenerSection = section(
     }),
     allow: allowSetting,
     proxyProtocol,
+    servesHttp,
     ...listenerFields,
   },
   {
@@ -223,6 +230,9 @@ export const listenerSection = section(
     *check(listener) {
       yield* placeMistakes(listener)
       const { protocol, addr, affinity, proxyProtocol: header, ...http } = listener
+      if (listener.servesHttp && protocol !== 'tcp') {
+        yield { at: 'servesHttp', text: 'serves_http is for tcp listeners' }
+      }
       if (protocol === 'http') {
         if (header !== 'none') yield { at: 'proxyProtocol', text: HEADER_FOR_TCP }
         return
@@ -259,6 +269,7 @@ export const tcpListenerFields = {
   affinity: tcpAffinity,
   ...balancingFields,
   proxyProtocol,
+  servesHttp,
   accessLog: connectionLogSection,
 }
 

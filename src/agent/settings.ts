@@ -170,7 +170,7 @@ export const agentNetworkConfig = section(
 type AgentFile = ConfigOf<typeof agentConfig>
 type FileListener = AgentFile['listeners'][number]
 
-export type HttpListenerConfig = Omit<FileListener, 'proxyProtocol' | 'allow'> & {
+export type HttpListenerConfig = Omit<FileListener, 'proxyProtocol' | 'servesHttp' | 'allow'> & {
   readonly protocol: 'http'
 }
 export type TcpListenerConfig = Pick<
@@ -185,6 +185,7 @@ export type TcpListenerConfig = Pick<
   | 'priority'
   | 'labels'
   | 'proxyProtocol'
+  | 'servesHttp'
 > & {
   readonly protocol: 'tcp' | 'tls' | 'network'
   readonly accessLog: ConfigOf<typeof connectionLogSection>
@@ -226,9 +227,9 @@ export function tcpAgent(
   protocol: TcpListenerConfig['protocol'] = 'tcp',
 ): AgentConfig {
   const { hosts, affinity, weight, priority, labels, ...others } = config
-  const { timeoutMs, accessLog, proxyProtocol: header, ...program } = others
+  const { timeoutMs, accessLog, proxyProtocol: header, servesHttp, ...program } = others
   const balancing = { affinity, weight, priority, labels }
-  const shared = { hosts, ...balancing, timeoutMs, accessLog, proxyProtocol: header }
+  const shared = { hosts, ...balancing, timeoutMs, accessLog, proxyProtocol: header, servesHttp }
   return { ...program, listeners: [{ ...service, protocol, allow: [], ...shared }] }
 }
 
@@ -236,6 +237,6 @@ export function tcpAgent(
 export function networkAgent(config: AgentNetworkConfig, endpointId: string): AgentConfig {
   const { allow, timeoutMs, accessLog, affinity, weight, priority, labels, ...program } = config
   const own = { allow, timeoutMs, accessLog, affinity, weight, priority, labels }
-  const unused = { addr: '', hosts: [], proxyProtocol: 'none' } as const
+  const unused = { addr: '', hosts: [], proxyProtocol: 'none', servesHttp: false } as const
   return { ...program, listeners: [{ endpointId, protocol: 'network', ...own, ...unused }] }
 }

@@ -36,6 +36,9 @@ export const AGENT_FEATURES = {
   'serves-tls':
     'Its service has a certificate of its own: its streams are TLS connections of clients, which ' +
     'the node chooses by their ClientHello and cannot read.',
+  'tcp-only':
+    'Its service is no web server, so no client asks for the host name of its endpoint, and ' +
+    'nodes order no certificate for it. The listener gets the same streams as without it.',
   'proxy-header':
     'Its service reads the PROXY protocol: every stream begins with a header of version 2, which ' +
     'names the client of a TCP connection and leaves that of a request open.',

@@ -15,6 +15,7 @@ import {
   LABELS_MAX,
 } from '../announcement/agent-announcement.ts'
 import { CLAIMED_HOSTS_MAX } from '../announcement/claimed-hosts.ts'
+import type { AgentFeature } from '../announcement/features.ts'
 import { MuxShared } from '../mux/mux-connection.ts'
 import { parseHostPattern } from '../net/http/host-pattern.ts'
 import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
@@ -141,7 +142,10 @@ function startTimeout(limitMs: number, cause: PikoError | undefined): PikoError 
 }
 
 function tunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOptions {
-  const { backoff, name, labels, affinity, servesTls = false } = options
+  const { backoff, name, labels, affinity, servesTls = false, servesHttp = true } = options
+  const features: AgentFeature[] = [...FEATURES]
+  if (servesTls) features.push('serves-tls')
+  if (!servesHttp) features.push('tcp-only')
   const outageTimeoutMs = readOutageTimeout(options)
   return {
     ...connectTarget(endpoint, options, DEFAULT_URL),
@@ -152,7 +156,7 @@ function tunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOpt
     outageTimeoutMs,
     announcement: listenerAnnouncement({
       outageTimeoutMs,
-      features: servesTls ? [...FEATURES, 'serves-tls'] : FEATURES,
+      features,
       name,
       labels: readLabels(labels),
       affinity: readAffinity(affinity),

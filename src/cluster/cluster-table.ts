@@ -7,7 +7,7 @@ import { ListenerTable } from './listener-table.ts'
 import { parseCount, parseNodeKey, type ClusterNode, type NodeStatus } from './node.ts'
 import { forgetFact, newRecord, setFact, type NodeRecord } from './node-record.ts'
 import { asRouteKey, type RouteKey } from './route-key.ts'
-import { TlsEndpoints } from './tls-endpoints.ts'
+import { MarkedEndpoints } from './marked-endpoints.ts'
 import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 
 export interface ClusterTableConfig {
@@ -90,7 +90,9 @@ export class ClusterTable {
   private readonly watchers: Partial<ClusterTableWatcher>[] = []
   private readonly hosts = new HostClaims()
   /** Endpoints that clients reach by TLS connections which pass through. */
-  readonly tlsEndpoints = new TlsEndpoints()
+  readonly tlsEndpoints = new MarkedEndpoints()
+  /** Endpoints of which a node has only upstreams that serve no HTTP. */
+  readonly tcpEndpoints = new MarkedEndpoints()
   /** For each network service, the network whose tunnels carry it: it has none of its own. */
   readonly networkOf = new Map<RouteKey, RouteKey>()
 
@@ -294,6 +296,7 @@ export class ClusterTable {
     if (parsed.kind === 'endpoint') this.setCount(node, parsed.routeKey, parseCount(value), nowMs)
     else if (parsed.kind === 'host') this.hosts.set(id, parsed.host, asRouteKey(value))
     else if (parsed.kind === 'tls') this.tlsEndpoints.add(id, parsed.routeKey)
+    else if (parsed.kind === 'tcp') this.tcpEndpoints.add(id, parsed.routeKey)
     else if (parsed.kind === 'listener') this.listeners.upserted(id, parsed, value)
     else {
       setFact(node, parsed.kind, value)
@@ -308,6 +311,7 @@ export class ClusterTable {
     if (parsed.kind === 'endpoint') this.setCount(node, parsed.routeKey, 0, nowMs)
     else if (parsed.kind === 'host') this.hosts.delete(id, parsed.host)
     else if (parsed.kind === 'tls') this.tlsEndpoints.delete(id, parsed.routeKey)
+    else if (parsed.kind === 'tcp') this.tcpEndpoints.delete(id, parsed.routeKey)
     else if (parsed.kind === 'listener') this.listeners.deleted(id, parsed)
     else forgetFact(node, parsed.kind)
   }
@@ -390,6 +394,7 @@ export class ClusterTable {
   private clearEndpoints(node: NodeRecord, nowMs: number): void {
     this.hosts.clear(node.id)
     this.tlsEndpoints.clear(node.id)
+    this.tcpEndpoints.clear(node.id)
     for (const routeKey of node.endpoints.keys()) this.setCount(node, routeKey, 0, nowMs)
     this.listeners.cleared(node.id)
   }

@@ -26,6 +26,7 @@ export const SEEKS_UPSTREAMS_KEY = 'seeks_upstreams'
 const ENDPOINT_PREFIX = 'endpoint:'
 const HOST_PREFIX = 'host:'
 const TLS_PREFIX = 'tls:'
+const TCP_PREFIX = 'tcp:'
 const LISTENER_PREFIX = 'listener:'
 /** The id of a listener: 32 hexadecimal digits. */
 const LISTENER_KEY = /^listener:([0-9a-f]{32}):(.+)$/s
@@ -42,6 +43,11 @@ export function hostKey(host: string): string {
 /** The key of an endpoint whose service has TLS of its own: TLS connections pass through. */
 export function tlsKey(routeKey: RouteKey): string {
   return TLS_PREFIX + routeKey
+}
+
+/** The key of an endpoint whose upstreams at the node have all announced that they are TCP. */
+export function tcpKey(routeKey: RouteKey): string {
+  return TCP_PREFIX + routeKey
 }
 
 /**
@@ -109,7 +115,7 @@ type KeyKind = (typeof KINDS)[keyof typeof KINDS]
 
 /** A parsed key of a node. Unknown keys come from later versions and are ignored. */
 export type NodeKey =
-  | { readonly kind: 'endpoint' | 'tls'; readonly routeKey: RouteKey }
+  | { readonly kind: 'endpoint' | 'tls' | 'tcp'; readonly routeKey: RouteKey }
   | { readonly kind: 'host'; readonly host: string }
   | ({ readonly kind: 'listener' } & ListenerName)
   | { readonly kind: KeyKind | 'unknown' }
@@ -121,6 +127,9 @@ export function parseNodeKey(key: string): NodeKey {
   if (key.startsWith(HOST_PREFIX)) return { kind: 'host', host: key.slice(HOST_PREFIX.length) }
   if (key.startsWith(TLS_PREFIX)) {
     return { kind: 'tls', routeKey: asRouteKey(key.slice(TLS_PREFIX.length)) }
+  }
+  if (key.startsWith(TCP_PREFIX)) {
+    return { kind: 'tcp', routeKey: asRouteKey(key.slice(TCP_PREFIX.length)) }
   }
   if (key.startsWith(LISTENER_PREFIX)) {
     const [, listenerId, routeKey] = LISTENER_KEY.exec(key) ?? []

@@ -82,14 +82,14 @@ export const ZONE_FAULTS: readonly Fault[] = [
   {
     name: 'failing-wildcard-covers-names',
     file: `${ACME}/ordering/wanted-names.ts`,
-    search: 'if (!keepsFailing(name)) ',
+    search: 'if (!keepsFailing(storedStatus(sources, name), nowMs)) ',
     replace: '',
     why: 'A missing NS record leaves all endpoints without HTTPS.',
     tests: OF_PLAN,
   },
   {
     name: 'valid-wildcard-given-up',
-    file: `${ACME}/ordering/order-plan.ts`,
+    file: `${ACME}/ordering/wanted-names.ts`,
     search: 'latestRenewalMs(certificate) > nowMs',
     replace: 'false',
     why: 'A few failed renewals publish the names of all endpoints, and spend the budget.',

@@ -14,6 +14,7 @@ export interface AlertCase {
 
 const NODE = { job: 'piko', instance: 'n1' }
 const OF_NODE = 'job="piko", instance="n1"'
+const OF_ACME = `${OF_NODE}, port="proxy", source="acme"`
 const AGENT = { job: 'agents', instance: 'a1' }
 const OF_AGENT = 'job="agents", instance="a1"'
 
@@ -101,6 +102,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
       [`piko_problem{${OF_NODE}, code="disk-unwritable"}`]: '1x60 0x60',
       [`piko_problem{${OF_NODE}, code="uninformed"}`]: constant(1),
       [`piko_problem{${OF_NODE}, code="isolated"}`]: constant(1),
+      [`piko_problem{${OF_NODE}, code="certificate-expiring"}`]: constant(1),
     },
     labels: { ...NODE, code: 'disk-unwritable' },
   },
@@ -183,6 +185,9 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     },
     silent: {
       [`piko_tls_certificate_expiry_timestamp_seconds{${OF_NODE}, port="proxy"}`]: constant(2e6),
+      // It lasts six days, and is renewed when one is left at the latest.
+      [`piko_tls_certificate_expiry_timestamp_seconds{${OF_ACME}}`]: constant(93_600),
+      [`piko_tls_certificate_lifetime_seconds{${OF_ACME}}`]: constant(518_400),
     },
     labels: { ...NODE, port: 'proxy' },
     value: '1d 0h 0m 0s',

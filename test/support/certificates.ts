@@ -16,6 +16,8 @@ export interface CertificateOptions {
   readonly names?: readonly string[]
   /** The certificate expired in 2020. */
   readonly expired?: boolean
+  /** It lasts 90 days, of which so many are left. By default it begins now and lasts two. */
+  readonly daysLeft?: number
 }
 
 const LOCAL = ['DNS:localhost', 'IP:127.0.0.1', 'IP:::1']
@@ -24,6 +26,10 @@ const DAY_MS = 86_400_000
 
 const newKeys = () => generateKeyPairSync('ec', { namedCurve: 'P-256' })
 const twoDays = () => ({ from: new Date(), until: new Date(Date.now() + 2 * DAY_MS) })
+const endingIn = (days: number) => ({
+  from: new Date(Date.now() + (days - 90) * DAY_MS),
+  until: new Date(Date.now() + days * DAY_MS),
+})
 const IN_2020 = { from: new Date('2020-01-01'), until: new Date('2020-01-02') }
 
 /** A certificate authority for tests. Its directory is removed at the end of the run. */
@@ -45,10 +51,11 @@ export class TestAuthority {
   }
 
   /** Issues a certificate with a new key; without `names` it is valid for localhost. */
-  issue({ names = LOCAL, expired = false }: CertificateOptions = {}): CertificateFiles {
+  issue({ names = LOCAL, expired = false, daysLeft }: CertificateOptions = {}): CertificateFiles {
     const subject = `issued-${++this.count}`
     const { publicKey, privateKey } = newKeys()
-    const dates = expired ? IN_2020 : twoDays()
+    const lasting = daysLeft === undefined ? twoDays() : endingIn(daysLeft)
+    const dates = expired ? IN_2020 : lasting
     const pem = signCertificate({ subject, publicKey, names, ...this.signer, ...dates })
     return {
       cert: this.write(`${subject}.pem`, pem),

@@ -123,6 +123,18 @@ test('files go first, and a port without tls.acme has only them', async () => {
   expect(await serialAt(addresses.upstream, 'a.org')).toBe(ofFile)
 })
 
+test('an expired file yields to an automatic certificate, which is ordered for it', async () => {
+  const { cert, key } = authority.issue({ names: [`DNS:${NAME}`], expired: true })
+  const files = [`--proxy.tls.cert=${cert}`, `--proxy.tls.key=${key}`]
+  const { addresses, log, store } = await startNode([
+    ...files,
+    `--proxy.public-url=https://${NAME}`,
+  ])
+  await log.entry('ordering certificate', ({ name }) => name === NAME)
+  expect(await serialAt(addresses.proxy, NAME)).toBe(await serialAt(addresses.proxy, ''))
+  expect(await store(NAME)).toBe(await serialAt(addresses.proxy, NAME))
+})
+
 test.each([
   ['a plain port', [], ''],
   ['passthrough', ['--proxy.tls.passthrough=on'], ''],

@@ -100,7 +100,7 @@ test('piko server doctor finds gaps in the rules and tenants that the API made',
 test('piko server doctor finds a certificate that expires soon, and one that expired', async () => {
   const authority = new TestAuthority()
   for (const expired of [false, true]) {
-    const { cert, key } = authority.issue({ expired })
+    const { cert, key } = authority.issue({ expired, daysLeft: 2 })
     const node = await startLasting(['--proxy.tls.cert', cert, '--proxy.tls.key', key])
     const { code, found } = await findings(node)
     const detail = expect.stringMatching(expired ? /proxy port expired at 2020/ : /expires at 20/)

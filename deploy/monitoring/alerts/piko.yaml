@@ -87,7 +87,7 @@ groups:
       # It leaves to PikoNodeUninformed, PikoNodeNotReady and PikoDatabaseDown what they report.
       - alert: PikoNodeHasProblem
         expr: |
-          piko_problem{code!~"uninformed|isolated"} == 1
+          piko_problem{code!~"uninformed|isolated|certificate-.*"} == 1
             unless (piko_problem{code="database-unwritable"} and on (job, instance) piko_database_up == 0)
         for: 15s
         labels: { severity: warning }
@@ -174,12 +174,14 @@ groups:
   - name: piko-security
     rules:
       - alert: PikoCertificateExpiring
-        expr: piko_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        expr: |
+          piko_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+            unless piko_tls_certificate_expiry_timestamp_seconds - time() > piko_tls_certificate_lifetime_seconds * 7 / 90
         for: 1h
         labels: { severity: critical }
         annotations:
-          summary: 'The certificate of the {{ $labels.port }} port expires in {{ $value | humanizeDuration }}'
-          description: '{{ $labels.instance }} would have read a new one by itself. Its renewal has failed.'
+          summary: 'A certificate of the {{ $labels.port }} port expires in {{ $value | humanizeDuration }}'
+          description: 'Its renewal has failed. "piko status problems" shows which one {{ $labels.instance }} needs.'
           runbook_url: docs/manage/runbooks/certificate-expiring.md
 
       - alert: PikoCertificateNotIssued

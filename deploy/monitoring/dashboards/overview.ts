@@ -72,7 +72,7 @@ const NOW = [
   stat({
     title: 'Certificates',
     description:
-      'Time until the first certificate of a port expires. Nodes read new files by themselves.',
+      'Time until the most urgent certificate expires. The colours suit a lifetime of 90 days.',
     unit: 's',
     queries: {
       expiry: `min(${series('piko_tls_certificate_expiry_timestamp_seconds')}) - time()`,

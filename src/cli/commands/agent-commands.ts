@@ -182,6 +182,9 @@ async function runTcpAgent(
   if (!isTcpServiceAddress(addr)) {
     throw new UsageError(`${addr} is not an address; use ${TCP_SERVICE_ADDRESS_FORMS}`)
   }
+  if (config.servesHttp && protocol !== 'tcp') {
+    throw new UsageError('--serves-http is for tcp listeners')
+  }
   const asAgent = (changed: AgentTcpConfig): AgentConfig =>
     tcpAgent(changed, { endpointId, addr }, protocol)
   return runProgram({ context, config, source, read: asAgent, create: createAgent })

@@ -78,14 +78,18 @@ test('clusterChecks: storage is not ok for nodes that do not report theirs', () 
 const problem = (code, since = 'T1') => ({ code, subject: '', text: 'bad', remedy: 'mend', since })
 
 test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
-  'clusterChecks: the problem %s is one error, since the first node had it',
+  'clusterChecks: the problem %s is one finding, since the first node had it',
   (code) => {
     const checks = clusterChecks([
       node('n1', ['n2'], { problems: [problem(code, 'T2')] }),
       node('n2', ['n1'], { problems: [problem(code)] }),
     ])
     expect(checks.filter(({ status }) => status !== 'ok')).toMatchObject([
-      { status: 'error', detail: `n1, n2: bad (${code}, since T1)`, advice: 'mend' },
+      {
+        status: code === 'certificate-expiring' ? 'warning' : 'error',
+        detail: `n1, n2: bad (${code}, since T1)`,
+        advice: 'mend',
+      },
     ])
   },
 )

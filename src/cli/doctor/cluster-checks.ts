@@ -21,6 +21,9 @@ const NAMES_MAX = 10
 const CHECK_OF_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, string>([
   ['clock-skew', 'clocks'],
   ['invalid-rule', 'rules'],
+  ['certificate-expiring', 'certificates'],
+  ['certificate-expired', 'certificates'],
+  ['certificate-missing', 'certificates'],
 ])
 
 /** The checks of a cluster, with the text for a cluster without a fault. */
@@ -56,7 +59,7 @@ const CHECKS: readonly {
   { check: 'keys', ok: `no HMAC key has fewer than ${HMAC_BYTES_MIN} bytes`, find: shortKeys },
   {
     check: 'certificates',
-    ok: `none expires within ${formatDuration(EXPIRES_SOON_MS)}`,
+    ok: 'none is missing, expired or near its end',
     find: (reports) => expiringCertificates(reports, Date.now()),
   },
   { check: 'storage', ok: 'every node has a state_dir or state_url', find: missingStorage },
@@ -92,7 +95,8 @@ function problemsOf(reports: readonly Report[], check: string): readonly Finding
       .map(({ code, text, remedy }) => {
         const same = all.filter((other) => other.code === code && other.text === text)
         const [since] = same.map((other) => other.since).toSorted()
-        return { status: 'error', detail: `${text} (${code}, since ${since})`, advice: remedy }
+        const status = code === 'certificate-expiring' ? 'warning' : 'error'
+        return { status, detail: `${text} (${code}, since ${since})`, advice: remedy }
       }),
   )
 }
@@ -209,8 +213,10 @@ function shortKeys(reports: readonly Report[]): readonly Finding[] {
   )
 }
 
+/** For nodes before 0.4.0, which list no problems. */
 function expiringCertificates(reports: readonly Report[], nowMs: number): readonly Finding[] {
-  return merged(reports, ({ certificates }) =>
+  const older = reports.filter(({ problems }) => problems === undefined)
+  return merged(older, ({ certificates }) =>
     certificates
       .map((certificate) => ({ ...certificate, leftMs: Date.parse(certificate.expires) - nowMs }))
       .filter(({ leftMs }) => leftMs < EXPIRES_SOON_MS)

@@ -82,6 +82,9 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
     if (state === 'pending') {
       return [{ check: 'acme', status: 'warning', detail: `${name} waits for its certificate` }]
     }
+    if (state === 'ineligible') {
+      return [{ check: 'acme', status: 'warning', detail: `${name}: ${error}` }]
+    }
     const status = Date.parse(expires) > Date.now() ? 'warning' : 'error'
     const ofFailure = name.startsWith('*.')
       ? `check that the Internet gets the TXT records of _acme-challenge.${name.slice(2)}`

@@ -122,6 +122,12 @@ export interface ListenOptions extends ConnectOptions {
    * Default: false.
    */
   readonly servesTls?: boolean | undefined
+  /**
+   * Whether clients send HTTP requests to the host name of the endpoint. Set it to false for other
+   * protocols, such as SSH: nodes with `tls.acme` then order no certificate for that name.
+   * Default: true.
+   */
+  readonly servesHttp?: boolean | undefined
   /** Describe this listener in the logs of the nodes: `{ region: 'eu' }`. At most 16 labels. */
   readonly labels?: Readonly<Record<string, string>> | undefined
   /**

@@ -14,7 +14,8 @@ export interface CertificateFiles {
 export interface LoadedCertificate {
   readonly cert: Buffer
   readonly key: Buffer
-  /** The certificate's end of validity, in milliseconds since the epoch. */
+  /** The beginning and the end of its validity, in milliseconds since the epoch. */
+  readonly startsMs: number
   readonly expiresMs: number
   /** The host names that it is for, in lower case; some are wildcards. */
   readonly names: ReadonlySet<string>
@@ -44,7 +45,8 @@ export function readCertificate(paths: CertificateFiles): LoadedCertificate {
     throw refusal(certFile, `has its chain in the wrong order; ${remedy}`)
   }
   attempt(certFile, 'cannot be used for TLS', () => createSecureContext({ cert, key }))
-  return { cert, key, expiresMs: Date.parse(leaf.validTo), names: namesOf(leaf) }
+  const [startsMs, expiresMs] = [Date.parse(leaf.validFrom), Date.parse(leaf.validTo)]
+  return { cert, key, startsMs, expiresMs, names: namesOf(leaf) }
 }
 
 /** Reads a certificate that is chosen by its host names. Throws a TlsError if it has none. */

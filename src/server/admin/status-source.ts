@@ -36,7 +36,7 @@ export interface NodeReport {
   readonly problems?: readonly ProblemReport[] | undefined
   /** The lengths of the HMAC keys, by the setting that has them. */
   readonly hmac_keys: readonly { readonly auth: string; readonly bytes: number }[]
-  /** `file` is the path of a certificate for certain host names. */
+  /** Those in files; `file` is the path of one of `certs`. `problems` covers all certificates. */
   readonly certificates: readonly {
     readonly port: string
     readonly file?: string | undefined

@@ -1,30 +1,65 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { CertificateWatch } from './certificate-watch.ts'
 import { EventBus } from '../events/event-bus.ts'
+import { CertificateList } from './certificate-list.ts'
+import { CertificateWatch, NAMES_PER_HOUR_MAX } from './certificate-watch.ts'
 
 const DAY_MS = 86_400_000
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
+const endingIn = (days) => ({
+  startsMs: Date.now() + (days - 90) * DAY_MS,
+  expiresMs: Date.now() + days * DAY_MS,
+})
+const failing = (name, days, isConfigured = false) => ({
+  port: 'proxy',
+  validity: endingIn(days),
+  automatic: { source: 'acme', name, tenantId: 'x', isConfigured, isUnderWay: false },
+})
+
+/** The events that a node reports. `known` are those of other nodes. */
+function watch(nodeId, certificates, known = []) {
+  const bus = new EventBus(nodeId)
+  const heard = []
+  bus.subscribe((event) => heard.push(event))
+  const isKnown = (id) => known.some((event) => event.id === id)
+  new CertificateWatch(bus, new CertificateList(() => certificates), isKnown).start()
+  return heard
+}
+
+function wait(days) {
+  vi.setSystemTime(Date.now() + days * DAY_MS)
+  vi.advanceTimersByTime(2_000)
+}
+
 test('CertificateWatch: warns two weeks, a week and a day before the end, and not again', () => {
-  const bus = new EventBus('n1')
-  const heard: string[] = []
-  bus.subscribe(({ subject, data }) => heard.push(`${subject} ${String(data['expires'])}`))
-  const certificates = [{ port: 'proxy', expiresMs: Date.now() + 20 * DAY_MS }]
-  const watch = new CertificateWatch(bus, () => certificates)
-  watch.start()
-  const counts = [5, 2, 6, 5, 1, 5].map((days) => {
-    vi.advanceTimersByTime(days * DAY_MS)
+  const certificates = [{ port: 'proxy', validity: endingIn(20.5) }]
+  const heard = watch('n1', certificates)
+  const counts = [5, 2, 6, 5, 2, 5].map((days) => {
+    wait(days)
     return heard.length
   })
-  expect(counts).toEqual([0, 1, 2, 2, 3, 3])
-  expect(new Set(heard).size).toBe(1)
+  expect(counts).toEqual([0, 1, 1, 2, 3, 3])
+  expect(new Set(heard.map(({ subject, data }) => `${subject} ${data.expires}`)).size).toBe(1)
   // A renewed certificate is another one.
-  certificates[0] = { port: 'proxy', expiresMs: Date.now() + 3 * DAY_MS }
-  vi.advanceTimersByTime(DAY_MS)
+  certificates[0] = { port: 'proxy', validity: endingIn(3) }
+  wait(1)
   expect(heard.length).toBe(4)
-  watch.stop()
-  vi.advanceTimersByTime(3 * DAY_MS)
-  expect(heard.length).toBe(4)
+})
+
+test('CertificateWatch: each node reports its files, and one an automatic certificate', () => {
+  const certificates = [{ port: 'admin', validity: endingIn(3) }, failing('a.test', 4)]
+  const first = watch('n1', certificates)
+  expect(first).toMatchObject([{ subject: 'admin' }, { subject: 'a.test', tenantId: 'x' }])
+  expect(watch('n2', certificates, first)).toMatchObject([{ subject: 'admin' }])
+})
+
+test('CertificateWatch: reports a few names in an hour, those of the settings first', () => {
+  const many = Array.from({ length: 45 }, (_, i) => failing(`${i}.test`, 2))
+  const heard = watch('n1', [...many, failing('own.test', 5, true)])
+  vi.advanceTimersByTime(5_000)
+  expect([heard.length, heard[0].subject]).toEqual([NAMES_PER_HOUR_MAX, 'own.test'])
+  vi.advanceTimersByTime(3_600_000)
+  expect(new Set(heard.map(({ subject }) => subject)).size).toBe(2 * NAMES_PER_HOUR_MAX)
 })

@@ -1,30 +1,35 @@
-import { DAY_MS } from '../../std/duration.ts'
+import { BoundedSet } from '../../std/bounded-map.ts'
 import { eventId, type EventBus } from '../events/event-bus.ts'
+import type { NewEvent } from '../events/event.ts'
+import { warnedDays, type CertificateList, type Trouble } from './certificate-list.ts'
 
-/** An event is reported when so many days are left. */
-const WARNED_DAYS = [14, 7, 1]
+const CHECK_MS = 1_000
+const HOUR_MS = 3_600_000
 
-const CHECK_MS = 3_600_000
+/** Further automatic certificates wait for the next hour, so that other events stay in the log. */
+export const NAMES_PER_HOUR_MAX = 20
 
-/** The certificate of a port. */
-export interface Certificate {
-  readonly port: string
-  /** The path of a certificate for certain host names. */
-  readonly file?: string
-  /** In milliseconds since 1970. */
-  readonly expiresMs: number
-}
+/** More than those of the months in which the same event could be due again. */
+const REMEMBERED_MAX = 50_000
 
 /** Reports certificates that expire soon: a renewal that failed should not go unnoticed. */
 export class CertificateWatch {
   private readonly bus: EventBus
-  private readonly certificates: () => readonly Certificate[]
-  private readonly reported = new Set<string>()
+  private readonly list: Pick<CertificateList, 'troubles'>
+  /** Whether this or another node has reported the event with that id. */
+  private readonly isKnown: (id: string) => boolean
+  private readonly reported = new BoundedSet<string>(REMEMBERED_MAX)
+  private hour = { endsMs: 0, names: 0 }
   private timer: NodeJS.Timeout | undefined
 
-  constructor(bus: EventBus, certificates: () => readonly Certificate[]) {
+  constructor(
+    bus: EventBus,
+    list: Pick<CertificateList, 'troubles'>,
+    isKnown: (id: string) => boolean,
+  ) {
     this.bus = bus
-    this.certificates = certificates
+    this.list = list
+    this.isKnown = isKnown
   }
 
   start(): void {
@@ -37,19 +42,38 @@ export class CertificateWatch {
   }
 
   private check(): void {
-    const { bus, reported } = this
-    for (const { port, file, expiresMs } of this.certificates()) {
-      const leftMs = expiresMs - Date.now()
-      const days = WARNED_DAYS.findLast((warned) => leftMs <= warned * DAY_MS)
-      if (days === undefined) continue
-      // The same after a restart, so that a receiver gets each of the three once.
-      const certificate = [port, ...(file === undefined ? [] : [file]), String(expiresMs)]
-      const id = eventId('certificate.expiring', bus.nodeId, ...certificate, String(days))
-      if (reported.has(id)) continue
-      reported.add(id)
-      const expires = new Date(expiresMs).toISOString()
-      const data = { expires, ...(file !== undefined && { file }) }
-      bus.emit({ type: 'certificate.expiring', subject: port, data, id })
+    const nowMs = performance.now()
+    if (nowMs >= this.hour.endsMs) this.hour = { endsMs: nowMs + HOUR_MS, names: 0 }
+    for (const trouble of this.list.troubles()) {
+      const isAutomatic = trouble.automatic !== undefined
+      if (isAutomatic && this.hour.names >= NAMES_PER_HOUR_MAX) continue
+      const event = this.newEventOf(trouble)
+      if (event === undefined) continue
+      // What other nodes have reported counts too, so that the limit is that of the cluster.
+      if (isAutomatic) this.hour.names += 1
+      if (!this.isKnown(event.id)) this.bus.emit(event)
     }
+  }
+
+  /**
+   * The id is the same after a restart, so that a receiver gets each of the three events once. That
+   * of an automatic certificate is also the same on all nodes.
+   */
+  private newEventOf(trouble: Trouble): (NewEvent & { id: string }) | undefined {
+    const { port, file, automatic, validity } = trouble
+    const days = validity && warnedDays(validity, Date.now())
+    if (validity === undefined || days === undefined) return undefined
+    const whose = automatic ? [automatic.name] : [this.bus.nodeId, port, ...(file ? [file] : [])]
+    const parts = [...whose, String(validity.expiresMs), String(days)]
+    if (!this.reported.add(parts.join(' '))) return undefined
+    const type = 'certificate.expiring'
+    const id = eventId(type, ...parts)
+    const expires = new Date(validity.expiresMs).toISOString()
+    if (automatic === undefined) {
+      return { type, id, subject: port, data: { expires, ...(file && { file }) } }
+    }
+    const { name, tenantId, source, error } = automatic
+    const data = { expires, port, source, ...(error && { error }) }
+    return { type, id, subject: name, tenantId, data }
   }
 }

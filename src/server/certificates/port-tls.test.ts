@@ -3,7 +3,7 @@ import { copyFileSync } from 'node:fs'
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
-import { ServerTls, type ServerTlsFiles, type CertificateSource } from '../../net/tls/server-tls.ts'
+import { ServerTls, type ServerTlsFiles } from '../../net/tls/server-tls.ts'
 import { CertificateStore } from './port-tls.ts'
 
 const authority = new TestAuthority()
@@ -30,9 +30,9 @@ async function visit(port: number, options: ConnectionOptions): Promise<TLSSocke
   return socket
 }
 
-function portWith(files: ServerTlsFiles, others: ServerTls[], sources: CertificateSource[] = []) {
+function portWith(files: ServerTlsFiles, others: ServerTls[], providers = []) {
   const all = () => [tls, ...others].map(({ certificate }) => certificate)
-  const tls: ServerTls = new ServerTls(files, new CertificateStore(all, sources).certificateFor)
+  const tls: ServerTls = new ServerTls(files, new CertificateStore(all, providers).certificateFor)
   return tls
 }
 
@@ -107,14 +107,15 @@ test.each(['TLSv1.2', 'TLSv1.3'] as const)(
 )
 
 test('CertificateStore: a handshake waits for a source that came after the start', async () => {
-  const sources: CertificateSource[] = []
-  const port = await listen(portWith({ ...authority.issue(), clientCas: '' }, [], sources))
+  const providers = []
+  const port = await listen(portWith({ ...authority.issue(), clientCas: '' }, [], providers))
   const issued = readCertificate(authority.issue({ names: ['DNS:a.org'] }))
-  sources.push(async (name) => {
+  const certificateFor = async (name) => {
     await new Promise(setImmediate)
     if (name === 'broken.org') throw new Error('no certificate')
     return name === 'a.org' ? issued : undefined
-  })
+  }
+  providers.push({ certificateFor })
   // The connection ends before any certificate.
   expect(await namesFor(port, 'broken.org')).toBeUndefined()
   expect(await namesFor(port, 'A.org')).toBe('DNS:a.org')

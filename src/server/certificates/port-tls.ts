@@ -1,3 +1,5 @@
+import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
@@ -17,10 +19,15 @@ import { hasTls } from '../../net/tls/settings.ts'
 import { inPlace } from '../../net/tls/tls-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
+import {
+  daysLeft,
+  type ListedCertificate,
+  type SecuredPort,
+  type Validity,
+} from './certificate-list.ts'
 
 /** The ports that can have TLS of their own. */
 const PORTS = ['proxy', 'upstream', 'admin'] as const
-type SecuredPort = (typeof PORTS)[number]
 
 /** Any host can cause failed handshakes, so that the log gets no more than this. */
 const FAILURES_LOGGED_PER_SECOND = 5
@@ -44,6 +51,34 @@ export interface Challenges extends AlpnChallenges {
   keyAuthorizationOf(name: string, token: string): string | undefined
 }
 
+/** A listener whose clients may need certificates. */
+export interface CertifiedListener {
+  readonly routeKey: RouteKey
+  /** The hosts that it claims. */
+  readonly hosts: readonly string[]
+  readonly agent: Pick<AgentAnnouncement, 'features'>
+}
+
+/** A host name of a listener that gets no certificate. */
+export interface UncertifiedHost {
+  readonly host: string
+  /** A warning for the listener's log; undefined if it has asked for no certificate. */
+  readonly notice: string | undefined
+  /** False if the host gets its certificate later without anyone's help. */
+  readonly isFinal: boolean
+}
+
+/**
+ * A feature that has certificates for the ports with `tls.acme`. It cannot serve them without also
+ * listing them, so their expiry reaches every signal (certificate-list.ts).
+ */
+export interface CertificateProvider {
+  readonly certificateFor: CertificateSource
+  /** Asked in the primary process only. */
+  listed(): readonly ListedCertificate[]
+  uncertified(listener: CertifiedListener): readonly UncertifiedHost[]
+}
+
 /** The settings of a node that name certificates. */
 type PortTlsSettings = Readonly<Record<SecuredPort, { readonly tls: PortFiles }>> & {
   readonly admin: {
@@ -64,7 +99,7 @@ export class PortTls {
   challenges: Challenges | undefined
   private readonly ports = new Map<SecuredPort, ServerTls>()
   private certificates: PortCertificate[] = []
-  private readonly sources: CertificateSource[] = []
+  private readonly providers: CertificateProvider[] = []
   private readonly client: ClientTlsFiles
   private readonly logger: Logger
   private readonly failures: Family<Counter>
@@ -79,12 +114,6 @@ export class PortTls {
     this.client = new ClientTlsFiles(client, 'admin: tls: client', logger)
     this.take(config, PORTS)
     for (const certificate of this.certificates) this.warnOfExpiry(certificate)
-    metrics.gauge(
-      'piko_tls_certificate_expiry_timestamp_seconds',
-      'When the certificate of a port expires.',
-      () => this.expiries().map(({ expiresMs, ...labels }) => ({ labels, value: expiresMs / 1e3 })),
-      'first',
-    )
     this.failures = metrics.counterFamily(
       'piko_tls_handshake_failures_total',
       'Connections whose TLS handshake with a port failed.',
@@ -93,8 +122,8 @@ export class PortTls {
   }
 
   /** Adds certificates for host names that the files of a port with `tls.acme` do not have. */
-  add(source: CertificateSource): void {
-    this.sources.push(source)
+  add(provider: CertificateProvider): void {
+    this.providers.push(provider)
   }
 
   /** The TLS of a port; undefined when the port is plain. */
@@ -116,17 +145,35 @@ export class PortTls {
     }
   }
 
-  /** When each certificate expires; `file` is the path of one of `certs`. */
-  expiries(): { port: SecuredPort; file?: string; expiresMs: number }[] {
-    return this.certificates.flatMap(({ tls: { certificate }, ...place }) =>
-      certificate === undefined ? [] : { ...place, expiresMs: certificate.expiresMs },
+  /** The certificates in files; `file` is the path of one of `certs`. */
+  files(): { port: SecuredPort; file?: string; validity: Validity }[] {
+    return this.certificates.flatMap(({ tls: { certificate: validity }, ...place }) =>
+      validity === undefined ? [] : { ...place, validity },
     )
   }
 
-  /** The host names and wildcards in the certificate files of a port. */
+  /** All certificates that clients need, for the CertificateList. */
+  listed(): ListedCertificate[] {
+    const files = this.files().map((place) => {
+      const remedy = `renew or remove the files of ${place.port}.tls; nodes read new ones at once`
+      return Object.assign(place, { remedy })
+    })
+    return [...files, ...this.providers.flatMap((provider) => provider.listed())]
+  }
+
+  uncertified(listener: CertifiedListener): UncertifiedHost[] {
+    return this.providers.flatMap((provider) => provider.uncertified(listener))
+  }
+
+  /**
+   * The host names and wildcards for which the files of a port suffice. A file in its last day no
+   * longer does, so that an automatic certificate is there when it expires.
+   */
   namesInFiles(port: SecuredPort): ReadonlySet<string> {
-    const ofPort = this.certificates.filter((certificate) => certificate.port === port)
-    return new Set(ofPort.flatMap(({ tls }) => Array.from(tls.certificate?.names ?? [])))
+    const lasting = this.certificates
+      .flatMap((one) => (one.port === port && one.tls.certificate) || [])
+      .filter((certificate) => daysLeft(certificate, Date.now()) > 1)
+    return new Set(lasting.flatMap(({ names }) => Array.from(names)))
   }
 
   /** TLS towards the admin ports of other nodes, where they speak it. */
@@ -178,7 +225,7 @@ export class PortTls {
     const store = new CertificateStore(
       () =>
         [tls, ...further.map((other) => other.tls)].flatMap(({ certificate }) => certificate ?? []),
-      files.acme ? this.sources : [],
+      files.acme ? this.providers : [],
     )
     const tickets = { secret: this.ticketSecret, port }
     const tls: ServerTls = inPlace(
@@ -207,21 +254,22 @@ function aboutOf({ tls, ...place }: PortCertificate): Record<string, string> {
 /** Finds the certificates of a port by host name: in its files first, then in those of features. */
 export class CertificateStore {
   private readonly files: () => readonly LoadedCertificate[]
-  private readonly sources: readonly CertificateSource[]
+  private readonly providers: readonly Pick<CertificateProvider, 'certificateFor'>[]
 
   /** Both may change while the port listens. */
-  constructor(files: () => readonly LoadedCertificate[], sources: readonly CertificateSource[]) {
+  constructor(files: () => readonly LoadedCertificate[], providers: CertificateStore['providers']) {
     this.files = files
-    this.sources = sources
+    this.providers = providers
   }
 
-  /** Among files, an exact name goes before a wildcard. */
+  /** Among files, an exact name goes before a wildcard. An expired file is the last resort. */
   readonly certificateFor: CertificateSource = async (name) => {
-    const files = this.files()
     const wildcard = name.replace(/^[^.]+/, '*')
-    let found: CertificatePair | undefined =
+    const among = (files: readonly LoadedCertificate[]): CertificatePair | undefined =>
       files.find(({ names }) => names.has(name)) ?? files.find(({ names }) => names.has(wildcard))
-    for (const source of this.sources) found ??= await source(name)
-    return found
+    const [files, nowMs] = [this.files(), Date.now()]
+    let found = among(files.filter(({ expiresMs }) => expiresMs > nowMs))
+    for (const provider of this.providers) found ??= await provider.certificateFor(name)
+    return found ?? among(files)
   }
 }

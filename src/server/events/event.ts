@@ -19,7 +19,8 @@ export const EVENT_TYPES = {
   'tunnel.disconnected': 'An agent or SDK program lost or closed its tunnel to a node.',
   'agent.enrolled': 'An agent enrolled with a join key. It may wait for approval.',
   'agent.duplicated': 'The identity of an enrolled agent is in use on several machines.',
-  'certificate.expiring': 'The certificate of a port expires within 14 days, 7 days or a day.',
+  'certificate.expiring':
+    'The certificate of a port or of a host name expires within 14 days, 7 days or a day.',
   'certificate.issued': 'A host name got an automatic certificate: its first one, or a renewal.',
   'certificate.failed': 'An order of an automatic certificate failed, and will be repeated.',
   'config.reloaded': 'A node took over a changed configuration.',

@@ -5,14 +5,14 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { SettingRow } from '../../config/describe/setting-rows.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import type { CertificateSource } from '../../net/tls/server-tls.ts'
 import { assert } from '../../std/assert.ts'
 import type { AdminLogin } from '../admin/admin-login.ts'
 import type { DescribedOperation, BoundOperation, Operation } from '../admin/api/operation.ts'
 import type { ListenerNotices } from '../balancing/listener-notices.ts'
 import type { Calls, CallHandler } from '../calls/call.ts'
 import type { NodeOrder } from '../calls/node-order.ts'
-import type { Challenges, PortTls } from '../certificates/port-tls.ts'
+import type { CertificateList } from '../certificates/certificate-list.ts'
+import type { CertificateProvider, Challenges, PortTls } from '../certificates/port-tls.ts'
 import type { EventBus } from '../events/event-bus.ts'
 import type { NodeLimits } from '../limits/node-limits.ts'
 import type { AccessMethod, OwnHost } from '../access/access-method.ts'
@@ -93,6 +93,7 @@ export interface EndpointLabels {
 export interface PrimaryServices {
   readonly order: NodeOrder
   readonly problems: ProblemList
+  readonly certificates: CertificateList
   /** Undefined without `state_url`. */
   readonly database: Database | undefined
   /** Whether the node hears no other node although they live: its routing table is wrong. */
@@ -155,7 +156,7 @@ export interface FeatureParts extends SoleHooks {
   /** Hears of requests that are over. */
   readonly watcher?: RequestWatcher
   /** Certificates of the ports with `tls.acme`, beside those of their files. */
-  readonly certificateFor?: CertificateSource
+  readonly certificates?: CertificateProvider
   /** A tunnel is connected. The returned call ends it. */
   tunnelOpened?(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
   /** Before any port opens; an error ends the start. Primary process only. */

@@ -112,7 +112,7 @@ export class Features {
     this.operations = [...built.flatMap(({ operations }) => operations), getOpenApi.bind(node)]
     this.all = built.map(({ parts }) => parts)
     for (const feature of this.all) {
-      const { handlers = [], recordHandlers = [], filterFor, watcher, certificateFor } = feature
+      const { handlers = [], recordHandlers = [], filterFor, watcher, certificates } = feature
       node.relays.calls.handle(...handlers)
       node.records.declare(...(feature.recordKinds ?? []))
       node.records.handle(...recordHandlers)
@@ -121,7 +121,7 @@ export class Features {
       if (accessMethod !== undefined) node.accessRules.methods.set(accessMethod.name, accessMethod)
       if (ownHost !== undefined) node.ownHosts.push(ownHost)
       if (watcher !== undefined) node.telemetry.watch(watcher)
-      if (certificateFor !== undefined) node.tls.add(certificateFor)
+      if (certificates !== undefined) node.tls.add(certificates)
     }
     const challenges = soleHook(this.all, 'challenges')
     node.tls.challenges = challenges

@@ -28,10 +28,10 @@ export function nodeReport(
     plain_token_ports: plainTokenPorts(settings),
     rule_warnings: ruleWarnings(settings, tenants.all()),
     hmac_keys: authentication.hmacKeyLengths(),
-    certificates: tls.expiries().map(({ port, file, expiresMs }) => ({
+    certificates: tls.files().map(({ port, file, validity }) => ({
       port,
       file,
-      expires: new Date(expiresMs).toISOString(),
+      expires: new Date(validity.expiresMs).toISOString(),
     })),
     durable: settings.stateDir !== '' || settings.stateUrl.isSet,
   }

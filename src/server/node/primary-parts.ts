@@ -8,6 +8,7 @@ import { isLoopback } from '../../std/host-port.ts'
 import { READ_MS } from '../../workers/worker-channel.ts'
 import { AdminServer } from '../admin/admin-server.ts'
 import { NodeOrder } from '../calls/node-order.ts'
+import { CertificateList } from '../certificates/certificate-list.ts'
 import type { PortAccess, PrimaryServices } from '../features/feature.ts'
 import { measureCluster } from '../peers/cluster-metrics.ts'
 import { ClusterStatus } from '../peers/cluster-status.ts'
@@ -39,6 +40,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly announcer: Announcer
   readonly order: NodeOrder
   readonly problems = new ProblemList(() => Date.now())
+  readonly certificates = new CertificateList(() => this.tls.listed())
   readonly tunnels: NodeTunnels
   readonly traffic: Traffic
   readonly rebalancer: Rebalancer
@@ -81,6 +83,8 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     this.problems.watch(() => this.records.faults())
     this.problems.watch(() => membership.faults())
     this.problems.watch(() => this.accessRules.faults)
+    this.problems.watch(() => this.certificates.faults())
+    this.certificates.measure(this.metrics)
     this.configuration = new EffectiveConfig(config, {
       valueSources,
       hasWorkers: pool !== undefined,

@@ -25,6 +25,7 @@ import { ClaimedHosts } from '../tunnels/claimed-hosts.ts'
 import { Placement } from '../tunnels/placement.ts'
 import { PublicUrls } from '../tunnels/public-urls.ts'
 import { agentHostOf } from '../tunnels/agent-host.ts'
+import { TcpNotices } from '../tunnels/tcp-notices.ts'
 import { TlsNotices } from '../tunnels/tls-notices.ts'
 import { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { Features } from './features.ts'
@@ -107,13 +108,18 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     super(config, logger, processes)
     const { registry, table, router, balancingRules, policies, notices, ownKeys: membership } = this
     const tlsNotices = new TlsNotices({ registry, membership, lingerMs: config.proxy.holdMs })
+    const tcpNotices = new TcpNotices({ registry, membership, processCount: this.processCount })
     // Other nodes learn how many upstreams an endpoint has here; requests that wait for it go on.
     registry.watch((routeKey, upstreamCount) => {
       // An endpoint has listeners for as long as it has upstreams, so that its affinity is known.
-      if (upstreamCount > 0) notices.update(routeKey)
+      const updateTraits = (): void => {
+        notices.update(routeKey)
+        tcpNotices.update(routeKey)
+      }
+      if (upstreamCount > 0) updateTraits()
       tlsNotices.update(routeKey)
       this.announcer.advertiseEndpoint(routeKey, upstreamCount)
-      if (upstreamCount === 0) notices.update(routeKey)
+      if (upstreamCount === 0) updateTraits()
       else router.appeared(routeKey)
     })
     // Requests wait for the listener of their session; one that asks for more concerns the others.
@@ -160,6 +166,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
         publicUrl: config.proxy.publicUrl,
         tenants,
       }),
+      uncertified: (listener) => this.tls.uncertified(listener),
       agentHost: () => this.agentHost,
       passesTls: config.proxy.tls.passthrough !== 'off',
       proxyTimeoutMs: config.proxy.timeoutMs,

@@ -7,6 +7,9 @@ export const PROBLEM_CODES = {
   'database-unwritable': 'The database of `state_url` is not available, or takes no writes.',
   'clock-skew': 'The clock of the node differs from those of the other nodes or the database.',
   minority: 'The node reaches no majority of the nodes, so it enrolls no agent.',
+  'certificate-expiring': 'A certificate is near its end, and has not been renewed.',
+  'certificate-expired': 'A certificate has expired.',
+  'certificate-missing': 'A host name does not get its first automatic certificate.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type ProblemCode = keyof typeof PROBLEM_CODES

@@ -25,13 +25,20 @@ export class PublicUrls {
     this.tenants = tenants
   }
 
-  /** The field of the handshake's response; none when no URL leads to the endpoint. */
-  fieldOf(endpoint: {
-    readonly endpointId: string
-    readonly tenantId: string
-  }): Readonly<Record<string, string>> {
+  /**
+   * The field of the handshake's response; none when no URL leads to the endpoint, or its host is
+   * one of `deadHosts`, which get no certificate.
+   */
+  fieldOf(
+    endpoint: {
+      readonly endpointId: string
+      readonly tenantId: string
+    },
+    deadHosts: readonly string[] = [],
+  ): Readonly<Record<string, string>> {
     const url = this.urlOf(endpoint)
-    return url === undefined ? {} : { [PUBLIC_URL_FIELD]: url }
+    if (url === undefined || deadHosts.includes(url.hostname)) return {}
+    return { [PUBLIC_URL_FIELD]: url.href.replace(/\/$/, '') }
   }
 
   private urlOf({
@@ -40,7 +47,7 @@ export class PublicUrls {
   }: {
     readonly endpointId: string
     readonly tenantId: string
-  }): string | undefined {
+  }): URL | undefined {
     if (this.publicUrl === '') return undefined
     const url = new URL(this.publicUrl)
     const [domain] = domainsOf(this.tenants.get(tenantId) ?? { domains: [] })
@@ -51,6 +58,6 @@ export class PublicUrls {
       if (!isHostLabel(endpointId)) return undefined
       url.hostname = `${endpointId}${pattern.slice(1)}`
     }
-    return url.href.replace(/\/$/, '')
+    return url
   }
 }

@@ -62,6 +62,8 @@ export type RedialReason =
   /** The listener dials with a fresh token, this node or another. */
   | { readonly reason: 'token-expires'; readonly tunnel: Tunnel }
   | { readonly reason: 'operator-asks'; readonly tunnel: Tunnel }
+  /** The node has a notice for the listener, which only a handshake carries. */
+  | { readonly reason: 'has-notice'; readonly tunnel: Tunnel }
   /** The tunnel was silent, and the node does not take it back. */
   | { readonly reason: 'lost-its-place'; readonly tunnel: Tunnel }
   /** Listeners that open their next tunnel first do so now, and are served meanwhile. */
@@ -153,6 +155,7 @@ export class TunnelSet {
         this.asked([nameOf(why.tunnel)])
         return why.tunnel.renew()
       case 'operator-asks':
+      case 'has-notice':
       case 'lost-its-place':
         return why.tunnel.drain(SHED)
       case 'stops-soon': {

@@ -97,6 +97,7 @@ class World {
       }),
       tenantHosts: new Map(),
       publicUrls: new PublicUrls({ publicUrl: '', tenants: new Map() }),
+      uncertified: () => [],
       passesTls: false,
       emit: (event) => this.events.push(event),
       usage: { tunnelOpened: () => () => {} },

@@ -24,6 +24,7 @@ import { acceptWebSocket } from '../../websocket/accept.ts'
 import type { SessionConfig } from '../../yamux/config.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
+import type { CertifiedListener, UncertifiedHost } from '../certificates/port-tls.ts'
 import type { NewEvent } from '../events/event.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
@@ -70,6 +71,8 @@ export interface UpstreamPortOptions {
   /** The hosts that the listeners of each tenant may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
   readonly publicUrls: PublicUrls
+  /** The host names of a listener that get no certificate. */
+  readonly uncertified: (listener: CertifiedListener) => readonly UncertifiedHost[]
   /** The host under which listeners dial the proxy port. */
   readonly agentHost?: () => string | undefined
   /** Whether clients of this node reach services that have a certificate of their own. */
@@ -128,6 +131,7 @@ export class UpstreamPort {
   private readonly nameAdvice: EndpointNameAdvice
   private readonly claimedHosts: ClaimedHosts
   private readonly publicUrls: PublicUrls
+  private readonly uncertified: UpstreamPortOptions['uncertified']
   private readonly passesTls: boolean
   /** `proxy.timeout` as it holds now. */
   proxyTimeoutMs: number
@@ -151,6 +155,7 @@ export class UpstreamPort {
     this.nameAdvice = new EndpointNameAdvice(options.caseVariants, logger)
     this.claimedHosts = options.claimedHosts
     this.publicUrls = options.publicUrls
+    this.uncertified = options.uncertified
     this.passesTls = options.passesTls
     this.proxyTimeoutMs = options.proxyTimeoutMs
     this.endpointMachines = new EndpointMachines(logger)
@@ -296,17 +301,20 @@ export class UpstreamPort {
     if (request.headers[PROBE_FIELD] === '1') return this.probed(request)
     // For the advice alone: the tunnel makes its own claims.
     const unclaim = this.claimedHosts.open(hosts, routeKey)
+    const uncertified = this.uncertified(registration)
+    const deadHosts = uncertified.filter(({ isFinal }) => isFinal).map(({ host }) => host)
     const advice = [
       this.nameAdvice.adviceOnVariants(routeKey, endpointId),
       this.claimedHosts.adviceOn(hosts, routeKey),
       agent.features.has('serves-tls') && !this.passesTls ? PASSES_NO_TLS : undefined,
       timeoutAdvice(agent, this.proxyTimeoutMs),
+      ...uncertified.map(({ notice }) => notice),
     ]
     const fields = {
       ...this.placement.fields(),
       ...this.announcements.responseFields(agent),
       ...noticeTo(agent, advice),
-      ...this.publicUrls.fieldOf(registration),
+      ...this.publicUrls.fieldOf(registration, deadHosts),
       ...this.endpointMachines.fieldFor(routeKey, agent),
       ...(registration.renewsToken && { [RENEW_IN_FIELD]: String(renewInMs(registration)) }),
     }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { endpointKey, hostKey, tlsKey } from '../../cluster/node.ts'
+import { endpointKey, hostKey, tcpKey, tlsKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { MergedKeys } from './merged-keys.ts'
 
@@ -41,6 +41,22 @@ test('MergedKeys: other keys stay as long as one worker has them', () => {
   expect([keys.get(tlsKey(SHOP)), keys.get('a.example')]).toEqual(['true', 'w2'])
   merged.remove('w2')
   expect([keys.get(tlsKey(SHOP)), keys.get('a.example')]).toEqual([undefined, 'none'])
+})
+
+test('MergedKeys: an endpoint is TCP while it is so at every worker that has it', () => {
+  const { keys, merged } = advertised()
+  const [mark, count] = [
+    { key: tcpKey(SHOP), value: 'true' },
+    { key: endpointKey(SHOP), value: '1' },
+  ]
+  merged.change('w1', [mark, count])
+  expect([...keys.keys()]).toEqual([mark.key, SHOP])
+  merged.change('w2', [count])
+  expect(keys.has(mark.key)).toBe(false)
+  merged.remove('w2')
+  expect(keys.has(mark.key)).toBe(true)
+  merged.remove('w1')
+  expect(keys.has(mark.key)).toBe(false)
 })
 
 test('MergedKeys: a worker that begins learns what each of the others has', () => {

@@ -1,5 +1,5 @@
-import { parseCount, parseNodeKey } from '../../cluster/node.ts'
-import { asRouteKey } from '../../cluster/route-key.ts'
+import { endpointKey, parseCount, parseNodeKey, tcpKey } from '../../cluster/node.ts'
+import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 import type { Announcer } from '../peers/membership.ts'
 import type { KeyChange, TableChange } from './worker-messages.ts'
 
@@ -8,12 +8,15 @@ import type { KeyChange, TableChange } from './worker-messages.ts'
  *
  *     endpoint:shop    worker 1: 2, worker 2: 1    ──▶ 3          the sum
  *     host:a.example   worker 1: shop, worker 2: b ──▶ b          the lowest name
+ *     tcp:shop         worker 1 only               ──▶ none       if all with the endpoint do
  *     listener:…       worker 2: its traits        ──▶ the same   one of them
  */
 export class MergedKeys {
   private readonly announcer: Announcer
   /** The values by worker, for each key. */
   private readonly keys = new Map<string, Map<string, string>>()
+  /** The endpoints that the node advertises as TCP. */
+  private readonly tcp = new Set<RouteKey>()
 
   constructor(announcer: Announcer) {
     this.announcer = announcer
@@ -51,11 +54,26 @@ export class MergedKeys {
     const { announcer } = this
     const parsed = parseNodeKey(key)
     const [lowest] = values
-    if (parsed.kind === 'endpoint') announcer.advertiseEndpoint(parsed.routeKey, sum(values))
-    else if (parsed.kind === 'host') {
+    if (parsed.kind === 'tcp') this.announceTcp(parsed.routeKey)
+    else if (parsed.kind === 'endpoint') {
+      this.announceTcp(parsed.routeKey)
+      announcer.advertiseEndpoint(parsed.routeKey, sum(values))
+    } else if (parsed.kind === 'host') {
       announcer.advertiseHost(parsed.host, lowest === undefined ? undefined : asRouteKey(lowest))
     } else if (lowest === undefined) announcer.withdraw(key)
     else announcer.advertise(key, lowest)
+  }
+
+  private announceTcp(routeKey: RouteKey): void {
+    const key = tcpKey(routeKey)
+    const marked = this.keys.get(key)
+    const workers = [...(this.keys.get(endpointKey(routeKey))?.keys() ?? [])]
+    if (marked === undefined || !workers.every((id) => marked.has(id))) {
+      if (this.tcp.delete(routeKey)) this.announcer.withdraw(key)
+    } else if (!this.tcp.has(routeKey)) {
+      this.tcp.add(routeKey)
+      this.announcer.advertise(key, 'true')
+    }
   }
 }
 

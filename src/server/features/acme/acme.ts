@@ -1,6 +1,7 @@
 import { describeError } from '../../../std/errors.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { handler } from '../../calls/call.ts'
+import type { ListedCertificate } from '../../certificates/certificate-list.ts'
 import { defineFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { DIRECTORY, HAS_CHALLENGE } from './calls.ts'
 import {
@@ -8,6 +9,7 @@ import {
   type CertificatesDocument,
   certificateList,
 } from './certificate-documents.ts'
+import { ListenerAdvice } from './listener-advice.ts'
 import { DelegatedZones } from './name-server/delegated-zones.ts'
 import type { CertificateManager } from './ordering/certificate-manager.ts'
 import { ACCOUNT, accountIdOf, CERTIFICATE, CHALLENGE, PROGRESS } from './records.ts'
@@ -43,8 +45,15 @@ export const acme = defineFeature({
     const manager = primary && new LazyManager(node, primary)
     const zones = primary && new DelegatedZones(node, primary)
     const { parts, challengeHandler } = serving(records)
+    const advice = new ListenerAdvice(node, primary)
     return {
       ...parts,
+      certificates: {
+        certificateFor: parts.certificateFor,
+        listed: () => manager?.listed() ?? [],
+        uncertified: (listener) => advice.uncertified(listener),
+      },
+      tunnelOpened: (_tenantId, _endpointId, tunnel) => advice.opened(tunnel),
       list: () => ({ certificates: [], ...manager?.list(), ...zones?.documents() }),
       handlers: [
         handler(DIRECTORY, () => manager?.directory ?? ''),
@@ -60,7 +69,10 @@ export const acme = defineFeature({
       },
       restore: async () => zones?.start(),
       start: async () => manager?.start(),
-      reload: (config) => zones?.reload(config),
+      reload: (config) => {
+        advice.reload(config)
+        zones?.reload(config)
+      },
       close: () => zones?.close(),
       leave: () => manager?.stop(),
       flush: async () => manager?.stopped,
@@ -107,6 +119,10 @@ class LazyManager {
     if (directory === undefined) return { certificates: [] }
     const account = this.node.records.get(ACCOUNT, accountIdOf(directory))?.value
     return { directory, account_url: account?.url, certificates: manager?.plan().documents() ?? [] }
+  }
+
+  listed(): readonly ListedCertificate[] {
+    return (this.directory !== undefined && this.manager?.plan().listed()) || []
   }
 
   async load(): Promise<void> {

@@ -9,7 +9,7 @@ import {
   word,
 } from '../../admin/api/schema.ts'
 
-export const CERTIFICATE_STATES = ['valid', 'pending', 'deferred', 'failing'] as const
+export const CERTIFICATE_STATES = ['valid', 'pending', 'deferred', 'failing', 'ineligible'] as const
 
 export type CertificateState = (typeof CERTIFICATE_STATES)[number]
 
@@ -18,16 +18,17 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
   state: word(
     '`valid`: it has a certificate. `pending`: the first one is being ordered. `deferred`: it ' +
       'waits for the weekly budget. `failing`: the last order failed; with `expires`, the ' +
-      'certificate before still serves.',
+      'certificate before serves until then. `ineligible`: it cannot be ordered with this name ' +
+      'or these settings.',
     CERTIFICATE_STATES,
   ),
   source: word('Whether the settings name it, or an endpoint needs it.', ['settings', 'endpoint']),
   issued: optional(time('From when the certificate is valid; missing without one.')),
-  expires: optional(time('When the certificate expires; missing without one.')),
+  expires: optional(time('When the certificate expires, or has expired; missing without one.')),
   next_attempt: optional(time('When it is ordered or renewed next; missing if nothing needs it.')),
   explanation_url: optional(text('A page on which the authority explains the time of renewal.')),
   failures: integer('How many attempts in a row have failed.'),
-  last_error: optional(text('Why the last attempt failed or was deferred.')),
+  last_error: optional(text('Why the last attempt failed, or why none is made.')),
 })
 
 const delegation = object('Delegation', 'An NS record that has to lead to the nodes.', {

@@ -1,4 +1,4 @@
-import type { CertificatePair } from '../../../net/tls/server-tls.ts'
+import type { CertificatePair, CertificateSource } from '../../../net/tls/server-tls.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import type { RecordStore } from '../../records/record-store.ts'
 import type { FeatureParts } from '../feature.ts'
@@ -35,7 +35,7 @@ export function serving(records: Pick<RecordStore, 'get'>) {
     return value && pairOf(value, () => selfSigned(name))
   }
 
-  const parts: Pick<FeatureParts, 'certificateFor' | 'challenges'> = {
+  const parts: Pick<FeatureParts, 'challenges'> & { certificateFor: CertificateSource } = {
     certificateFor: (name) => {
       const value = validFor(name) ?? validFor(name.replace(/^[^.]+/, '*'))
       if (value === undefined) return standInFor(name)

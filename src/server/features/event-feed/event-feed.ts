@@ -24,7 +24,8 @@ const TICK_MS = 500
  */
 export const eventFeed = definePrimaryFeature({
   operations: EVENT_OPERATIONS,
-  build: ({ config, events: bus, table, calls, tls, logger }, { order, isIsolated }) => {
+  build: ({ config, events: bus, table, calls, logger }, primary) => {
+    const { order, isIsolated } = primary
     const log = new EventLog(randomUUID().slice(0, 8))
     const met = async (nodeId: string): Promise<void> => {
       await cluster.catchUp(nodeId)
@@ -41,7 +42,7 @@ export const eventFeed = definePrimaryFeature({
       isBehind: () => shared.isBehind,
       settleMs: config.events.settleMs,
     })
-    const certificates = new CertificateWatch(bus, () => tls.expiries())
+    const certificates = new CertificateWatch(bus, primary.certificates, (id) => log.has(id))
     const saved = new SavedReports({ config, events: bus, logger }, () => cluster.online())
     let timer: NodeJS.Timeout | undefined
     return {

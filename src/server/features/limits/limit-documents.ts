@@ -56,8 +56,12 @@ const nodeLimits = object('NodeLimits', 'What a node refuses, and what it has le
     }),
   ),
   certificates: list(
-    'The certificates of the ports.',
-    object('', '', { port, expires_at: time('When it expires.') }),
+    'The certificate files of the ports.',
+    object('', '', {
+      port,
+      expires_at: time('When it expires.'),
+      renew_by: optional(time('From when it is a problem. Nodes before 0.4.0 do not say.')),
+    }),
   ),
   key_sets: list(
     'The key sets (JWKS) that tokens are verified with.',

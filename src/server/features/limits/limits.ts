@@ -2,6 +2,7 @@ import { operation } from '../../admin/api/operation.ts'
 import { text, timeText } from '../../admin/api/schema.ts'
 import { defineCall, noBody, textBody, handler } from '../../calls/call.ts'
 import { gather, reachableIds } from '../../calls/gather.ts'
+import { warnedFromMs } from '../../certificates/certificate-list.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { limitList, unbanned, type NodeLimitsDocument } from './limit-documents.ts'
 
@@ -34,9 +35,10 @@ function limitReport({
       connections: quotaOf(connections),
       requests: quotaOf(requests),
     })),
-    certificates: tls.expiries().map(({ port, expiresMs }) => ({
+    certificates: tls.files().map(({ port, validity }) => ({
       port,
-      expires_at: timeText(expiresMs),
+      expires_at: timeText(validity.expiresMs),
+      renew_by: timeText(warnedFromMs(validity)),
     })),
     key_sets: authentication.keySets(),
   }

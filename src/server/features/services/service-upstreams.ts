@@ -17,6 +17,7 @@ interface Entry {
   readonly routeKey: RouteKey
   readonly network: RouteKey
   readonly target: string
+  readonly isHttp: boolean
   /** For each tunnel of the network, the call that unregisters the upstream of the service. */
   readonly upstreams: Map<LocalUpstream, () => void>
 }
@@ -57,9 +58,10 @@ export class ServiceUpstreams {
     for (const unregister of old.upstreams.values()) unregister()
   }
 
-  private add(routeKey: RouteKey, { via, target }: Service): void {
+  private add(routeKey: RouteKey, { via, target, protocol }: Service): void {
     const network = routeKeyOf(splitRouteKey(routeKey).tenantId, via)
-    const entry: Entry = { routeKey, network, target, upstreams: new Map() }
+    const isHttp = protocol === 'http'
+    const entry: Entry = { routeKey, network, target, isHttp, upstreams: new Map() }
     this.entries.set(routeKey, entry)
     this.byNetwork.set(network, (this.byNetwork.get(network) ?? new Set()).add(entry))
     this.node.table.networkOf.set(routeKey, network)
@@ -84,22 +86,24 @@ export class ServiceUpstreams {
     }
   }
 
-  private upstreamOf({ routeKey, target }: Entry, tunnel: LocalUpstream): ServiceUpstream {
+  private upstreamOf({ routeKey, target, isHttp }: Entry, tunnel: LocalUpstream): ServiceUpstream {
     const { endpointId: id } = splitRouteKey(routeKey)
     const caller = `service ${id}`
     const header = encodeTargetHeader({ target: parseTarget(target) as HostPort, caller })
-    return new ServiceUpstream(tunnel, { id, header, registry: this.node.registry })
+    return new ServiceUpstream(tunnel, { id, header, isHttp, registry: this.node.registry })
   }
 }
 
 /** The agent joins each stream to a connection of its own, and reads none of its bytes. */
 const FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-per-stream'])
+const TCP_FEATURES = new Set<AgentFeature>([...FEATURES, 'tcp-only'])
 
 interface ServiceUpstreamOptions {
   /** The endpoint of the service. */
   readonly id: string
   /** Names the target to the agent (announcement/target-header.ts). */
   readonly header: Uint8Array
+  readonly isHttp: boolean
   readonly registry: Pick<EndpointRegistry, 'serviceUnreachable'>
 }
 
@@ -116,7 +120,8 @@ class ServiceUpstream implements LocalUpstream {
   constructor(tunnel: LocalUpstream, options: ServiceUpstreamOptions) {
     const hash = createHash('sha256').update(tunnel.listenerId).update(options.id)
     this.listenerId = hash.digest('hex').slice(0, tunnel.listenerId.length)
-    this.agent = { ...tunnel.agent, listenerId: this.listenerId, features: FEATURES }
+    const features = options.isHttp ? FEATURES : TCP_FEATURES
+    this.agent = { ...tunnel.agent, listenerId: this.listenerId, features }
     this.remoteAddress = tunnel.remoteAddress
     this.tunnel = tunnel
     this.options = options

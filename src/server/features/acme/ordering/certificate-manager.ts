@@ -2,14 +2,13 @@ import type { Logger } from '../../../../log/logger.ts'
 import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { RepeatFilter } from '../../../../std/repeat-filter.ts'
-import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import { DIRECTORY } from '../calls.ts'
-import { canPublishTxt, type ChallengeType } from '../settings.ts'
 import { NameOrders } from './name-orders.ts'
 import { OrderLease } from './order-lease.ts'
 import { OrderPlan, type PlannedName } from './order-plan.ts'
 import { dueMs, latestRenewalMs } from './schedule.ts'
+import { challengesOf, nameSources } from './wanted-names.ts'
 
 const TICK_MS = 250
 /** The next plan waits this many times as long as the last one took: 2 % of the time at most. */
@@ -67,13 +66,7 @@ export class CertificateManager {
   }
 
   plan(): OrderPlan {
-    const { table, tenants, records, tls } = this.node
-    const config = this.primary.configuration.inForce
-    const allowsWildcard = (name: string) =>
-      canPublishTxt(config, name) && challengesOf(config, name).includes('dns-01')
-    const namesInFiles = tls.namesInFiles.bind(tls)
-    const sources = { config, table, tenants, records, namesInFiles, allowsWildcard }
-    return new OrderPlan(sources, Date.now())
+    return new OrderPlan(nameSources(this.node, this.primary.configuration.inForce), Date.now())
   }
 
   async run(): Promise<void> {
@@ -202,17 +195,4 @@ function laneOf(planned: PlannedName, nowMs: number): Lane | undefined {
   if (dueMs(planned) <= nowMs) return isRenewal || source === 'settings' ? 'renewals' : 'new'
   const mayAsk = isRenewal && progress?.retryMs === undefined
   return mayAsk && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined
-}
-
-/**
- * The types of challenge for a name, in the order in which a node tries them. With its own name
- * server dns-01 comes last, since the other types work before the delegation does.
- */
-function challengesOf(config: ServerConfig, name: string): readonly ChallengeType[] {
-  const { acme, proxy } = config
-  const atPorts = ['tls-alpn-01', ...(proxy.redirectAddr === undefined ? [] : ['http-01'])]
-  const usual = acme.dns.bindAddr === undefined ? ['dns-01', ...atPorts] : [...atPorts, 'dns-01']
-  const types = [...new Set(acme.challenges.length > 0 ? acme.challenges : usual)]
-  const usable = types.filter((type) => type !== 'dns-01' || canPublishTxt(config, name))
-  return (usable.length > 0 ? usable : types) as ChallengeType[]
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { settingsFile } from '../../../../../test/support/piko.ts'
 import { ClusterTable } from '../../../../cluster/cluster-table.ts'
-import { endpointKey, hostKey, tlsKey } from '../../../../cluster/node.ts'
+import { endpointKey, hostKey, tcpKey, tlsKey } from '../../../../cluster/node.ts'
 import { loadConfig } from '../../../../config/read/load-config.ts'
 import { DAY_MS } from '../../../../std/duration.ts'
 import { serverConfig } from '../../../settings.ts'
@@ -37,12 +37,13 @@ const progress = (facts = {}) => ({
 })
 const lasting = (days) => ({ directory, notBeforeMs: NOW_MS, notAfterMs: NOW_MS + days * DAY_MS })
 
-/** The state of each name. */
-function plan({ flags = [], yaml, online = [], keys = {}, tenants = [], files = [], ...more }) {
-  const { certificates = {}, progresses = {}, allowsWildcards = false } = more
+function planOf({ flags = [], yaml, online = [], keys = {}, tenants = [], files = [], ...more }) {
+  const { certificates = {}, progresses = {}, allowsWildcards = false, elsewhere = {} } = more
   const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
   for (const name of online) table.upserted('n1', endpointKey(keyOf(name)), '1', 0)
   for (const [key, value] of Object.entries(keys)) table.upserted('n1', key, value, 0)
+  table.joined('n2', '', 0)
+  for (const [key, value] of Object.entries(elsewhere)) table.upserted('n2', key, value, 0)
   const held = new Map([
     [CERTIFICATE, certificates],
     [PROGRESS, progresses],
@@ -54,11 +55,18 @@ function plan({ flags = [], yaml, online = [], keys = {}, tenants = [], files = 
   const config = load([...FLAGS, ...flags], yaml)
   const allowsWildcard = (name) => allowsWildcards || canPublishTxt(config, name)
   const sources = { config, table, records, allowsWildcard, namesInFiles: () => new Set(files) }
-  const made = new OrderPlan({ ...sources, tenants: new TenantDirectory(tenants) }, NOW_MS)
-  return Object.fromEntries(made.documents().map(({ name, state }) => [name, state]))
+  return new OrderPlan({ ...sources, tenants: new TenantDirectory(tenants) }, NOW_MS)
 }
 
-const names = (scene) => Object.keys(plan(scene))
+/** The state of each name. */
+const plan = (scene) =>
+  Object.fromEntries(
+    planOf(scene)
+      .documents()
+      .map(({ name, state }) => [name, state]),
+  )
+
+const names = (scene) => [...planOf(scene).names.keys()].toSorted()
 
 const SCENE = {
   flags: ['--upstream.tls.acme', '--upstream.public-url=https://agents.test:8001'],
@@ -115,6 +123,62 @@ test.each([
   const progresses = { '*.piko.test': progress({ ...facts, replacesMs }) }
   const scene = { online: ['shop'], allowsWildcards: true, certificates, progresses }
   expect(names(scene)).toEqual(['*.piko.test', ...single])
+})
+
+test('OrderPlan: names that cannot be ordered are shown, and alarm only if they had one', () => {
+  const scene = {
+    yaml: "proxy: {hosts: [{host: '*.all.test', endpoint: a}]}",
+    online: ['my_app', '-a', 'no.host'],
+    keys: { [hostKey('*.customer.test')]: 'my_app' },
+    certificates: { '*.all.test': lasting(1) },
+  }
+  expect(plan(scene)).toEqual({
+    '*.all.test': 'ineligible',
+    '*.customer.test': 'ineligible',
+    '-a.piko.test': 'ineligible',
+    'my_app.piko.test': 'ineligible',
+  })
+  expect(planOf(scene).listed()).toMatchObject([{ automatic: { name: '*.all.test' } }])
+  expect(Object.values(plan({ ...scene, allowsWildcards: true }))).not.toContain('ineligible')
+})
+
+test('OrderPlan: a TCP endpoint gets no new name, unless any node may have HTTP for it', () => {
+  const online = ['ssh', 'mixed', 'issued', 'lapsed', 'tried']
+  const marks = Object.fromEntries(online.map((id) => [tcpKey(id), 'true']))
+  const scene = {
+    online,
+    keys: { ...marks, [hostKey('claimed.test')]: 'ssh' },
+    elsewhere: { [endpointKey('mixed')]: '1' },
+    certificates: { 'issued.piko.test': lasting(1) },
+    progresses: {
+      'lapsed.piko.test': progress({ replacesMs: NOW_MS - 1, failures: 9 }),
+      'tried.piko.test': progress({ failures: 1 }),
+    },
+  }
+  expect(names(scene)).toEqual([
+    'claimed.test',
+    'issued.piko.test',
+    'lapsed.piko.test',
+    'mixed.piko.test',
+  ])
+})
+
+test('OrderPlan: lists what clients need, also after its end, and nothing else', () => {
+  const listed = planOf({
+    online: ['fine', 'lapsed', 'new', 'stuck'],
+    certificates: { 'fine.piko.test': lasting(90), 'gone.piko.test': lasting(1) },
+    progresses: {
+      'lapsed.piko.test': progress({ replacesMs: NOW_MS - 1, failures: 1, error: 'down' }),
+      'new.piko.test': progress({ failures: 2 }),
+      'stuck.piko.test': progress({ failures: 3 }),
+    },
+  }).listed()
+  expect(listed).toMatchObject([
+    { automatic: { name: 'fine.piko.test', isUnderWay: true } },
+    { automatic: { isUnderWay: false, error: 'down' }, validity: { expiresMs: NOW_MS - 1 } },
+    { automatic: { isUnderWay: true }, validity: undefined },
+    { automatic: { isUnderWay: false }, validity: undefined },
+  ])
 })
 
 test('OrderPlan: the host of logins is wanted without an endpoint', () => {

@@ -1,22 +1,27 @@
 import { domainsOf } from '../../../../auth/settings.ts'
 import { timeText } from '../../../admin/api/schema.ts'
-import type { RecordStore } from '../../../records/record-store.ts'
+import type { ListedCertificate, Validity } from '../../../certificates/certificate-list.ts'
 import type { CertificateDocument, CertificateState } from '../certificate-documents.ts'
 import { CERTIFICATE, PROGRESS } from '../records.ts'
-import { dueMs, latestRenewalMs, statusOf, type NameStatus } from './schedule.ts'
-import { WantedNames, type NameSources, type WantedName } from './wanted-names.ts'
+import { dueMs, type NameStatus } from './schedule.ts'
+import {
+  isWildcard,
+  storedStatus,
+  WantedNames,
+  type NameSources,
+  type PortName,
+} from './wanted-names.ts'
 import { registeredDomain, WeeklyBudget, type Deferral } from './weekly-budget.ts'
 
-/** A wildcard keeps failing after this many attempts, or if its next one is further away. */
-const WILDCARD_PATIENCE = { failures: 3, waitMs: 600_000 } as const
+/** A first order may fail this often unnoticed: each type of challenge gets its turn. */
+const FIRST_FAILURES_MAX = 2
 
-export interface PlannedName extends WantedName, NameStatus {
+const REMEDY =
+  'mend the cause of the last error, which piko status certificates shows for each name'
+
+export interface PlannedName extends PortName, NameStatus {
   /** Set if the name is new and the budget has no place for it now. */
   readonly deferral?: Deferral | undefined
-}
-
-interface PlanSources extends NameSources {
-  readonly records: Pick<RecordStore, 'get' | 'list'>
 }
 
 /**
@@ -27,17 +32,18 @@ interface PlanSources extends NameSources {
 export class OrderPlan {
   /** The names of the settings come first. */
   readonly names = new Map<string, PlannedName>()
-  /** See `WantedNames.unserved`. */
-  readonly unserved: ReadonlySet<string>
-  private readonly sources: PlanSources
+  /** The wildcard hosts that cannot be ordered. */
+  readonly unserved: readonly string[]
+  private readonly ineligible: WantedNames['ineligible']
+  private readonly sources: NameSources
   private readonly nowMs: number
 
-  constructor(sources: PlanSources, nowMs: number) {
+  constructor(sources: NameSources, nowMs: number) {
     this.sources = sources
     this.nowMs = nowMs
-    const isFailing = (wildcard: string) => keepsFailing(this.status(wildcard), nowMs)
-    const { names, unserved } = new WantedNames(sources, isFailing)
-    this.unserved = unserved
+    const { names, ineligible } = new WantedNames(sources, nowMs).addOnline()
+    this.ineligible = ineligible
+    this.unserved = [...ineligible.keys()].filter(isWildcard)
     for (const [name, wanted] of names) this.names.set(name, { ...wanted, ...this.status(name) })
     const fresh = [...this.names.values()].filter((one) => !one.isRenewal && !one.progress)
     if (fresh.length === 0) return
@@ -47,47 +53,60 @@ export class OrderPlan {
 
   /** The list for the API: the wanted names, and certificates that nothing needs any more. */
   documents(): CertificateDocument[] {
-    const left = this.sources.records.list(CERTIFICATE).filter(({ key }) => !this.names.has(key))
+    const left = this.sources.records
+      .list(CERTIFICATE)
+      .filter(({ key }) => !this.names.has(key) && !this.ineligible.has(key))
     return [
       ...Array.from(this.names.values(), (planned) => {
-        const { name, source, certificate, progress, deferral } = planned
+        const { name, source, progress, deferral } = planned
         const nextMs = deferral ? deferral.untilMs : Math.max(this.nowMs, dueMs(planned))
         return {
           name,
           state: stateOf(planned),
           source,
-          ...validityOf(certificate),
+          ...timesOf(validityOf(planned)),
           next_attempt: nextMs === undefined ? undefined : timeText(nextMs),
           explanation_url: progress?.explanationUrl,
           failures: progress?.failures ?? 0,
           last_error: deferral?.reason ?? progress?.error,
         }
       }),
-      ...Array.from(left, ({ key: name, value }) => {
+      ...Array.from(this.ineligible.values(), ({ name, source, reason }) => {
+        const facts = { state: 'ineligible', failures: 0, last_error: reason } as const
+        return { name, source, ...facts, ...timesOf(validityOf(this.status(name))) }
+      }),
+      ...Array.from(left, ({ key: name }) => {
         const facts = { state: 'valid', source: 'endpoint', failures: 0 } as const
-        return { name, ...facts, ...validityOf(value) }
+        return { name, ...facts, ...timesOf(validityOf(this.status(name))) }
       }),
     ].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
+  /**
+   * The names that clients need, for the node's list of certificates. One that cannot be ordered is
+   * among them only if it had a certificate: a listener's choice of a name alarms no operator.
+   */
+  listed(): ListedCertificate[] {
+    const planned = Array.from(this.names.values(), (one) => {
+      const { progress, deferral } = one
+      const validity = validityOf(one)
+      const failuresMax = validity === undefined ? FIRST_FAILURES_MAX : 0
+      const isUnderWay = deferral === undefined && (progress?.failures ?? 0) <= failuresMax
+      return listedOf(one, validity, { isUnderWay, error: deferral?.reason ?? progress?.error })
+    })
+    const lost = [...this.ineligible.values()].flatMap((one) => {
+      const validity = validityOf(this.status(one.name))
+      return validity ? listedOf(one, validity, { isUnderWay: false, error: one.reason }) : []
+    })
+    return [...planned, ...lost]
+  }
+
   private status(name: string): NameStatus {
-    const { config, records } = this.sources
-    const [certificate, progress] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
-    return statusOf(config.acme.directory, certificate?.value, progress?.value)
+    return storedStatus(this.sources, name)
   }
 
   private budget(): WeeklyBudget {
-    const { config, records, tenants } = this.sources
-    const all = records.list(PROGRESS)
-    const budget = new WeeklyBudget({
-      perDomain: config.acme.weeklyBudget,
-      isShared: sharedDomains(tenants.all(), config.proxy.publicUrl),
-      nameCount: all.length,
-      nowMs: this.nowMs,
-    })
-    for (const { key, value } of all) {
-      if (value.directory === config.acme.directory) budget.count(key, value)
-    }
+    const budget = recordedBudget(this.sources, this.nowMs)
     for (const one of this.names.values()) {
       const isFailing = one.source === 'endpoint' && !one.isRenewal && stateOf(one) === 'failing'
       if (isFailing) budget.countFailing(one.tenantId)
@@ -96,14 +115,20 @@ export class OrderPlan {
   }
 }
 
-/**
- * Whether the names below a wildcard need certificates of their own: its orders keep failing, and
- * it has no certificate, or one in the last sixth of its lifetime.
- */
-function keepsFailing({ certificate, progress }: NameStatus, nowMs: number): boolean {
-  if (certificate !== undefined && latestRenewalMs(certificate) > nowMs) return false
-  const { failures = 0, retryMs = 0 } = progress ?? {}
-  return failures >= WILDCARD_PATIENCE.failures || retryMs > nowMs + WILDCARD_PATIENCE.waitMs
+/** The budget with the names that have taken their place for good. */
+export function recordedBudget(sources: NameSources, nowMs: number): WeeklyBudget {
+  const { config, records, tenants } = sources
+  const all = records.list(PROGRESS)
+  const budget = new WeeklyBudget({
+    perDomain: config.acme.weeklyBudget,
+    isShared: sharedDomains(tenants.all(), config.proxy.publicUrl),
+    nameCount: all.length,
+    nowMs,
+  })
+  for (const { key, value } of all) {
+    if (value.directory === config.acme.directory) budget.count(key, value)
+  }
+  return budget
 }
 
 /** Returns a function that tells whether several tenants have names below a registered domain. */
@@ -127,9 +152,32 @@ function stateOf({ isRenewal, progress, deferral }: PlannedName): CertificateSta
   return isRenewal ? 'valid' : 'pending'
 }
 
-function validityOf(
-  certificate: NameStatus['certificate'],
-): Pick<CertificateDocument, 'issued' | 'expires'> {
-  if (certificate === undefined) return {}
-  return { issued: timeText(certificate.notBeforeMs), expires: timeText(certificate.notAfterMs) }
+/** The record of a certificate expires with it. The progress of its renewal still has the time. */
+function validityOf({ certificate, progress }: NameStatus): Validity | undefined {
+  if (certificate) return { startsMs: certificate.notBeforeMs, expiresMs: certificate.notAfterMs }
+  return progress && progress.replacesMs > 0 ? { expiresMs: progress.replacesMs } : undefined
+}
+
+function timesOf(validity: Validity | undefined): Pick<CertificateDocument, 'issued' | 'expires'> {
+  if (validity === undefined) return {}
+  const { startsMs, expiresMs } = validity
+  return {
+    ...(startsMs !== undefined && { issued: timeText(startsMs) }),
+    expires: timeText(expiresMs),
+  }
+}
+
+function listedOf(
+  { port, name, source, tenantId }: PortName,
+  validity: Validity | undefined,
+  order: { readonly isUnderWay: boolean; readonly error: string | undefined },
+): ListedCertificate {
+  const automatic = {
+    source: 'acme',
+    name,
+    tenantId,
+    isConfigured: source === 'settings',
+    ...order,
+  }
+  return { port, automatic, validity, remedy: REMEDY }
 }

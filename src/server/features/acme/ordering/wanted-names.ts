@@ -1,18 +1,31 @@
 import { domainsOf } from '../../../../auth/settings.ts'
 import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../../../cluster/route-key.ts'
+import { isHostLabel } from '../../../../std/host-label.ts'
 import { hostNameOf } from '../../../../std/host-name.ts'
+import type { SecuredPort as Port } from '../../../certificates/certificate-list.ts'
 import { LABEL, type HostRule } from '../../../hosts/host-settings.ts'
 import { callbackOrigin, hasLogin } from '../../../access/login-settings.ts'
+import type { RecordStore } from '../../../records/record-store.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import { splitRouteKey } from '../../../tenants/route-key.ts'
 import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
+import type { NodeServices } from '../../feature.ts'
+import { CERTIFICATE, PROGRESS } from '../records.ts'
+import { canPublishTxt, type ChallengeType } from '../settings.ts'
+import { latestRenewalMs, statusOf, type NameStatus } from './schedule.ts'
 
 /** Letters, digits and inner hyphens (RFC 1123 §2.1): authorities refuse `_`. */
 const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i
 const NAME_CHARACTERS_MAX = 253
 
-type Port = 'proxy' | 'upstream' | 'admin'
+/** A wildcard keeps failing after this many attempts, or if its next one is further away. */
+const WILDCARD_PATIENCE = { failures: 3, waitMs: 600_000 } as const
+
+const NEEDS_DNS = 'a wildcard host needs acme.dns for its domain on the nodes'
+const NO_DNS_NAME =
+  'authorities take only letters, digits and inner hyphens in a name, and 253 characters at ' +
+  'most; choose another name, or set acme.dns on the nodes for a wildcard'
 
 /** A host name or wildcard that needs a certificate. */
 export interface WantedName {
@@ -22,9 +35,18 @@ export interface WantedName {
   readonly tenantId: string
 }
 
+/** A wanted name, with the first port that needs it. */
+export interface PortName extends WantedName {
+  readonly port: Port
+}
+
 export interface NameSources {
   readonly config: ServerConfig
-  readonly table: Pick<ClusterTable, 'nodes' | 'claimedHosts' | 'claimantOf' | 'tlsEndpoints'>
+  readonly table: Pick<
+    ClusterTable,
+    'nodes' | 'claimedHosts' | 'claimantOf' | 'tlsEndpoints' | 'tcpEndpoints'
+  >
+  readonly records: Pick<RecordStore, 'get' | 'list'>
   readonly tenants: Pick<TenantDirectory, 'all' | 'routeKeyOf' | 'get'>
   /** The names in the certificate files of a port. */
   readonly namesInFiles: (port: Port) => ReadonlySet<string>
@@ -32,101 +54,180 @@ export interface NameSources {
   readonly allowsWildcard: (name: string) => boolean
 }
 
+export function nameSources(node: NodeServices, config: ServerConfig): NameSources {
+  const { table, tenants, records, tls } = node
+  const allowsWildcard = (name: string) =>
+    canPublishTxt(config, name) && challengesOf(config, name).includes('dns-01')
+  const namesInFiles = tls.namesInFiles.bind(tls)
+  return { config, table, tenants, records, namesInFiles, allowsWildcard }
+}
+
+/**
+ * The types of challenge for a name, in the order in which a node tries them. With its own name
+ * server dns-01 comes last, since the other types work before the delegation does.
+ */
+export function challengesOf(config: ServerConfig, name: string): readonly ChallengeType[] {
+  const { acme, proxy } = config
+  const atPorts = ['tls-alpn-01', ...(proxy.redirectAddr === undefined ? [] : ['http-01'])]
+  const usual = acme.dns.bindAddr === undefined ? ['dns-01', ...atPorts] : [...atPorts, 'dns-01']
+  const types = [...new Set(acme.challenges.length > 0 ? acme.challenges : usual)]
+  const usable = types.filter((type) => type !== 'dns-01' || canPublishTxt(config, name))
+  return (usable.length > 0 ? usable : types) as ChallengeType[]
+}
+
 /**
  * The names that need a certificate now, those of the settings first. They follow from the settings
  * and from the listeners that nodes have admitted, and never from what a client sends.
  */
 export class WantedNames {
-  readonly names = new Map<string, WantedName>()
-  /**
-   * The wildcard hosts that get no certificate. They need dns-01, because the single names below
-   * them cannot be derived from the endpoints.
-   */
-  readonly unserved = new Set<string>()
+  readonly names = new Map<string, PortName>()
+  /** The names that clients would ask for, but that cannot be ordered. */
+  readonly ineligible = new Map<string, PortName & { readonly reason: string }>()
   private readonly sources: NameSources
   private readonly inFiles: Readonly<Record<Port, ReadonlySet<string>>>
-  /** The wanted wildcards that stand in for the names below them. */
+  /**
+   * The wanted wildcards that stand in for the names below them. Only those of the settings do: the
+   * order for one that a listener claims may never succeed.
+   */
   private readonly covering = new Set<string>()
+  /** Whether a wildcard of the settings does not, so that endpoints may need names of their own. */
+  private readonly hasBareWildcard: boolean
+  private readonly publicHost: string
+  /** The rules of `proxy.hosts` with `{1}`. */
+  private readonly labelRules: readonly HostRule[]
+  /** The hosts of the other rules, by their endpoint. */
+  private readonly ruledHosts = new Map<RouteKey, string[]>()
 
-  constructor(sources: NameSources, keepsFailing: (wildcard: string) => boolean) {
-    const { config, namesInFiles } = sources
+  /** Has the names of the settings. `addOnline` adds the others. */
+  constructor(sources: NameSources, nowMs: number) {
+    const { config, tenants, namesInFiles, allowsWildcard } = sources
     this.sources = sources
     this.inFiles = {
       proxy: namesInFiles('proxy'),
       upstream: namesInFiles('upstream'),
       admin: namesInFiles('admin'),
     }
+    this.publicHost = hostOf(config.proxy.publicUrl)
+    this.labelRules = config.proxy.hosts.filter(({ endpoint }) => endpoint.includes(LABEL))
     const named = namesOfSettings(sources).filter(({ port }) => config[port].tls.acme)
     // Wildcards first: the names that they cover need no certificate of their own.
     const wildcards = named.filter(({ name }) => isWildcard(name))
-    for (const { port, name } of wildcards) this.add(port, name)
-    for (const name of this.names.keys()) if (!keepsFailing(name)) this.covering.add(name)
-    for (const { port, name } of named) this.add(port, name)
-    if (!config.proxy.tls.acme) return
-    for (const { host, endpoint } of config.proxy.hosts) {
-      if (!endpoint.includes(LABEL)) this.noteUnserved(host)
+    for (const { port, name } of wildcards) if (allowsWildcard(name)) this.add(port, name)
+    for (const name of this.names.keys()) {
+      if (!keepsFailing(storedStatus(sources, name), nowMs)) this.covering.add(name)
     }
-    this.addClaims()
-    if (wildcards.some(({ name }) => !this.covering.has(name))) this.addEndpoints()
+    this.hasBareWildcard = wildcards.some(({ name }) => !this.covering.has(name))
+    for (const { port, name } of named) if (!isWildcard(name)) this.add(port, name)
+    for (const { host, endpoint, tenant } of config.proxy.tls.acme ? config.proxy.hosts : []) {
+      const routeKey = tenants.routeKeyOf(tenant, endpoint)
+      if (endpoint.includes(LABEL) || sources.table.tlsEndpoints.has(routeKey)) continue
+      this.ruledHosts.set(routeKey, [...this.hostsInRules(routeKey), host])
+      // No endpoint tells the single names below such a wildcard.
+      if (isWildcard(host)) this.add('proxy', host)
+    }
   }
 
-  /** Adds the host names that listeners have claimed, except those with TLS passthrough. */
-  private addClaims(): void {
-    const { table } = this.sources
+  /** Adds the hosts that listeners claim, and the names of the endpoints that are online. */
+  addOnline(): this {
+    const { config, table } = this.sources
+    if (!config.proxy.tls.acme) return this
     for (const host of table.claimedHosts()) {
       const routeKey = table.claimantOf(host)
-      if (routeKey === undefined || table.tlsEndpoints.has(routeKey)) continue
-      this.add('proxy', host, routeKey)
-      this.noteUnserved(host)
+      if (routeKey !== undefined && !table.tlsEndpoints.has(routeKey)) {
+        this.add('proxy', host, routeKey)
+      }
     }
-  }
-
-  /** Adds each host name at which an online endpoint can be reached, unless it is covered. */
-  private addEndpoints(): void {
-    const { config, table, tenants } = this.sources
-    const publicHost = hostOf(config.proxy.publicUrl)
-    const rules = config.proxy.hosts.filter(({ endpoint }) => endpoint.includes(LABEL))
-    const domains = new Map(tenants.all().map((tenant) => [tenant.id, domainsOf(tenant)]))
-    const online = [...table.nodes()].filter(({ status }) => status === 'reachable')
-    for (const routeKey of new Set(
-      online.flatMap(({ endpoints }) => Array.from(endpoints.keys())),
-    )) {
+    for (const [routeKey, servesHttp] of this.hasBareWildcard ? this.onlineEndpoints() : []) {
       if (table.tlsEndpoints.has(routeKey)) continue
-      const { tenantId, endpointId } = splitRouteKey(routeKey)
-      const addBelow = (domain: string, label: string) => {
-        if (DNS_LABEL.test(label)) this.add('proxy', `${label.toLowerCase()}.${domain}`, routeKey)
-      }
-      const own = domains.get(tenantId) ?? []
-      for (const domain of own) addBelow(domain, endpointId)
-      if (own.length === 0 && isWildcard(publicHost)) addBelow(publicHost.slice(2), endpointId)
-      for (const rule of rules) {
-        if (tenants.routeKeyOf(rule.tenant, endpointId) !== routeKey) continue
-        addBelow(rule.host.slice(2), labelOf(rule, endpointId))
+      for (const name of this.namesOfEndpoint(routeKey)) {
+        if (servesHttp || this.wasIssued(name)) this.add('proxy', name, routeKey)
       }
     }
+    return this
   }
 
-  private add(port: Port, name: string, routeKey?: RouteKey): void {
-    if (isWildcard(name) && !this.sources.allowsWildcard(name)) return
-    if (this.isCovered(port, name) || !isOrderable(name)) return
-    const source = routeKey === undefined ? 'settings' : 'endpoint'
-    const tenantId = routeKey === undefined ? '' : splitRouteKey(routeKey).tenantId
-    this.names.set(name, { name, source, tenantId })
+  /** Each host name that leads to the endpoint by its id. */
+  namesOfEndpoint(routeKey: RouteKey): string[] {
+    const { tenants } = this.sources
+    const { tenantId, endpointId } = splitRouteKey(routeKey)
+    const below = (domain: string, label: string) =>
+      isHostLabel(label) ? [`${label.toLowerCase()}.${domain}`] : []
+    const own = domainsOf(tenants.get(tenantId) ?? { domains: [] })
+    const domains =
+      own.length === 0 && isWildcard(this.publicHost) ? [this.publicHost.slice(2)] : own
+    return [
+      ...domains.flatMap((domain) => below(domain, endpointId)),
+      ...this.labelRules
+        .filter((rule) => tenants.routeKeyOf(rule.tenant, endpointId) === routeKey)
+        .flatMap((rule) => below(rule.host.slice(2), labelOf(rule, endpointId))),
+    ]
   }
 
-  private noteUnserved(host: string): void {
-    if (isWildcard(host) && !this.isCovered('proxy', host)) this.unserved.add(host)
+  /** The hosts for which `proxy.hosts` names the endpoint itself. */
+  hostsInRules(routeKey: RouteKey): readonly string[] {
+    return this.ruledHosts.get(routeKey) ?? []
   }
 
-  /**
-   * Whether a certificate file or a wanted name covers the name. Of the wanted wildcards, only
-   * those of the settings count: the order for one that a listener claims may never succeed.
-   */
-  private isCovered(port: Port, name: string): boolean {
+  /** Whether a certificate file or a wanted name covers the name. */
+  isCovered(port: Port, name: string): boolean {
     const [files, wildcard] = [this.inFiles[port], name.replace(/^[^.]+/, '*')]
     if (files.has(name) || files.has(wildcard) || this.names.has(name)) return true
     return this.covering.has(wildcard)
   }
+
+  /** Why a name cannot be ordered; undefined if it can. */
+  obstacleTo(name: string): string | undefined {
+    if (isWildcard(name) && !this.sources.allowsWildcard(name)) return NEEDS_DNS
+    const labels = name.replace(/^\*\./, '').split('.')
+    const isValid = name.length <= NAME_CHARACTERS_MAX && labels.every((one) => DNS_LABEL.test(one))
+    return isValid ? undefined : NO_DNS_NAME
+  }
+
+  /** Whether the name has a certificate, or one has expired while its renewal failed. */
+  wasIssued(name: string): boolean {
+    const { records } = this.sources
+    if (records.get(CERTIFICATE, name) !== undefined) return true
+    return (records.get(PROGRESS, name)?.value.replacesMs ?? 0) > 0
+  }
+
+  /** With whether any upstream may serve HTTP. Those at nodes before 0.4.0 all may. */
+  private onlineEndpoints(): Map<RouteKey, boolean> {
+    const { table } = this.sources
+    const online = new Map<RouteKey, boolean>()
+    for (const { id, status, endpoints } of table.nodes()) {
+      for (const routeKey of status === 'reachable' ? endpoints.keys() : []) {
+        online.set(
+          routeKey,
+          online.get(routeKey) === true || !table.tcpEndpoints.isAt(id, routeKey),
+        )
+      }
+    }
+    return online
+  }
+
+  private add(port: Port, name: string, routeKey?: RouteKey): void {
+    if (this.isCovered(port, name) || !isPublic(name) || this.ineligible.has(name)) return
+    const source = routeKey === undefined ? 'settings' : 'endpoint'
+    const tenantId = routeKey === undefined ? '' : splitRouteKey(routeKey).tenantId
+    const reason = this.obstacleTo(name)
+    if (reason === undefined) this.names.set(name, { name, source, tenantId, port })
+    else this.ineligible.set(name, { name, source, tenantId, port, reason })
+  }
+}
+
+export function storedStatus({ config, records }: NameSources, name: string): NameStatus {
+  const [certificate, progress] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
+  return statusOf(config.acme.directory, certificate?.value, progress?.value)
+}
+
+/**
+ * Whether the names below a wildcard need certificates of their own: its orders keep failing, and
+ * it has no certificate, or one in the last sixth of its lifetime.
+ */
+function keepsFailing({ certificate, progress }: NameStatus, nowMs: number): boolean {
+  if (certificate !== undefined && latestRenewalMs(certificate) > nowMs) return false
+  const { failures = 0, retryMs = 0 } = progress ?? {}
+  return failures >= WILDCARD_PATIENCE.failures || retryMs > nowMs + WILDCARD_PATIENCE.waitMs
 }
 
 function namesOfSettings({ config, table, tenants }: NameSources): { port: Port; name: string }[] {
@@ -164,9 +265,7 @@ export function isWildcard(name: string): boolean {
   return name.startsWith('*.')
 }
 
-/** Authorities refuse IP addresses, names of one label, and `.localhost` (RFC 6761 §6.3). */
-function isOrderable(name: string): boolean {
-  const labels = name.replace(/^\*\./, '').split('.')
-  if (name.length > NAME_CHARACTERS_MAX || labels.length < 2) return false
-  return labels.every((label) => DNS_LABEL.test(label)) && !/\.(\d+|localhost)$/.test(name)
+/** Nobody expects a certificate for an IP address, one label, or `.localhost` (RFC 6761 §6.3). */
+export function isPublic(name: string): boolean {
+  return name.replace(/^\*\./, '').includes('.') && !/\.(\d+|localhost)$|:/.test(name)
 }

@@ -72,7 +72,8 @@ export class WeeklyBudget {
     return undefined
   }
 
-  private deferralOf(name: string, tenantId: string): Deferral | undefined {
+  /** Why a new name of an endpoint would get no place now. */
+  deferralOf(name: string, tenantId: string): Deferral | undefined {
     const { perDomain, isShared } = this.options
     const domain = registeredDomain(name)
     const usedUp = (key: string, max: number, what: string): Deferral | undefined => {

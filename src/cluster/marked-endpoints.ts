@@ -1,7 +1,7 @@
 import type { RouteKey } from './route-key.ts'
 
-/** The endpoints whose services have TLS of their own, with the nodes that announced it. */
-export class TlsEndpoints {
+/** The endpoints with a certain trait, and the nodes that announced it. */
+export class MarkedEndpoints {
   private readonly nodes = new Map<RouteKey, Set<string>>()
   private readonly watchers: ((routeKey: RouteKey) => void)[] = []
 
@@ -16,6 +16,10 @@ export class TlsEndpoints {
 
   has(routeKey: RouteKey): boolean {
     return this.nodes.has(routeKey)
+  }
+
+  isAt(nodeId: string, routeKey: RouteKey): boolean {
+    return this.nodes.get(routeKey)?.has(nodeId) === true
   }
 
   add(nodeId: string, routeKey: RouteKey): void {

@@ -1,0 +1,81 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { Metrics } from '../../metrics/metrics.ts'
+import { DAY_MS } from '../../std/duration.ts'
+import { CertificateList } from './certificate-list.ts'
+
+beforeEach(() => void vi.useFakeTimers({ now: 1_000 * DAY_MS }))
+afterEach(() => void vi.useRealTimers())
+
+const lasting = (lifetimeMs, leftMs) => ({
+  startsMs: Date.now() + leftMs - lifetimeMs,
+  expiresMs: Date.now() + leftMs,
+})
+const automatic = (name, validity, facts = {}) => ({
+  port: 'proxy',
+  validity,
+  automatic: {
+    source: 'acme',
+    name,
+    tenantId: '',
+    isConfigured: false,
+    isUnderWay: false,
+    ...facts,
+  },
+})
+const codesOf = (list) => list.faults().map(({ code }) => code)
+
+test.each([
+  ['a year', 365 * DAY_MS, 14 * DAY_MS],
+  ['90 days', 90 * DAY_MS, 14 * DAY_MS],
+  ['6 days', 6 * DAY_MS, 80_640_000],
+  ['a minute', 60_000, 9_333],
+])('CertificateList: a certificate of %s is a problem only near its end', (_, lifetimeMs, ms) => {
+  const at = (leftMs) =>
+    codesOf(new CertificateList(() => [{ port: 'admin', validity: lasting(lifetimeMs, leftMs) }]))
+  expect([ms + 1, ms - 1, 0].map(at)).toEqual([
+    [],
+    ['certificate-expiring'],
+    ['certificate-expired'],
+  ])
+})
+
+test('CertificateList: an order under way has some time, but not for ever', () => {
+  const certificates = [
+    automatic('returned.test', lasting(90 * DAY_MS, DAY_MS), { isUnderWay: true }),
+    automatic('new.test', undefined, { isUnderWay: true }),
+  ]
+  const list = new CertificateList(() => certificates)
+  const after = (ms) => {
+    vi.advanceTimersByTime(ms)
+    return codesOf(list)
+  }
+  expect([0, 299_999, 1].map(after)).toEqual([
+    [],
+    [],
+    ['certificate-missing', 'certificate-expiring'],
+  ])
+})
+
+test('CertificateList: 10,000 names are one problem and one series', async () => {
+  const late = lasting(90 * DAY_MS, 5 * DAY_MS)
+  const certificates = [
+    { port: 'proxy', file: 'a.pem', validity: lasting(90 * DAY_MS, 50 * DAY_MS) },
+    // It ends first, and is healthy.
+    automatic('short.test', lasting(6 * DAY_MS, 3 * DAY_MS)),
+    ...Array.from({ length: 10_000 }, (_, i) =>
+      automatic(`${i}.test`, lasting(90 * DAY_MS, 6 * DAY_MS)),
+    ),
+    automatic('late.test', late, { error: 'refused' }),
+  ]
+  const [list, metrics] = [new CertificateList(() => certificates), new Metrics()]
+  list.measure(metrics)
+  expect(list.faults()).toMatchObject([
+    { subject: 'proxy acme', text: expect.stringMatching(/late\.test .*10000 more.*refused/) },
+  ])
+  expect((await metrics.text()).match(/^piko_.*/gm)).toEqual([
+    `piko_tls_certificate_expiry_timestamp_seconds{port="proxy",file="a.pem"} ${1_050 * 86_400}`,
+    `piko_tls_certificate_expiry_timestamp_seconds{port="proxy",source="acme"} ${1_005 * 86_400}`,
+    `piko_tls_certificate_lifetime_seconds{port="proxy",file="a.pem"} ${90 * 86_400}`,
+    `piko_tls_certificate_lifetime_seconds{port="proxy",source="acme"} ${90 * 86_400}`,
+  ])
+})

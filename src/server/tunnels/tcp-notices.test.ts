@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest'
+import { TCP_ENDPOINTS_MAX, TcpNotices } from './tcp-notices.ts'
+
+function scene(processCount = 1) {
+  const told = new Set()
+  let upstreams = []
+  const notices = new TcpNotices({
+    registry: { upstreamsOf: () => upstreams },
+    membership: { advertise: (key) => told.add(key), withdraw: (key) => told.delete(key) },
+    processCount,
+  })
+  return (routeKey, ...features) => {
+    upstreams = features.map((feature) => ({ agent: { features: new Set([feature]) } }))
+    notices.update(routeKey)
+    return told.has(`tcp:${routeKey}`)
+  }
+}
+
+test('TcpNotices: an endpoint is TCP while all its upstreams say so', () => {
+  const isTcpWith = scene()
+  expect(isTcpWith('a', 'tcp-only', 'dials-targets')).toBe(true)
+  expect(isTcpWith('a', 'tcp-only', 'connection-per-stream')).toBe(false)
+  expect(isTcpWith('a', 'tcp-only')).toBe(true)
+  expect(isTcpWith('a')).toBe(false)
+})
+
+test('TcpNotices: a process tells of its share of the limit, and no more', () => {
+  const isTcpWith = scene(TCP_ENDPOINTS_MAX / 2)
+  expect(['a', 'b', 'c'].map((id) => isTcpWith(id, 'tcp-only'))).toEqual([true, true, false])
+})
