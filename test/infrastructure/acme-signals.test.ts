@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { healthOf } from '../../dashboard/pages/health.ts'
+import { clusterChecks } from '../../src/cli/doctor/cluster-checks.ts'
 import { listen } from '../../src/client/index.ts'
 import { CERTIFICATE, PROGRESS } from '../../src/server/features/acme/records.ts'
 import { DAY_MS } from '../../src/std/duration.ts'
@@ -16,7 +17,6 @@ import { HttpService } from '../support/http-service.ts'
 import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/pebble.ts'
 import { startAgent, startAgentOf, startNetworkAgent, startTcpAgent } from '../support/piko.ts'
 import { whyNoPrometheus } from '../support/prometheus.ts'
-import { runPiko } from '../support/run-piko.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { stateFolder } from '../support/state-folder.ts'
 
@@ -60,10 +60,13 @@ async function headlineOf(node) {
   return healthOf({ cluster, limits, reported, nowMs: Date.now() }).problems
 }
 
-async function doctorOf({ addresses }) {
-  const url = `--server.url=http://${formatHostPort(addresses.admin)}`
-  const { stdout } = await runPiko(['server', 'doctor', url, '--output=json'])
-  return JSON.parse(stdout).checks.filter(({ check }) => check === 'certificates')
+/** The check alone: the whole command would also ask this machine's resolver for the names. */
+async function doctorOf(nodes) {
+  const answers = nodes.map(async (node) => {
+    const report = JSON.parse((await adminPage(node, '/status/node')).text)
+    return { id: node.id, sees: new Map(), report: { ...report, aheadMs: 0 } }
+  })
+  return clusterChecks(await Promise.all(answers)).filter(({ check }) => check === 'certificates')
 }
 
 /** Whether the real rule fires, if the node's series stay as they are for 61 minutes. */
@@ -97,7 +100,7 @@ test('when a renewal fails near the end, alert, event, doctor and headline say s
   await eventually(async () => expect(await statesOf(n2)).toEqual({ 'piko.test': 'valid' }))
   await eventually(async () => expect(await alertFires(n2)).toBe(false))
   expect(await headlineOf(n2)).toEqual([])
-  expect(await doctorOf(n2)).toMatchObject([{ status: 'ok' }])
+  expect(await doctorOf([n1, n2])).toMatchObject([{ status: 'ok' }])
 
   pebble.intercept = () => problem(500, { type: 'serverInternal', detail: 'out of order' })
   const { records } = n1.server.parts
@@ -106,11 +109,16 @@ test('when a renewal fails near the end, alert, event, doctor and headline say s
   const notBeforeMs = notAfterMs - 6 * DAY_MS
   const aged = { ...value, notBeforeMs, notAfterMs, receivedMs: notBeforeMs }
   await records.put(CERTIFICATE, 'piko.test', aged, notAfterMs)
-  const told = (verb) => expect.stringMatching(`n1, n2: .*piko.test ${verb} at .*out of order`)
+  const told = (verb) => expect.stringMatching(`n1, n2: .*piko.test ${verb} at `)
+  const cause = expect.stringMatching(/out of order/)
   await eventually(async () =>
-    expect(await headlineOf(n1)).toMatchObject([{ tone: 'warning', text: told('expires') }]),
+    expect(await headlineOf(n1)).toMatchObject([
+      { tone: 'warning', text: told('expires'), detail: cause },
+    ]),
   )
-  expect(await doctorOf(n1)).toMatchObject([{ status: 'warning', detail: told('expires') }])
+  expect(await doctorOf([n1, n2])).toMatchObject([
+    { status: 'warning', detail: told('expires'), advice: cause },
+  ])
   expect(await alertFires(n2)).toBe(true)
   for (const node of [n1, n2]) {
     await eventually(async () => {
@@ -126,7 +134,7 @@ test('when a renewal fails near the end, alert, event, doctor and headline say s
   await eventually(async () =>
     expect(await headlineOf(n1)).toMatchObject([{ tone: 'bad', text: told('expired') }]),
   )
-  expect(await doctorOf(n1)).toMatchObject([{ status: 'error', detail: told('expired') }])
+  expect(await doctorOf([n1, n2])).toMatchObject([{ status: 'error', detail: told('expired') }])
   expect(await alertFires(n2)).toBe(true)
 })
 
@@ -171,7 +179,7 @@ test('only names that clients ask for are ordered, and agents hear of those with
   expect(notice).toMatch(/^[ab].piko.test gets no certificate before .*weekly budget of 3/)
   await eventually(async () => {
     expect(await statesOf(n1)).toMatchObject({ [notice.split(' ')[0]]: 'deferred' })
-    expect(await headlineOf(n1)).toMatchObject([{ text: expect.stringMatching(/weekly budget/) }])
+    expect(await headlineOf(n1)).toMatchObject([{ detail: expect.stringMatching(/weekly budget/) }])
     expect(pebble.orderCount()).toBe(3)
   })
 })

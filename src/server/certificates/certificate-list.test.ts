@@ -70,7 +70,11 @@ test('CertificateList: 10,000 names are one problem and one series', async () =>
   const [list, metrics] = [new CertificateList(() => certificates), new Metrics()]
   list.measure(metrics)
   expect(list.faults()).toMatchObject([
-    { subject: 'proxy acme', text: expect.stringMatching(/late\.test .*10000 more.*refused/) },
+    {
+      subject: 'proxy acme',
+      text: expect.stringMatching(/late\.test .*10000 more/),
+      remedy: expect.stringMatching(/refused/),
+    },
   ])
   expect((await metrics.text()).match(/^piko_.*/gm)).toEqual([
     `piko_tls_certificate_expiry_timestamp_seconds{port="proxy",file="a.pem"} ${1_050 * 86_400}`,

@@ -186,8 +186,8 @@ function faultsOf(troubles: readonly Trouble[]): Fault[] {
     const [first] = group
     const error = first.automatic?.error
     const more = group.length > 1 ? ` (and ${group.length - 1} more)` : ''
-    const text = `${whatIsWrong(first)}${more}${error === undefined ? '' : `: ${error}`}`
-    return { code: first.code, subject: placeOf(first), text, remedy: first.remedy }
+    const remedy = error === undefined ? first.remedy : `${first.remedy}. Last error: ${error}`
+    return { code: first.code, subject: placeOf(first), text: whatIsWrong(first) + more, remedy }
   })
 }
 

@@ -16,8 +16,7 @@ import { registeredDomain, WeeklyBudget, type Deferral } from './weekly-budget.t
 /** A first order may fail this often unnoticed: each type of challenge gets its turn. */
 const FIRST_FAILURES_MAX = 2
 
-const REMEDY =
-  'mend the cause of the last error, which piko status certificates shows for each name'
+const REMEDY = 'mend the cause, which piko status certificates shows for each name'
 
 export interface PlannedName extends PortName, NameStatus {
   /** Set if the name is new and the budget has no place for it now. */
