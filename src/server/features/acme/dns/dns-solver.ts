@@ -1,7 +1,6 @@
-import { createHash } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { SerialQueue } from '../../../../std/serial-queue.ts'
-import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts'
+import { txtValueOf, type Challenge, type ChallengeSolver } from '../protocol/challenge-solver.ts'
 import type { AcmeDnsConfig } from '../settings.ts'
 import { runHook } from './run-hook.ts'
 import { updateZone, type TxtChange } from './update-zone.ts'
@@ -34,7 +33,7 @@ function recordOf(
   { name, keyAuthorization }: Challenge,
   { target }: AcmeDnsConfig,
 ): Omit<TxtChange, 'action'> {
-  const value = createHash('sha256').update(keyAuthorization).digest('base64url')
+  const value = txtValueOf({ keyAuthorization })
   const owner = target === '' ? `_acme-challenge.${name}` : target.toLowerCase().replace(/\.$/, '')
   return { name: `${owner}.`, value }
 }
