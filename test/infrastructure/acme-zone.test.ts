@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { NameServer } from '../../src/server/features/acme/name-server/name-server.ts'
-import { testZones, ZONE } from '../support/dns-queries.ts'
+import { delegated, ZONE } from '../support/dns-queries.ts'
 import { reservedPort } from '../support/pebble.ts'
 import { reload, startServer } from '../support/piko.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
@@ -54,7 +54,7 @@ test.each([
 ])('dig %s', async (query, expected) => {
   const server = new NameServer(() => {})
   onTestFinished(() => server.close())
-  testZones(['one'], server.zones)
+  delegated(server.zones)
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   expect(await dig(port, query)).toBe(expected)
 })

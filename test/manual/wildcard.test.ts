@@ -123,8 +123,10 @@ test('a delegated wildcard outlives a node, and serves 200 endpoints', async () 
   const grants = `--sub me --listen 'app-*' --connect 'app-*'`
   await shell.until(`piko token create --key-file piko/signing.pem ${grants} > token`)
   // One tunnel without TLS for each listener is the cheapest.
-  const connect = `--connect.url http://${at(2)}:8001 --connect.token-file token --connect.tunnels 1`
-  await shell.begin(`piko agent start --config.path agent.yaml ${connect}`)
+  const connect = `--connect.url http://${at(2)}:8001 --connect.tunnels 1`
+  await shell.begin(
+    `piko agent start --config.path agent.yaml --connect.token-file token ${connect}`,
+  )
   const visits = `-H "Authorization: Bearer $(cat token)" 'https://app-[0-199].${DOMAIN}'`
   await shell.until(`curl -fsS --fail-early ${visits} | grep -c hello`, '200')
 

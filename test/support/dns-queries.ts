@@ -1,9 +1,7 @@
-import { ChallengeZones } from '../../src/server/features/acme/name-server/challenge-zones.ts'
-
 export const ZONE = '_acme-challenge.piko.test'
 
-/** The zones of `piko.test` and `other.test`, with these TXT records in the first. */
-export function testZones(texts = ['one'], zones = new ChallengeZones()): ChallengeZones {
+/** Gives ChallengeZones `piko.test` and `other.test`, with these TXT records in the first. */
+export function delegated(zones, texts = ['one']) {
   zones.delegate({ domains: ['piko.test', 'other.test'], nameServer: 'ns.piko.test' })
   for (const text of texts) zones.present(text, 'piko.test', text)
   return zones

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { MAILBOX } from '../../server/features/acme/name-server/challenge-zones.ts'
 import { delegationChecks } from './delegation-checks.ts'
 
 /** A text is the code of an error. */
@@ -7,6 +6,7 @@ const lookup = (result) => async () => {
   if (typeof result === 'string') throw Object.assign(new Error('failed'), { code: result })
   return result
 }
+const MAILBOX = 'nobody.invalid'
 const CREATE = 'error create the record _acme-challenge.piko.test. NS ns.piko.test.'
 
 test.each([

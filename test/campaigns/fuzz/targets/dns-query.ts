@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import fc from 'fast-check'
 import { readResponse } from '../../../../src/server/features/acme/dns/dns-message.ts'
+import { ChallengeZones } from '../../../../src/server/features/acme/name-server/challenge-zones.ts'
 import { QueryLimits } from '../../../../src/server/features/acme/name-server/query-limits.ts'
-import { dnsQuery as write, edns, framed, testZones, ZONE } from '../../../support/dns-queries.ts'
+import { dnsQuery as write, edns, framed, delegated, ZONE } from '../../../support/dns-queries.ts'
 import { cuts, damaged, mostly, pieces } from '../damage.ts'
 import { fuzzTarget } from '../fuzz-target.ts'
 
@@ -35,7 +36,10 @@ const query = fc.record({
 })
 const message = mostly(damaged(query.map(write)), bytes(1_500)).map((it) => Buffer.from(it))
 
-const zones = testZones(Array.from({ length: 12 }, (_, i) => String(i).padEnd(43)))
+const zones = delegated(
+  new ChallengeZones(),
+  Array.from({ length: 12 }, (_, i) => String(i).padEnd(43)),
+)
 /** The zone's name as a query has it. */
 const WIRE_ZONE = write().subarray(12, -4).toString('latin1')
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { dnsQuery, edns, testZones, ZONE } from '../../../../../test/support/dns-queries.ts'
+import { dnsQuery, edns, delegated, ZONE } from '../../../../../test/support/dns-queries.ts'
 import { readResponse, TYPE } from '../dns/dns-message.ts'
 import { ChallengeZones, MESSAGE_BYTES_MAX, VALUES_MAX } from './challenge-zones.ts'
 
@@ -7,7 +7,7 @@ const CODES = ['ok', 'FORMERR', 'SERVFAIL', 'NXDOMAIN', 'NOTIMP', 'REFUSED']
 const TYPES = new Map(Object.entries(TYPE).map(([name, type]) => [type, name]))
 
 /** The code, the flags, and the types of the records. */
-function ask(query, zones = testZones(), transport = 'udp') {
+function ask(query, zones = delegated(new ChallengeZones()), transport = 'udp') {
   const response = zones.respond(query, transport)
   if (response === undefined) return undefined
   const { code, records } = readResponse(response)
@@ -62,7 +62,7 @@ test.each([
 
 test('ChallengeZones: the question keeps its case, and nothing may be cached', () => {
   const query = named('_aCmE-ChaLLenge.PIKO.tesT')
-  const response = testZones().respond(query, 'udp')
+  const response = delegated(new ChallengeZones()).respond(query, 'udp')
   expect(response.subarray(12, query.length)).toEqual(query.subarray(12))
   expect(readResponse(response).records).toMatchObject([{ name: `${ZONE}.`, ttl: 0 }])
 })
@@ -72,7 +72,7 @@ test('ChallengeZones: a node that lacks the records denies nothing', () => {
 })
 
 test('ChallengeZones: a withdrawn challenge leaves the others', () => {
-  const zones = testZones(['one', 'two'])
+  const zones = delegated(new ChallengeZones(), ['one', 'two'])
   zones.withdraw('one')
   const { records } = readResponse(zones.respond(dnsQuery(), 'udp'))
   expect(records.map(({ data }) => String(data.subarray(1)))).toEqual(['two'])
@@ -87,7 +87,10 @@ test.each([
   [22, [edns({ size: 4_096 })], 'udp', 0],
   [VALUES_MAX + 1, [edns({ size: 512 })], 'tcp', VALUES_MAX],
 ])('ChallengeZones: %i values fit or are truncated (%#)', (count, additional, transport, sent) => {
-  const zones = testZones(Array.from({ length: count }, (_, i) => String(i).padEnd(43)))
+  const zones = delegated(
+    new ChallengeZones(),
+    Array.from({ length: count }, (_, i) => String(i).padEnd(43)),
+  )
   const records = sent === 0 ? ' tc' : ' txt'.repeat(sent)
   const expected = `ok aa${records}${' opt'.repeat(additional.length)}`
   expect(ask(dnsQuery({ additional }), zones, transport)).toBe(expected)

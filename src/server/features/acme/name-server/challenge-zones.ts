@@ -14,8 +14,8 @@ const QUERY_RECORDS_MAX = 3
 export const VALUES_MAX = 64
 
 const PREFIX = '_acme-challenge.'
-/** The mailbox of the SOA record. Nobody reads mail for the zone (as in RFC 6303 §3). */
-export const MAILBOX = 'nobody.invalid'
+/** The mailbox of the SOA record, which nobody reads. The doctor recognizes a node by it. */
+const MAILBOX = 'nobody.invalid'
 /** A serial, and times for secondary servers, which the zone never has. The last is TTL_SECONDS. */
 const SOA_NUMBERS = words(0, 1, 0, 3_600, 0, 600, 0, 36_000, 0, 0)
 /**

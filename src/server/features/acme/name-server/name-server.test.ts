@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { dnsQuery, framed, testZones } from '../../../../../test/support/dns-queries.ts'
+import { dnsQuery, framed, delegated } from '../../../../../test/support/dns-queries.ts'
 import { CONNECTIONS_MAX, NameServer } from './name-server.ts'
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 }
@@ -16,7 +16,7 @@ async function start() {
   }
   const server = new NameServer((...about) => exceeded.push(about), { after })
   onTestFinished(() => server.close())
-  testZones(['one'], server.zones)
+  delegated(server.zones)
   const address = await server.listen(LOOPBACK)
   const dial = async (localAddress = '127.0.0.1') => {
     const socket = connect({ ...address, localAddress }).on('error', () => {})
@@ -37,8 +37,10 @@ test('NameServer: when full, the client with the most connections loses its olde
   const [quiet, oldest] = [await dial('127.0.0.2'), await dial()]
   await Promise.all(Array.from({ length: CONNECTIONS_MAX - 2 }, async () => dial()))
   expect(exceeded).toEqual([])
-  await Promise.all([once(oldest, 'close'), dial('127.0.0.3')])
+  const closed = once(oldest, 'close')
+  await dial('127.0.0.3')
   expect(exceeded).toEqual([['dns_connections', '127.0.0.1']])
+  await closed
   await answered(quiet)
 })
 

@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest'
-import { dnsQuery, framed, testZones } from '../../../../../test/support/dns-queries.ts'
-import { MESSAGE_BYTES_MAX } from './challenge-zones.ts'
+import { dnsQuery, framed, delegated } from '../../../../../test/support/dns-queries.ts'
+import { ChallengeZones, MESSAGE_BYTES_MAX } from './challenge-zones.ts'
 import { ANSWERS_PER_SECOND, CONNECTION_QUERIES_MAX, QUERIES_PER_SECOND } from './query-limits.ts'
 import { QueryLimits } from './query-limits.ts'
 
 const FROM = { address: '192.0.2.1', port: 5_000 }
 const QUERY = dnsQuery()
-const ANSWER = testZones().respond(QUERY, 'tcp')
+const ANSWER = delegated(new ChallengeZones()).respond(QUERY, 'tcp')
 const times = (count, bytes) => Buffer.concat(Array.from({ length: count }, () => bytes))
 
 test('QueryLimits: beyond the rates UDP is truncated, then dropped, and TCP still works', () => {
   let exceeded = 0
-  const limits = new QueryLimits(testZones(), () => exceeded++)
+  const limits = new QueryLimits(delegated(new ChallengeZones()), () => exceeded++)
   const sizes = Array.from({ length: QUERIES_PER_SECOND + 1 }, () => {
     return limits.datagram(QUERY, FROM, 0)?.length
   })
@@ -23,7 +23,7 @@ test('QueryLimits: beyond the rates UDP is truncated, then dropped, and TCP stil
 })
 
 test.each([0, 19])('QueryLimits: a datagram from port %i gets no response', (port) => {
-  const limits = new QueryLimits(testZones(), () => {})
+  const limits = new QueryLimits(delegated(new ChallengeZones()), () => {})
   expect(limits.datagram(QUERY, { ...FROM, port }, 0)).toBeUndefined()
 })
 
@@ -39,7 +39,7 @@ test.each([
   ['a greater length', framed(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 2), 0, true],
   ['a query and an empty message', Buffer.concat([framed(QUERY), Buffer.alloc(2)]), 1, true],
 ])('QueryLimits: a connection with %s', (_, sent, answers, isLast) => {
-  const read = new QueryLimits(testZones(), () => {}).stream('')
+  const read = new QueryLimits(delegated(new ChallengeZones()), () => {}).stream('')
   expect(read(sent, 0)).toEqual({ bytes: times(answers, framed(ANSWER)), isLast })
 })
 
