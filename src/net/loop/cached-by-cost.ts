@@ -1,6 +1,6 @@
 /** A value is kept this many times as long as it took to make: making takes 1 % of the time. */
 const SPACING = 100
-const AGE_MAX_MS = 5_000
+const AGE_MAX_MS = 15_000
 
 /** Returns a function that gives the result of `make`: nearly always a fresh one if it is cheap. */
 export function cachedByCost<Value>(make: () => Value): () => Value {
