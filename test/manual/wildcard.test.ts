@@ -3,6 +3,7 @@ import { TestAuthority } from '../support/certificates.ts'
 import { BIND_OBSTACLE } from '../support/name-server.ts'
 import { whyNoSlowConnections } from '../support/network-namespaces.ts'
 import { PEBBLE_FOLDER, PEBBLE_OBSTACLE } from '../support/pebble.ts'
+import { repetitions } from '../support/repetitions.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { ReaderShell } from './reader-shell.ts'
 
@@ -16,6 +17,7 @@ import { ReaderShell } from './reader-shell.ts'
 skipTestsIf(whyNoSlowConnections() ?? PEBBLE_OBSTACLE ?? BIND_OBSTACLE)
 
 const DOMAIN = 'piko.example.com'
+const ENDPOINTS = repetitions(10)
 const at = (host: number) => `198.18.0.${host}`
 
 const NAMED_CONF = `
@@ -84,7 +86,7 @@ function nodeCommand(node: number): string {
   ].join(' ')
 }
 
-test('a delegated wildcard outlives a node, and serves 200 endpoints', async () => {
+test('a delegated wildcard outlives a node, and serves new endpoints', async () => {
   const [shell, directoryCa] = [new ReaderShell(), new TestAuthority()]
   await shell.until(`for i in 1 2 3 53 54 100; do ip address add 198.18.0.$i dev lo; done`)
   const pebble = `--acme.directory https://127.0.0.1:14000/dir --acme.root-cas ${directoryCa.cert}`
@@ -115,7 +117,7 @@ test('a delegated wildcard outlives a node, and serves 200 endpoints', async () 
   const first = await shell.until(serial)
   await shell.until(`${serial} | grep -v '${first.trim()}'`)
 
-  const ids = Array.from({ length: 200 }, (_, i) => `app-${i}`)
+  const ids = Array.from({ length: ENDPOINTS }, (_, i) => `app-${i}`)
   const listeners = ids.map((id) => ({ endpoint_id: id, addr: '127.0.0.1:3000' }))
   shell.save('agent.yaml', JSON.stringify({ listeners }))
   shell.save('index.html', 'hello\n')
@@ -127,8 +129,9 @@ test('a delegated wildcard outlives a node, and serves 200 endpoints', async () 
   await shell.begin(
     `piko agent start --config.path agent.yaml --connect.token-file token ${connect}`,
   )
-  const visits = `-H "Authorization: Bearer $(cat token)" 'https://app-[0-199].${DOMAIN}'`
-  await shell.until(`curl -fsS --fail-early ${visits} | grep -c hello`, '200')
+  const urls = `https://app-[0-${ENDPOINTS - 1}].${DOMAIN}`
+  const visits = `-H "Authorization: Bearer $(cat token)" '${urls}'`
+  await shell.until(`curl -fsS --fail-early ${visits} | grep -c hello`, String(ENDPOINTS))
 
   const listed = await shell.until(`piko status certificates ${asAdmin} --output json`)
   expect(JSON.parse(listed).certificates.map(({ name }) => name)).toEqual([`*.${DOMAIN}`, DOMAIN])
