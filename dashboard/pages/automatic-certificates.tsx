@@ -7,6 +7,7 @@ import { type Column, DataTable } from '../parts/data-table.tsx'
 import { countText } from '../parts/quantities.ts'
 import { State } from '../parts/state.tsx'
 import { Until } from '../parts/time.tsx'
+import { CertificateActions, NewAccount } from './certificate-actions.tsx'
 
 const SHOWN_MAX = 20
 
@@ -24,13 +25,30 @@ const COLUMNS: readonly Column<CertificateDocument>[] = [
   { title: 'Name', cell: ({ name }) => name },
   { title: 'State', cell: ({ state }) => <State tone={TONES[state]}>{state}</State> },
   { title: 'Expires', cell: ({ expires }) => expires && new Date(expires).toLocaleString() },
-  { title: 'Next attempt', cell: ({ next_attempt: next }) => next && <Until time={next} /> },
+  {
+    title: 'Next attempt',
+    cell: ({ next_attempt: next, explanation_url: why }) => (
+      <>
+        {next && <Until time={next} />}
+        {why && <span class="label"> The authority explains it at {why}</span>}
+      </>
+    ),
+  },
   { title: 'Last error', cell: ({ last_error: error }) => error },
 ]
 
+interface Props {
+  readonly of: CertificatesDocument
+  readonly changed: () => void
+}
+
 /** The certificates that the cluster orders itself, and why an order fails. */
-export function AutomaticCertificates({ of }: { readonly of: CertificatesDocument }): JSX.Element {
-  const { directory, certificates } = of
+export function AutomaticCertificates({ of, changed }: Props): JSX.Element {
+  const { directory, account_url: account, certificates } = of
+  const actions: Column<CertificateDocument> = {
+    title: 'Actions',
+    cell: (certificate) => <CertificateActions of={certificate} changed={changed} />,
+  }
   const sorted = certificates.toSorted((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state))
   const more = sorted.length - SHOWN_MAX
   return (
@@ -38,13 +56,16 @@ export function AutomaticCertificates({ of }: { readonly of: CertificatesDocumen
       <h2>Automatic certificates</h2>
       <DataTable
         caption="Automatic certificates"
-        columns={COLUMNS}
+        columns={[...COLUMNS, actions]}
         rows={sorted.slice(0, SHOWN_MAX)}
         keyOf={({ name }) => name}
       />
       <p class="label">
-        From {directory}.{more > 0 && ` piko status certificates shows ${countText(more)} more.`}
+        From {directory}
+        {account && `, with the account ${account}`}.
+        {more > 0 && ` piko status certificates shows ${countText(more)} more.`}
       </p>
+      {account && <NewAccount changed={changed} />}
     </section>
   )
 }

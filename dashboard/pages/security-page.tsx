@@ -28,7 +28,10 @@ import {
 /** What the cluster refuses, and what operators refused. */
 export function SecurityPage(): JSX.Element {
   const { value: limits, failure, refresh } = useDocument<LimitsDocument>('/limits', 3_000)
-  const { value: automatic } = useDocument<CertificatesDocument>('/certificates', 10_000)
+  const { value: automatic, refresh: reread } = useDocument<CertificatesDocument>(
+    '/certificates',
+    5_000,
+  )
   const hasAutomatic = automatic?.directory !== undefined
   return (
     <>
@@ -50,7 +53,7 @@ export function SecurityPage(): JSX.Element {
             <Totals title="Refused without permission" totals={refusalsOf(limits)} />
             <Totals title="Limits exceeded" totals={exceededLimitsOf(limits)} />
           </div>
-          {hasAutomatic && <AutomaticCertificates of={automatic} />}
+          {hasAutomatic && <AutomaticCertificates of={automatic} changed={reread} />}
         </>
       )}
     </>

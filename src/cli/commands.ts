@@ -21,6 +21,7 @@ const FILES: readonly CommandFile[] = [
   [['admin'], () => import('./commands/enrollment-commands.ts')],
   [['status', 'admin'], () => import('./commands/service-commands.ts')],
   [['status', 'admin'], () => import('./commands/member-commands.ts')],
+  [['admin'], () => import('./commands/certificate-commands.ts')],
   [['admin'], () => import('./commands/backup-commands.ts')],
   [['key'], () => import('./commands/key-commands.ts')],
   [['token'], () => import('./commands/token-commands.ts')],

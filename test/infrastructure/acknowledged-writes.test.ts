@@ -29,6 +29,10 @@ const WITHOUT_RECORDS = new Set([
   'disconnectTunnel',
   'liftBan',
   'forgetMembers',
+  // These need a certificate authority: acme-levers.test.ts.
+  'renewCertificate',
+  'revokeCertificate',
+  'replaceAcmeAccount',
 ])
 const WRITES = CHANGING_OPERATIONS.filter(({ id }) => !WITHOUT_RECORDS.has(id))
 

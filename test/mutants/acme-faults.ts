@@ -163,6 +163,14 @@ export const ACME_FAULTS: readonly Fault[] = [
     tests: ['src/server/features/acme/ordering/order-plan.test.ts'],
   },
   {
+    name: 'request-for-an-order-overwritten',
+    file: 'src/server/features/acme/ordering/name-orders.ts',
+    search: '{ ...attempt.progress, isRequested, ...change }',
+    replace: '{ ...attempt.progress, ...change }',
+    why: 'An operator who asks during a failing attempt still waits an hour.',
+    tests: ['test/infrastructure/acme-levers.test.ts'],
+  },
+  {
     name: 'forged-dns-response-believed',
     file: 'src/server/features/acme/dns/tsig.ts',
     search: ' || !timingSafeEqual(mac, expected)',

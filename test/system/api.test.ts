@@ -185,7 +185,12 @@ test('every operation responds as the document says, from any node', async () =>
   }
 
   await api.get('getOpenApi')
-  expect([...new Set([...api.called, ...fleet.api.called])].sort()).toEqual(
+  // These succeed only with a certificate authority: test/infrastructure/acme-levers.test.ts.
+  const levers = ['renewCertificate', 'revokeCertificate', 'replaceAcmeAccount']
+  for (const id of levers) {
+    expect(await api.call(id, { params: { name: 'a.test' } })).toMatchObject({ status: 409 })
+  }
+  expect([...new Set([...api.called, ...fleet.api.called, ...levers])].sort()).toEqual(
     OPERATION_IDS.toSorted(),
   )
 })

@@ -1,34 +1,17 @@
 import { describeError } from '../../../std/errors.ts'
-import { operation } from '../../admin/api/operation.ts'
 import { handler } from '../../calls/call.ts'
 import type { ListedCertificate } from '../../certificates/certificate-list.ts'
 import { defineFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { DIRECTORY, HAS_CHALLENGE } from './calls.ts'
-import {
-  CERTIFICATE_STATES,
-  type CertificatesDocument,
-  certificateList,
-} from './certificate-documents.ts'
+import { CERTIFICATE_STATES, type CertificatesDocument } from './certificate-documents.ts'
+import { OPERATIONS } from './certificate-operations.ts'
 import { ListenerAdvice } from './listener-advice.ts'
 import { DelegatedZones } from './name-server/delegated-zones.ts'
 import type { CertificateManager } from './ordering/certificate-manager.ts'
+import type { Levers } from './ordering/levers.ts'
 import { ACCOUNT, accountIdOf, CERTIFICATE, CHALLENGE, PROGRESS } from './records.ts'
 import { serving } from './serving.ts'
 import { usesAcme } from './settings.ts'
-
-interface Source {
-  list(): CertificatesDocument
-}
-
-const listCertificates = operation({
-  id: 'listCertificates',
-  method: 'GET',
-  path: '/certificates',
-  scope: 'read',
-  summary: 'The automatic certificates, and the state of their orders.',
-  response: certificateList,
-  respond: (source: Source) => source.list(),
-})
 
 /**
  * Automatic certificates (ACME, RFC 8555). One node at a time orders them, and every process serves
@@ -39,7 +22,7 @@ const listCertificates = operation({
  *     records: certificates, challenges ─▶ serving ◀┘ (for dns-01: DelegatedZones, or your DNS)
  */
 export const acme = defineFeature({
-  operations: [listCertificates],
+  operations: OPERATIONS,
   build: (node, primary) => {
     const { records } = node
     const manager = primary && new LazyManager(node, primary)
@@ -55,6 +38,7 @@ export const acme = defineFeature({
       },
       tunnelOpened: (_tenantId, _endpointId, tunnel) => advice.opened(tunnel),
       list: () => ({ certificates: [], ...manager?.list(), ...zones?.documents() }),
+      levers: () => manager?.levers,
       handlers: [
         handler(DIRECTORY, () => manager?.directory ?? ''),
         handler(HAS_CHALLENGE, ({ key, keyAuthorization }) => {
@@ -112,6 +96,10 @@ class LazyManager {
   get directory(): string | undefined {
     const { inForce } = this.primary.configuration
     return usesAcme(inForce) ? inForce.acme.directory : undefined
+  }
+
+  get levers(): Levers | undefined {
+    return this.directory === undefined ? undefined : this.manager?.levers
   }
 
   list(): CertificatesDocument {

@@ -20,6 +20,8 @@ export const CERTIFICATE = defineRecordKind({
     notAfterMs: 'integer',
     /** When Piko got it. Authorities backdate `notBefore`, so that does not tell the age. */
     receivedMs: 'integer?',
+    /** When it got the name's earlier certificates of that week. Authorities limit their number. */
+    earlierMs: 'list?',
   }),
   budget: NAMES_MAX,
   hasPrivateKeys: true,
@@ -79,6 +81,10 @@ export const PROGRESS = defineRecordKind({
     failures: 'integer',
     error: 'text?',
     retryMs: 'integer?',
+    /** A hash of the settings with which the last attempt began. */
+    settings: 'text?',
+    /** Whether an operator has asked for a new order, which has not begun yet. */
+    isRequested: 'boolean?',
     /** Whether `retryMs` is the end of a rate limit of the authority. */
     isLimited: 'boolean?',
     /** Those of the failures that count against the authority's limits, as validations do. */

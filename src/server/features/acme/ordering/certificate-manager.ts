@@ -1,13 +1,18 @@
 import type { Logger } from '../../../../log/logger.ts'
 import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
+import { BoundedMap } from '../../../../std/bounded-map.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { RepeatFilter } from '../../../../std/repeat-filter.ts'
+import { hashOf } from '../../../records/record.ts'
+import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import { DIRECTORY } from '../calls.ts'
+import { NAMES_MAX } from '../records.ts'
+import { Levers } from './levers.ts'
 import { NameOrders } from './name-orders.ts'
 import { OrderLease } from './order-lease.ts'
 import { OrderPlan, type PlannedName } from './order-plan.ts'
-import { dueMs, latestRenewalMs } from './schedule.ts'
+import { dueMs, hasFailedOtherwise, latestRenewalMs, waitsByItself } from './schedule.ts'
 import { challengesOf, nameSources } from './wanted-names.ts'
 
 const TICK_MS = 250
@@ -43,6 +48,7 @@ interface Job {
  * existing certificates stay in use.
  */
 export class CertificateManager {
+  readonly levers: Levers
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
   private readonly logger: Logger
@@ -52,6 +58,11 @@ export class CertificateManager {
   private readonly running = new Map<string, Lane>()
   /** The names that wait for BACKOFF_MS. */
   private readonly backingOff = new Set<string>()
+  /**
+   * The settings of this node's last attempt for each name. New settings end a wait only
+   * once, so that nodes whose settings differ do not take turns without end.
+   */
+  private readonly tried = new BoundedMap<string, string>(NAMES_MAX)
   private readonly repeats = new RepeatFilter(REPEAT_MS, 1_000)
   private lastPlan: OrderPlan | undefined
   private nextPlanMs = 0
@@ -63,6 +74,8 @@ export class CertificateManager {
     this.logger = node.logger.child('acme')
     this.lease = new OrderLease(node.records, node.nodeId, SYSTEM_TIMERS)
     this.orders = new NameOrders(node, this.logger)
+    const { orders, logger } = this
+    this.levers = new Levers({ ...node, orders, logger, plan: () => this.plan() })
   }
 
   plan(): OrderPlan {
@@ -118,12 +131,18 @@ export class CertificateManager {
     this.nextPlanMs = beganMs + PLAN_SPACING * (performance.now() - beganMs)
     this.logUnordered(plan)
     const nowMs = Date.now()
+    let settings: string | undefined
+    const hasNewSettings = (planned: PlannedName): boolean => {
+      if (!waitsByItself(planned)) return false
+      settings ??= settingsHash(this.primary.configuration.inForce)
+      return hasFailedOtherwise(planned, settings) && this.tried.get(planned.name) !== settings
+    }
     return [...plan.names.values()].flatMap((planned) => {
       const { name, deferral } = planned
       // A name must be in two plans in a row. Gossip may announce an endpoint a moment before it
       // announces that the endpoint uses TLS passthrough, and so needs no certificate.
       if (before?.names.has(name) !== true || deferral !== undefined) return []
-      const lane = laneOf(planned, nowMs)
+      const lane = laneOf(planned, nowMs, hasNewSettings(planned))
       return lane && !this.running.has(name) && !this.backingOff.has(name) ? { planned, lane } : []
     })
   }
@@ -134,11 +153,13 @@ export class CertificateManager {
     if ([...this.running.values()].filter((other) => other === lane).length >= JOBS_MAX) return
     this.running.set(name, lane)
     const { orders } = this
-    const types = challengesOf(this.primary.configuration.inForce, name)
+    const config = this.primary.configuration.inForce
+    const terms = { allowed: challengesOf(config, name), settings: settingsHash(config) }
+    if (lane !== 'renewal-info') this.tried.set(name, terms.settings)
     void (
       lane === 'renewal-info'
         ? orders.askRenewalInfo(planned, signal)
-        : orders.order(planned, types, signal)
+        : orders.order(planned, terms, signal)
     )
       .catch((error: unknown) => {
         if (signal.aborted) return
@@ -190,9 +211,18 @@ export class CertificateManager {
 }
 
 /** The lane of the job that is due for a name; undefined if none is. */
-function laneOf(planned: PlannedName, nowMs: number): Lane | undefined {
+function laneOf(planned: PlannedName, nowMs: number, hasNewSettings: boolean): Lane | undefined {
   const { isRenewal, source, progress } = planned
-  if (dueMs(planned) <= nowMs) return isRenewal || source === 'settings' ? 'renewals' : 'new'
+  if (hasNewSettings || dueMs(planned) <= nowMs)
+    return isRenewal || source === 'settings' ? 'renewals' : 'new'
   const mayAsk = isRenewal && progress?.retryMs === undefined
   return mayAsk && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined
+}
+
+/** A hash of the settings on which orders depend, without the node's own addresses. */
+function settingsHash({ acme, proxy }: ServerConfig): string {
+  const dns = { ...acme.dns, bindAddr: acme.dns.bindAddr?.port }
+  const secrets = [acme.externalAccount.hmacKey.reveal(), dns.rfc2136.keySecret.reveal()]
+  const ports = [proxy.bindAddr.port, proxy.redirectAddr?.port, proxy.proxyProtocol]
+  return hashOf(JSON.stringify([{ ...acme, dns }, secrets, ports])).toString('hex')
 }

@@ -3,6 +3,7 @@ import { DAY_MS } from '../../../../std/duration.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { timeText } from '../../../admin/api/schema.ts'
 import { eventId } from '../../../events/event-bus.ts'
+import type { Written } from '../../../records/record-backend.ts'
 import type { NodeServices } from '../../feature.ts'
 import { dnsSolver } from '../dns/dns-solver.ts'
 import type { RenewalInfo } from '../protocol/acme-client.ts'
@@ -12,7 +13,15 @@ import { CERTIFICATE, PROGRESS, type Progress, type StoredCertificate } from '..
 import type { ChallengeType } from '../settings.ts'
 import { Authority, type Account } from './authority.ts'
 import { RecordSolver } from './record-solver.ts'
-import { dueMs, progressAfterIssue, statusOf, WEEK_MS, type NameStatus } from './schedule.ts'
+import {
+  dueMs,
+  hasFailedOtherwise,
+  issuesOfWeek,
+  progressAfterIssue,
+  statusOf,
+  WEEK_MS,
+  type NameStatus,
+} from './schedule.ts'
 import {
   afterFailedAsk,
   afterFailure,
@@ -23,6 +32,13 @@ import {
 import { isWildcard, type WantedName } from './wanted-names.ts'
 
 type Services = Pick<NodeServices, 'config' | 'records' | 'calls' | 'table' | 'events'>
+
+interface OrderTerms {
+  /** The types of challenge, in the order in which they are tried. */
+  readonly allowed: readonly ChallengeType[]
+  /** A hash of the settings that decide whether an order can succeed. */
+  readonly settings: string
+}
 
 /** The state of one name during one job. `signal` aborts when this node loses the lease. */
 interface Attempt extends WantedName, NameStatus {
@@ -60,19 +76,22 @@ export class NameOrders {
     })
   }
 
+  /** Notes that an operator wants a new order now. It needs no lease. */
+  async request(wanted: WantedName): Promise<Written> {
+    return this.save(await this.read(wanted, new AbortController().signal), { isRequested: true })
+  }
+
   /** Orders or renews the certificate, unless another node has just done so. */
-  async order(
-    wanted: WantedName,
-    allowed: readonly ChallengeType[],
-    signal: AbortSignal,
-  ): Promise<void> {
+  async order(wanted: WantedName, terms: OrderTerms, signal: AbortSignal): Promise<void> {
+    const { allowed, settings } = terms
     const attempt = await this.read(wanted, signal)
-    if (dueMs(attempt) > Date.now()) return
+    if (dueMs(attempt) > Date.now() && !hasFailedOtherwise(attempt, settings)) return
     const types = isWildcard(wanted.name) ? (['dns-01'] as const) : allowed
     const saved = types.findIndex((type) => type === attempt.progress.challenge)
     const at = saved === -1 ? 0 : saved
     const challenge = types[at] as ChallengeType
-    await this.save(attempt, { challenge })
+    const dropped = attempt.progress.isRequested === true && NO_ORDER
+    await this.save(attempt, { challenge, settings, isRequested: undefined, ...dropped })
     let issued: IssuedCertificate
     try {
       issued = await this.obtain(attempt, challenge)
@@ -172,7 +191,9 @@ export class NameOrders {
     const { name, tenantId, isRenewal, progress } = attempt
     const { chain, key, notBeforeMs, notAfterMs } = issued
     const { directory } = progress
-    const certificate = { chain, key, directory, notBeforeMs, notAfterMs, receivedMs: Date.now() }
+    const receivedMs = Date.now()
+    const earlierMs = isRenewal ? issuesOfWeek(attempt.certificate, receivedMs) : []
+    const certificate = { chain, key, directory, notBeforeMs, notAfterMs, receivedMs, earlierMs }
     await this.node.records.put(CERTIFICATE, name, certificate, notAfterMs)
     const expires = timeText(notAfterMs)
     this.logger.info('certificate issued', { name, expires })
@@ -188,7 +209,7 @@ export class NameOrders {
     const admittedMs = progress.replacesMs === 0 ? Date.now() : progress.admittedMs
     await this.save(
       { ...attempt, progress: progressAfterIssue(progress, certificate) },
-      { admittedMs },
+      { admittedMs, isRequested: undefined },
     )
   }
 
@@ -207,15 +228,17 @@ export class NameOrders {
 
   /**
    * Writes the progress, unless the lease is lost. The record lasts as long as the certificate, the
-   * name's week in the budget, and a day beyond the next attempt, whichever ends last.
+   * name's week in the budget, and a day beyond the next attempt, whichever ends last. It keeps
+   * what an operator has requested since the job began.
    */
-  private async save(attempt: Attempt, change: Partial<Progress>): Promise<void> {
+  private async save(attempt: Attempt, change: Partial<Progress>): Promise<Written> {
     attempt.signal.throwIfAborted()
-    const progress = { ...attempt.progress, ...change }
+    const { isRequested } = this.node.records.get(PROGRESS, attempt.name)?.value ?? {}
+    const progress = { ...attempt.progress, isRequested, ...change }
     const { replacesMs, admittedMs, retryMs = 0 } = progress
     const endMs = Math.max(replacesMs, admittedMs + WEEK_MS, Math.max(retryMs, Date.now()) + DAY_MS)
     attempt.progress = progress
-    await this.node.records.put(PROGRESS, attempt.name, progress, endMs)
+    return this.node.records.put(PROGRESS, attempt.name, progress, endMs)
   }
 }
 

@@ -39,6 +39,9 @@ const URGENT_AGES_MS = [0, 10 * MINUTE_MS, HOUR_MS]
 /** Let's Encrypt wants a certificate with a shorter lifetime renewed after half of it. */
 const SHORT_LIFETIME_MS = 10 * DAY_MS
 
+/** More than the five certificates that Let's Encrypt gives a name in a week. */
+const ISSUES_KEPT = 10
+
 type Validity = Pick<StoredCertificate, 'directory' | 'notBeforeMs' | 'notAfterMs' | 'receivedMs'>
 
 /** What the records say about a name, from the view of the configured authority. */
@@ -87,6 +90,7 @@ export function progressAfterIssue(progress: Progress, { notAfterMs }: Validity)
  * else after two thirds of the lifetime, within `earliestRenewalMs` and `latestRenewalMs`.
  */
 export function dueMs({ certificate, isRenewal, progress }: NameStatus<Validity>): number {
+  if (progress?.isRequested === true) return 0
   if (progress?.retryMs !== undefined) return progress.retryMs
   if (certificate === undefined || !isRenewal || progress?.orderUrl !== undefined) return 0
   const { notBeforeMs, notAfterMs } = certificate
@@ -103,6 +107,23 @@ function earliestRenewalMs(certificate: Validity, progress: Progress | undefined
   const usualMs = receivedMs + Math.min(AGE_MIN_MS, (notAfterMs - receivedMs) / 3)
   const soonestMs = receivedMs + (URGENT_AGES_MS[urgentRenewals] ?? AGE_MIN_MS)
   return Math.min(usualMs, Math.max(urgentMs, soonestMs))
+}
+
+/** When the certificate and those before it arrived, as far as that is within the last 7 days. */
+export function issuesOfWeek(certificate: StoredCertificate | undefined, nowMs: number): number[] {
+  const times = [certificate?.receivedMs, ...(certificate?.earlierMs ?? [])]
+  const recent = times.filter((ms): ms is number => typeof ms === 'number' && ms > nowMs - WEEK_MS)
+  return recent.slice(0, ISSUES_KEPT)
+}
+
+/** Whether the name waits after a failure, and not because the authority has asked for it. */
+export function waitsByItself({ progress }: NameStatus<Validity>): boolean {
+  return progress !== undefined && progress.failures > 0 && progress.isLimited !== true
+}
+
+/** Whether the name waits after an attempt with other settings, which may be why it failed. */
+export function hasFailedOtherwise(status: NameStatus<Validity>, settings: string): boolean {
+  return waitsByItself(status) && status.progress?.settings !== settings
 }
 
 /** The latest time to begin a renewal. It leaves a sixth of the lifetime for failed attempts. */

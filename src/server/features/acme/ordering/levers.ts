@@ -1,0 +1,134 @@
+import type { Logger } from '../../../../log/logger.ts'
+import { describeError } from '../../../../std/errors.ts'
+import { ApiError } from '../../../admin/api/operation.ts'
+import { timeText } from '../../../admin/api/schema.ts'
+import type { NodeServices } from '../../feature.ts'
+import {
+  type AccountDocument,
+  type RequestedDocument,
+  REVOCATION_REASONS,
+  type RevocationReason,
+  type RevokedDocument,
+} from '../certificate-operations.ts'
+import { AcmeError } from '../protocol/acme-error.ts'
+import { CERTIFICATE } from '../records.ts'
+import type { NameOrders } from './name-orders.ts'
+import type { OrderPlan, PlannedName } from './order-plan.ts'
+import { issuesOfWeek, waitsByItself } from './schedule.ts'
+
+/** The authority has this long for a request that an operator waits for. Commands wait 15 s. */
+const ANSWER_MS = 12_000
+
+/** Let's Encrypt's limits for one name: certificates in a week, failed validations in an hour. */
+const CERTIFICATES_MAX = 5
+const FAILED_VALIDATIONS_MAX = 5
+
+interface LeverParts extends Pick<NodeServices, 'config' | 'records'> {
+  readonly orders: NameOrders
+  readonly logger: Logger
+  readonly plan: () => OrderPlan
+}
+
+/**
+ * What operators can ask of the automatic certificates, at any node. An order is only noted in the
+ * records, and the holder of the lease places it. Other requests go to the authority at once.
+ */
+export class Levers {
+  private readonly parts: LeverParts
+
+  constructor(parts: LeverParts) {
+    this.parts = parts
+  }
+
+  async renew(name: string): Promise<RequestedDocument | ApiError> {
+    const plan = this.parts.plan()
+    const planned = plan.names.get(name)
+    if (planned !== undefined) return { name, ...(await this.request(planned)) }
+    const listed = plan.documents().find((one) => one.name === name)
+    if (listed === undefined) return unknownName(name)
+    const unneeded = `nothing needs ${name} now; it is renewed when its endpoint is online`
+    return new ApiError(409, listed.state === 'ineligible' ? String(listed.last_error) : unneeded)
+  }
+
+  async revoke(name: string, reason: RevocationReason): Promise<RevokedDocument | ApiError> {
+    const { config, records, orders, plan, logger } = this.parts
+    const certificate = records.get(CERTIFICATE, name)?.value
+    if (certificate === undefined) return unknownName(name)
+    const { chain, key, directory } = certificate
+    if (directory !== config.acme.directory) {
+      return new ApiError(409, `another authority has issued the certificate: ${directory}`)
+    }
+    const client = await orders.authority.client()
+    const refusal = await asking(async (signal) =>
+      client.revoke(chain, key, REVOCATION_REASONS[reason], signal),
+    )
+    if (refusal instanceof ApiError) return refusal
+    logger.warn('certificate revoked', { name, reason })
+    const planned = plan().names.get(name)
+    if (planned !== undefined) return { name, next: 'renewal', ...(await this.request(planned)) }
+    return { name, next: 'removal', ...(await records.delete(CERTIFICATE, name)) }
+  }
+
+  async replaceAccount(): Promise<AccountDocument | ApiError> {
+    const { orders, plan, logger } = this.parts
+    const url = await asking(async (signal) => orders.authority.replaceAccount(signal))
+    if (url instanceof ApiError) return url
+    logger.warn('acme account replaced', { url, reason: 'an operator asked for it' })
+    for (const planned of plan().names.values()) {
+      if (waitsByItself(planned)) await orders.request(planned)
+    }
+    return { account_url: url }
+  }
+
+  private async request(planned: PlannedName): Promise<Omit<RequestedDocument, 'name'>> {
+    const written = await this.parts.orders.request(planned)
+    const warnings = [...limitsNear(planned, Date.now()), ...(written.warnings ?? [])]
+    return { ...written, ...(warnings.length > 0 && { warnings }) }
+  }
+}
+
+/** The limits that an order may hit now. Only the authority knows for sure. */
+export function* limitsNear(planned: PlannedName, nowMs: number): Generator<string> {
+  const { name, certificate, isRenewal, progress, deferral } = planned
+  const { isLimited = false, retryMs = 0, error, failedValidations = 0 } = progress ?? {}
+  if (isLimited && retryMs > nowMs) {
+    yield `the authority has asked to wait until ${timeText(retryMs)}: ${error}`
+  }
+  const issueCount = isRenewal ? issuesOfWeek(certificate, nowMs).length : 0
+  if (issueCount >= CERTIFICATES_MAX - 1) {
+    yield (
+      `${name} has got ${issueCount} certificates within 7 days; Let's Encrypt allows ` +
+        `${CERTIFICATES_MAX}, and then one every 34 hours`
+    )
+  }
+  if (failedValidations >= FAILED_VALIDATIONS_MAX - 1) {
+    yield (
+      `${failedValidations} validations of ${name} have failed; Let's Encrypt allows ` +
+        `${FAILED_VALIDATIONS_MAX} within an hour, and then one every 12 minutes`
+    )
+  }
+  if (deferral !== undefined) {
+    yield (
+      `the name was deferred: ${deferral.reason}. Let's Encrypt allows a domain 50 new ` +
+        'certificates within 7 days'
+    )
+  }
+}
+
+function unknownName(name: string): ApiError {
+  const advice = 'GET /api/v1/certificates lists all'
+  return new ApiError(404, `no automatic certificate for ${JSON.stringify(name)}; ${advice}`)
+}
+
+async function asking<Result>(
+  request: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result | ApiError> {
+  const signal = AbortSignal.timeout(ANSWER_MS)
+  try {
+    return await request(signal)
+  } catch (error) {
+    if (signal.aborted) return new ApiError(504, 'the authority has not answered in time')
+    if (error instanceof AcmeError) return new ApiError(502, describeError(error))
+    throw error
+  }
+}
