@@ -134,7 +134,7 @@ export function latestRenewalMs({ notBeforeMs, notAfterMs }: Validity): number {
 /**
  * The delay after a failure that `progress` does not count yet. A renewal waits at most a twentieth
  * of the certificate's lifetime (but 1 s or more), so that a short-lived certificate gets several
- * attempts, and at most a quarter of the time that is left (but an hour or more).
+ * attempts, and at most a quarter of the time until its expiry, or since (but an hour or more).
  */
 export function retryDelayMs(
   { certificate, isRenewal, progress }: NameStatus<Validity>,
@@ -143,8 +143,10 @@ export function retryDelayMs(
   const delayMs = isValidation
     ? (VALIDATION_DELAYS_MS[progress?.failedValidations ?? 0] ?? DAY_MS)
     : growingMs(progress?.failures ?? 0, RETRY)
-  if (certificate === undefined || !isRenewal) return delayMs
-  const { notBeforeMs, notAfterMs } = certificate
-  const ofLifetimeMs = Math.max(1_000, (notAfterMs - notBeforeMs) / 20)
-  return Math.min(delayMs, ofLifetimeMs, Math.max(HOUR_MS, (notAfterMs - nowMs) / 4))
+  const renewed = isRenewal ? certificate : undefined
+  // The record of a certificate ends with it, and the progress remembers when.
+  const expiryMs = renewed?.notAfterMs ?? (progress?.replacesMs || Infinity)
+  const lifetimeMs = renewed ? renewed.notAfterMs - renewed.notBeforeMs : Infinity
+  const nearExpiryMs = Math.max(HOUR_MS, Math.abs(expiryMs - nowMs) / 4)
+  return Math.min(delayMs, Math.max(1_000, lifetimeMs / 20), nearExpiryMs)
 }

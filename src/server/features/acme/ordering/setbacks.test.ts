@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { DAY_MS } from '../../../../std/duration.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
-import { progressAfterIssue } from './schedule.ts'
+import { progressAfterIssue, retryDelayMs } from './schedule.ts'
 import { afterFailedAsk, afterFailure } from './setbacks.ts'
 
 const MINUTE_MS = 60_000
@@ -109,4 +109,11 @@ test('progressAfterIssue: it counts urgent renewals, until one is not', () => {
     3,
     undefined,
   ])
+})
+
+test('retryDelayMs: attempts stay frequent when the certificate has just expired', () => {
+  const progress = { replacesMs: 1_000, failures: 40, failedValidations: 40 }
+  const hoursAfter = (hours) =>
+    retryDelayMs({ progress }, { isValidation: true, nowMs: 1_000 + hours * 3_600_000 }) / 3_600_000
+  expect([0, 8, 1_000].map(hoursAfter)).toEqual([1, 2, 24])
 })
