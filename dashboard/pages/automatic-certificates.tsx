@@ -22,15 +22,19 @@ const TONES = {
 const ORDER: readonly string[] = Object.keys(TONES)
 
 const COLUMNS: readonly Column<CertificateDocument>[] = [
-  { title: 'Name', cell: ({ name }) => name },
+  { title: 'Name', cell: ({ name }) => <span class="word">{name}</span> },
   { title: 'State', cell: ({ state }) => <State tone={TONES[state]}>{state}</State> },
-  { title: 'Expires', cell: ({ expires }) => expires && new Date(expires).toLocaleString() },
+  {
+    title: 'Expires',
+    cell: ({ expires, revoked }) =>
+      revoked ? 'revoked' : expires && new Date(expires).toLocaleString(),
+  },
   {
     title: 'Next attempt',
     cell: ({ next_attempt: next, explanation_url: why }) => (
       <>
         {next && <Until time={next} />}
-        {why && <span class="label"> The authority explains it at {why}</span>}
+        {why && <span class="detail">Explained at {why}</span>}
       </>
     ),
   },
@@ -47,12 +51,13 @@ export function AutomaticCertificates({ of, changed }: Props): JSX.Element {
   const { directory, account_url: account, certificates } = of
   const actions: Column<CertificateDocument> = {
     title: 'Actions',
-    cell: (certificate) => <CertificateActions of={certificate} changed={changed} />,
+    // A new certificate ends what the buttons have said about the one before.
+    cell: (one) => <CertificateActions key={one.issued} of={one} changed={changed} />,
   }
   const sorted = certificates.toSorted((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state))
   const more = sorted.length - SHOWN_MAX
   return (
-    <section>
+    <section class="certificates">
       <h2>Automatic certificates</h2>
       <DataTable
         caption="Automatic certificates"

@@ -16,7 +16,7 @@ interface ChangeProps {
 
 /** The buttons of one name. */
 export function CertificateActions({
-  of: { name, state, expires, next_attempt: next },
+  of: { name, state, expires, revoked, next_attempt: next },
   changed,
 }: ChangeProps & { readonly of: CertificateDocument }): JSX.Element {
   const { api } = useApp()
@@ -37,7 +37,7 @@ export function CertificateActions({
           run={async () => call('renew')}
         />
       )}
-      {expires !== undefined && (
+      {expires !== undefined && revoked === undefined && (
         <Action
           label="Revoke"
           question="Clients may refuse it until the next one has arrived. This cannot be undone."

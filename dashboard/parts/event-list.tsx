@@ -26,7 +26,7 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'agent.duplicated': { tone: 'warning', text: 'runs on several machines' },
   'certificate.expiring': { tone: 'warning', text: 'has a certificate that expires soon' },
   'certificate.issued': { tone: 'good', text: 'got a certificate' },
-  'certificate.failed': { tone: 'bad', text: 'got no certificate' },
+  'certificate.failed': { tone: 'bad', text: 'got no new certificate' },
   'config.reloaded': { tone: 'idle', text: 'took over a changed configuration' },
   'config.rejected': { tone: 'bad', text: 'refused a changed configuration' },
   'limit.exceeded': { tone: 'warning', text: 'was exceeded' },

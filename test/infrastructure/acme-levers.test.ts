@@ -77,7 +77,7 @@ test('renew ends the wait, at any node, and then replaces the key', async () => 
   await eventually(async () => expect(await servedKey(n2, pebble)).not.toBe(first))
   expect(pebble.orderCount()).toBe(2)
   const unknown = await admin(n1, 'renew', 'shop.piko.test')
-  expect(unknown.stderr).toContain('no automatic certificate for "shop.piko.test"')
+  expect(unknown.stderr).toContain('no automatic certificate for "shop.piko.test"; *.piko.test cov')
 })
 
 test('a request during an attempt that fails is not lost, and drops its order', async () => {
@@ -125,7 +125,8 @@ test('revoke replaces a certificate, also after a new account', async () => {
   await shows(node, { state: 'valid' })
   const api = new ApiClient(node)
   const [first, before] = [await servedKey(node, pebble), await api.get('listCertificates')]
-  const { raw } = new X509Certificate(recordsOf(node).get(CERTIFICATE, WILDCARD).value.chain)
+  const stored = [CERTIFICATE, PROGRESS].map((kind) => [kind, recordsOf(node).get(kind, WILDCARD)])
+  const { raw } = new X509Certificate(stored[0][1].value.chain)
 
   const { account_url: url } = await api.get('replaceAcmeAccount')
   expect(url).not.toBe(before.account_url)
@@ -139,6 +140,17 @@ test('revoke replaces a certificate, also after a new account', async () => {
   expect(payload).toEqual({ certificate: raw.toString('base64url'), reason: 4 })
   await eventually(async () => expect(await servedKey(node, pebble)).not.toBe(first))
   expect(pebble.orderCount()).toBe(2)
+
+  // A backup brings the revoked certificate back, and its renewal fails.
+  await shows(node, { state: 'valid' })
+  pebble.intercept = refusing(BROKEN)
+  for (const [kind, { value, expiresAtMs }] of stored.toReversed()) {
+    await recordsOf(node).put(kind, WILDCARD, value, expiresAtMs)
+  }
+  await shows(node, { state: 'failing', revoked: expect.any(String) })
+  await eventually(async () => {
+    expect(JSON.stringify(await api.get('listProblems'))).toContain('*.piko.test was revoked at')
+  })
 })
 
 test('renew orders a deferred name, and revoke deletes what nothing needs', async () => {

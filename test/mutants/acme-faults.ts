@@ -163,11 +163,11 @@ export const ACME_FAULTS: readonly Fault[] = [
     tests: ['src/server/features/acme/ordering/order-plan.test.ts'],
   },
   {
-    name: 'request-for-an-order-overwritten',
+    name: 'requested-order-keeps-its-key',
     file: 'src/server/features/acme/ordering/name-orders.ts',
-    search: '{ ...attempt.progress, isRequested, ...change }',
-    replace: '{ ...attempt.progress, ...change }',
-    why: 'An operator who asks during a failing attempt still waits an hour.',
+    search: '{ requestId, ...NO_ORDER }',
+    replace: '{ requestId }',
+    why: 'An operator who asks for a new key gets that of an older order.',
     tests: ['test/infrastructure/acme-levers.test.ts'],
   },
   {

@@ -2,6 +2,7 @@ import { section } from '../../config/schema/section.ts'
 import { choice } from '../../config/schema/text-fields.ts'
 import { type Command, NO_FLAGS } from '../command.ts'
 import type { ApiCall } from '../status/admin-client.ts'
+import { UsageError } from '../usage.ts'
 import { adminCommand } from './admin-commands.ts'
 
 const renew = adminCommand({
@@ -51,6 +52,7 @@ const newAccount = adminCommand({
 })
 
 function certificateCall(verb: 'renew' | 'revoke', name: string): ApiCall {
+  if (!/\w/.test(name)) throw new UsageError(`${JSON.stringify(name)} is not a host name`)
   const what = `${verb} the certificate of ${JSON.stringify(name)}`
   return { what, method: 'POST', path: `certificates/${encodeURIComponent(name)}/${verb}` }
 }

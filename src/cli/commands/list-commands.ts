@@ -307,12 +307,12 @@ const certificates = listCommand({
   examples: ['piko status certificates --output table'],
   own: section({}),
   headings: ['NAME', 'STATE', 'EXPIRES', 'NEXT ATTEMPT', 'LAST ERROR'],
-  row: ({ name, state, expires, next_attempt: next, last_error: error }: CertificateDocument) => [
+  row: ({ name, state, expires, revoked, ...order }: CertificateDocument) => [
     name,
     state,
-    expires ?? '',
-    next ?? '',
-    error ?? '',
+    revoked === undefined ? (expires ?? '') : 'revoked',
+    order.next_attempt ?? '',
+    order.last_error ?? '',
   ],
 })
 

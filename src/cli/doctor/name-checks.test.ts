@@ -28,8 +28,16 @@ test('a failed order is an error only while its name has no valid certificate', 
     'error new: refused',
     'warning renewed: refused',
   ])
-  const wildcard = { directory: 'a', certificates: [{ ...failing, name: '*.piko.test' }] }
-  expect(acmeChecks(wildcard)[0].advice).toContain('TXT records of _acme-challenge.piko.test')
+  const checkOf = (facts) =>
+    acmeChecks({
+      directory: 'ca',
+      certificates: [{ ...failing, name: '*.piko.test', ...facts }],
+    })[0]
+  expect(checkOf({ last_error: 'could not validate' }).advice).toContain(
+    '_acme-challenge.piko.test',
+  )
+  expect(checkOf({ last_error: 'no answer from ca' }).advice).toContain('the nodes reach ca')
+  expect(checkOf({ expires: '2999-01-01T00:00:00Z', revoked: 'today' }).status).toBe('error')
   expect(acmeChecks({ certificates: [] })).toEqual([])
   const unused = acmeChecks({ directory: 'https://ca.example', certificates: [] })
   expect(unused).toMatchObject([{ status: 'warning' }])

@@ -77,7 +77,14 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
     return [{ check: 'acme', status: 'warning', detail: 'no name gets a certificate', advice }]
   }
   const findings = certificates.flatMap((certificate): Check[] => {
-    const { name, state, expires = '', last_error: error, next_attempt: next } = certificate
+    const {
+      name,
+      state,
+      expires = '',
+      last_error: error,
+      next_attempt: next,
+      revoked,
+    } = certificate
     if (state === 'valid') return []
     if (state === 'pending') {
       return [{ check: 'acme', status: 'warning', detail: `${name} waits for its certificate` }]
@@ -85,14 +92,18 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
     if (state === 'ineligible') {
       return [{ check: 'acme', status: 'warning', detail: `${name}: ${error}` }]
     }
-    const status = Date.parse(expires) > Date.now() ? 'warning' : 'error'
-    const ofFailure = name.startsWith('*.')
+    const status = Date.parse(expires) > Date.now() && revoked === undefined ? 'warning' : 'error'
+    const ofChallenge = name.startsWith('*.')
       ? `check that the Internet gets the TXT records of _acme-challenge.${name.slice(2)}`
       : 'check that the name leads to the nodes, and that the Internet reaches port 443'
+    const ofFailure = /validat|challenge/.test(error ?? '')
+      ? ofChallenge
+      : `check that the nodes reach ${directory}, and what the authority says`
     const remedy =
       state === 'deferred' ? 'set acme.dns, so that one wildcard serves all endpoints' : ofFailure
     const advice = next === undefined ? remedy : `${remedy}; the next attempt is at ${next}`
-    return [{ check: 'acme', status, detail: `${name}: ${error ?? state}`, advice }]
+    const subject = revoked === undefined ? name : `${name}, whose certificate is revoked`
+    return [{ check: 'acme', status, detail: `${subject}: ${error ?? state}`, advice }]
   })
   if (findings.length === 0) {
     return [{ check: 'acme', status: 'ok', detail: `valid certificates: ${certificates.length}` }]

@@ -21,6 +21,8 @@ export interface Validity {
   /** Undefined if it is no longer known, because the certificate has expired. */
   readonly startsMs?: number | undefined
   readonly expiresMs: number
+  /** Whether it has ended early, at `expiresMs`. */
+  readonly isRevoked?: boolean
 }
 
 /** A certificate that clients need. One that nothing needs any more is not listed. */
@@ -194,7 +196,8 @@ function faultsOf(troubles: readonly Trouble[]): Fault[] {
 function whatIsWrong({ code, port, file, automatic, validity }: Trouble): string {
   const whose = automatic?.name ?? `the ${port} port`
   if (validity === undefined) return `there is no certificate for ${whose}`
-  const verb = code === 'certificate-expired' ? 'expired' : 'expires'
+  const ended = validity.isRevoked === true ? 'was revoked' : 'expired'
+  const verb = code === 'certificate-expired' ? ended : 'expires'
   const time = new Date(validity.expiresMs).toISOString()
   return `the certificate ${file === undefined ? '' : `${file} `}of ${whose} ${verb} at ${time}`
 }

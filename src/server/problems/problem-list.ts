@@ -8,7 +8,7 @@ export const PROBLEM_CODES = {
   'clock-skew': 'The clock of the node differs from those of the other nodes or the database.',
   minority: 'The node reaches no majority of the nodes, so it enrolls no agent.',
   'certificate-expiring': 'A certificate is near its end, and has not been renewed.',
-  'certificate-expired': 'A certificate has expired.',
+  'certificate-expired': 'A certificate has expired, or was revoked and is not replaced.',
   'certificate-missing': 'A host name does not get its first automatic certificate.',
 } as const satisfies Readonly<Record<string, string>>
 

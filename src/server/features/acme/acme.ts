@@ -9,7 +9,15 @@ import { ListenerAdvice } from './listener-advice.ts'
 import { DelegatedZones } from './name-server/delegated-zones.ts'
 import type { CertificateManager } from './ordering/certificate-manager.ts'
 import type { Levers } from './ordering/levers.ts'
-import { ACCOUNT, accountIdOf, CERTIFICATE, CHALLENGE, PROGRESS } from './records.ts'
+import {
+  ACCOUNT,
+  accountIdOf,
+  CERTIFICATE,
+  CHALLENGE,
+  PROGRESS,
+  REQUEST,
+  REVOCATION,
+} from './records.ts'
 import { serving } from './serving.ts'
 import { usesAcme } from './settings.ts'
 
@@ -45,7 +53,7 @@ export const acme = defineFeature({
           return records.get(CHALLENGE, key)?.value.keyAuthorization === keyAuthorization
         }),
       ],
-      recordKinds: [CERTIFICATE, CHALLENGE, ACCOUNT, PROGRESS],
+      recordKinds: [CERTIFICATE, CHALLENGE, ACCOUNT, PROGRESS, REQUEST, REVOCATION],
       recordHandlers: [challengeHandler, ...(zones ? [zones.challengeHandler] : [])],
       load: async () => {
         await zones?.load()

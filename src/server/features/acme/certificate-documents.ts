@@ -16,7 +16,7 @@ export type CertificateState = (typeof CERTIFICATE_STATES)[number]
 const certificate = object('Certificate', 'A host name that gets an automatic certificate.', {
   name: text('The host name, or a wildcard such as `*.piko.example.com`.'),
   state: word(
-    '`valid`: it has a certificate. `pending`: the first one is being ordered. `deferred`: it ' +
+    '`valid`: it has a certificate. `pending`: a valid one is being ordered. `deferred`: it ' +
       'waits for the weekly budget. `failing`: the last order failed; with `expires`, the ' +
       'certificate before serves until then. `ineligible`: it cannot be ordered with this name ' +
       'or these settings.',
@@ -25,6 +25,7 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
   source: word('Whether the settings name it, or an endpoint needs it.', ['settings', 'endpoint']),
   issued: optional(time('From when the certificate is valid; missing without one.')),
   expires: optional(time('When the certificate expires, or has expired; missing without one.')),
+  revoked: optional(time('When an operator has revoked the certificate that is still in use.')),
   next_attempt: optional(time('When it is ordered or renewed next; missing if nothing needs it.')),
   explanation_url: optional(text('A page on which the authority explains the time of renewal.')),
   failures: integer('How many attempts in a row have failed.'),

@@ -70,7 +70,7 @@ const renewCertificate = operation({
   params,
   response: requested,
   respond: async (source: Source, { params: { name } }) =>
-    source.levers()?.renew(name.toLowerCase()) ?? NO_ACME,
+    source.levers()?.renew(listedName(name)) ?? NO_ACME,
 })
 
 const revokeCertificate = operation({
@@ -92,7 +92,7 @@ const revokeCertificate = operation({
   auditFields: ({ reason = 'unspecified' }) => ({ 'revocation-reason': reason }),
   response: revoked,
   respond: async (source: Source, { params: { name }, body }) =>
-    source.levers()?.revoke(name.toLowerCase(), body.reason ?? 'unspecified') ?? NO_ACME,
+    source.levers()?.revoke(listedName(name), body.reason ?? 'unspecified') ?? NO_ACME,
 })
 
 const replaceAcmeAccount = operation({
@@ -105,6 +105,10 @@ const replaceAcmeAccount = operation({
   response: account,
   respond: async (source: Source) => source.levers()?.replaceAccount() ?? NO_ACME,
 })
+
+function listedName(name: string): string {
+  return name.toLowerCase().replace(/\.$/, '')
+}
 
 export const OPERATIONS = [
   listCertificates,

@@ -27,6 +27,31 @@ export const CERTIFICATE = defineRecordKind({
   hasPrivateKeys: true,
 })
 
+/**
+ * An operator's request for a new order, by the name. It holds until an order begins for it, or the
+ * name has another certificate. No job writes it, so a job that is running cannot undo it.
+ */
+export const REQUEST = defineRecordKind({
+  name: 'acme-request',
+  parse: shaped({ id: 'text', certificate: 'text' }),
+  budget: NAMES_MAX,
+})
+
+/**
+ * A certificate that an operator has revoked, by `certificateKey`, until it expires. It is a record
+ * of its own, so that it still holds when a backup brings the certificate back.
+ */
+export const REVOCATION = defineRecordKind({
+  name: 'acme-revocation',
+  parse: shaped({ revokedMs: 'integer' }),
+  budget: NAMES_MAX,
+})
+
+/** Tells the certificates of a name apart. */
+export function certificateKey(name: string, certificate: StoredCertificate | undefined): string {
+  return `${name} ${certificate?.receivedMs ?? certificate?.notAfterMs ?? 0}`
+}
+
 /** The response to a challenge that the authority is about to validate, by `challengeKey`. */
 export const CHALLENGE = defineRecordKind({
   name: 'acme-challenge',
@@ -83,8 +108,8 @@ export const PROGRESS = defineRecordKind({
     retryMs: 'integer?',
     /** A hash of the settings with which the last attempt began. */
     settings: 'text?',
-    /** Whether an operator has asked for a new order, which has not begun yet. */
-    isRequested: 'boolean?',
+    /** The last REQUEST for which an order was begun. */
+    requestId: 'text?',
     /** Whether `retryMs` is the end of a rate limit of the authority. */
     isLimited: 'boolean?',
     /** Those of the failures that count against the authority's limits, as validations do. */

@@ -67,7 +67,10 @@ export class Authority {
   ): Promise<Result> {
     const key = await this.keyInUse(signal)
     try {
-      return await task(await this.accountOf(key, signal))
+      const result = await task(await this.accountOf(key, signal))
+      // The client registers its key again if the authority has forgotten it.
+      await this.accountOf(key, signal).catch(() => {})
+      return result
     } catch (error) {
       if (!(error instanceof AcmeError) || error.code !== 'account') throw error
       const next = await this.changes.run(async () => this.replaceDead(key, error, signal))
@@ -115,7 +118,11 @@ export class Authority {
     const client = this.clientOf(key)
     const url = await client.register(signal)
     const { stored } = this
-    if (stored?.key === key && stored.url !== url) await this.swap(key, { ...stored, url })
+    if (stored?.key === key && stored.url !== url) {
+      await this.swap(key, { ...stored, url })
+      const reason = 'the authority had forgotten the one before'
+      if (stored.url !== undefined) this.logger.warn('acme account replaced', { url, reason })
+    }
     return { client, id: hashOf(key).toString('hex') }
   }
 

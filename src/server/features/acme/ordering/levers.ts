@@ -1,4 +1,6 @@
+import { randomUUID } from 'node:crypto'
 import type { Logger } from '../../../../log/logger.ts'
+import { DAY_MS } from '../../../../std/duration.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { ApiError } from '../../../admin/api/operation.ts'
 import { timeText } from '../../../admin/api/schema.ts'
@@ -11,7 +13,7 @@ import {
   type RevokedDocument,
 } from '../certificate-operations.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
-import { CERTIFICATE } from '../records.ts'
+import { CERTIFICATE, REQUEST, REVOCATION, certificateKey } from '../records.ts'
 import type { NameOrders } from './name-orders.ts'
 import type { OrderPlan, PlannedName } from './order-plan.ts'
 import { issuesOfWeek, waitsByItself } from './schedule.ts'
@@ -45,7 +47,7 @@ export class Levers {
     const planned = plan.names.get(name)
     if (planned !== undefined) return { name, ...(await this.request(planned)) }
     const listed = plan.documents().find((one) => one.name === name)
-    if (listed === undefined) return unknownName(name)
+    if (listed === undefined) return withoutCertificate(name, plan)
     const unneeded = `nothing needs ${name} now; it is renewed when its endpoint is online`
     return new ApiError(409, listed.state === 'ineligible' ? String(listed.last_error) : unneeded)
   }
@@ -53,7 +55,7 @@ export class Levers {
   async revoke(name: string, reason: RevocationReason): Promise<RevokedDocument | ApiError> {
     const { config, records, orders, plan, logger } = this.parts
     const certificate = records.get(CERTIFICATE, name)?.value
-    if (certificate === undefined) return unknownName(name)
+    if (certificate === undefined) return withoutCertificate(name, plan())
     const { chain, key, directory } = certificate
     if (directory !== config.acme.directory) {
       return new ApiError(409, `another authority has issued the certificate: ${directory}`)
@@ -64,27 +66,37 @@ export class Levers {
     )
     if (refusal instanceof ApiError) return refusal
     logger.warn('certificate revoked', { name, reason })
+    const revocation = { revokedMs: Date.now() }
+    await records.put(
+      REVOCATION,
+      certificateKey(name, certificate),
+      revocation,
+      certificate.notAfterMs,
+    )
     const planned = plan().names.get(name)
     if (planned !== undefined) return { name, next: 'renewal', ...(await this.request(planned)) }
     return { name, next: 'removal', ...(await records.delete(CERTIFICATE, name)) }
   }
 
   async replaceAccount(): Promise<AccountDocument | ApiError> {
-    const { orders, plan, logger } = this.parts
+    const { records, orders, plan, logger } = this.parts
     const url = await asking(async (signal) => orders.authority.replaceAccount(signal))
     if (url instanceof ApiError) return url
     logger.warn('acme account replaced', { url, reason: 'an operator asked for it' })
-    for (const planned of plan().names.values()) {
-      if (waitsByItself(planned)) await orders.request(planned)
-    }
+    await records.putAll(REQUEST, [...plan().names.values()].filter(waitsByItself).map(requestOf))
     return { account_url: url }
   }
 
   private async request(planned: PlannedName): Promise<Omit<RequestedDocument, 'name'>> {
-    const written = await this.parts.orders.request(planned)
+    const written = await this.parts.records.putAll(REQUEST, [requestOf(planned)])
     const warnings = [...limitsNear(planned, Date.now()), ...(written.warnings ?? [])]
     return { ...written, ...(warnings.length > 0 && { warnings }) }
   }
+}
+
+function requestOf({ name, certificate }: PlannedName) {
+  const value = { id: randomUUID(), certificate: certificateKey(name, certificate) }
+  return [name, { value, expiresAtMs: Date.now() + DAY_MS }] as const
 }
 
 /** The limits that an order may hit now. Only the authority knows for sure. */
@@ -115,8 +127,12 @@ export function* limitsNear(planned: PlannedName, nowMs: number): Generator<stri
   }
 }
 
-function unknownName(name: string): ApiError {
-  const advice = 'GET /api/v1/certificates lists all'
+function withoutCertificate(name: string, { names }: OrderPlan): ApiError {
+  if (names.has(name)) return new ApiError(409, `${name} has no certificate yet`)
+  const wildcard = name.replace(/^[^.]+/, '*')
+  const advice = names.has(wildcard)
+    ? `${wildcard} covers it`
+    : 'piko status certificates lists all'
   return new ApiError(404, `no automatic certificate for ${JSON.stringify(name)}; ${advice}`)
 }
 

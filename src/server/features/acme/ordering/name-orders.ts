@@ -3,7 +3,6 @@ import { DAY_MS } from '../../../../std/duration.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { timeText } from '../../../admin/api/schema.ts'
 import { eventId } from '../../../events/event-bus.ts'
-import type { Written } from '../../../records/record-backend.ts'
 import type { NodeServices } from '../../feature.ts'
 import { dnsSolver } from '../dns/dns-solver.ts'
 import type { RenewalInfo } from '../protocol/acme-client.ts'
@@ -18,7 +17,6 @@ import {
   hasFailedOtherwise,
   issuesOfWeek,
   progressAfterIssue,
-  statusOf,
   WEEK_MS,
   type NameStatus,
 } from './schedule.ts'
@@ -29,7 +27,7 @@ import {
   NO_ORDER,
   ORDER_FAILURES_MAX,
 } from './setbacks.ts'
-import { isWildcard, type WantedName } from './wanted-names.ts'
+import { isWildcard, storedStatus, type WantedName } from './wanted-names.ts'
 
 type Services = Pick<NodeServices, 'config' | 'records' | 'calls' | 'table' | 'events'>
 
@@ -76,11 +74,6 @@ export class NameOrders {
     })
   }
 
-  /** Notes that an operator wants a new order now. It needs no lease. */
-  async request(wanted: WantedName): Promise<Written> {
-    return this.save(await this.read(wanted, new AbortController().signal), { isRequested: true })
-  }
-
   /** Orders or renews the certificate, unless another node has just done so. */
   async order(wanted: WantedName, terms: OrderTerms, signal: AbortSignal): Promise<void> {
     const { allowed, settings } = terms
@@ -90,8 +83,8 @@ export class NameOrders {
     const saved = types.findIndex((type) => type === attempt.progress.challenge)
     const at = saved === -1 ? 0 : saved
     const challenge = types[at] as ChallengeType
-    const dropped = attempt.progress.isRequested === true && NO_ORDER
-    await this.save(attempt, { challenge, settings, isRequested: undefined, ...dropped })
+    const { requestId } = attempt
+    await this.save(attempt, { challenge, settings, ...(requestId && { requestId, ...NO_ORDER }) })
     let issued: IssuedCertificate
     try {
       issued = await this.obtain(attempt, challenge)
@@ -130,8 +123,7 @@ export class NameOrders {
     const { directory } = config.acme
     await records.compareAndSet(PROGRESS, name, () => undefined, 'best-effort')
     await records.compareAndSet(CERTIFICATE, name, () => undefined, 'best-effort')
-    const [certificate, saved] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
-    const status = statusOf(directory, certificate?.value, saved?.value)
+    const status = storedStatus(this.node, name)
     const renewed = status.isRenewal ? status.certificate : undefined
     const progress = status.progress ?? {
       directory,
@@ -209,7 +201,7 @@ export class NameOrders {
     const admittedMs = progress.replacesMs === 0 ? Date.now() : progress.admittedMs
     await this.save(
       { ...attempt, progress: progressAfterIssue(progress, certificate) },
-      { admittedMs, isRequested: undefined },
+      { admittedMs },
     )
   }
 
@@ -228,17 +220,15 @@ export class NameOrders {
 
   /**
    * Writes the progress, unless the lease is lost. The record lasts as long as the certificate, the
-   * name's week in the budget, and a day beyond the next attempt, whichever ends last. It keeps
-   * what an operator has requested since the job began.
+   * name's week in the budget, and a day beyond the next attempt, whichever ends last.
    */
-  private async save(attempt: Attempt, change: Partial<Progress>): Promise<Written> {
+  private async save(attempt: Attempt, change: Partial<Progress>): Promise<void> {
     attempt.signal.throwIfAborted()
-    const { isRequested } = this.node.records.get(PROGRESS, attempt.name)?.value ?? {}
-    const progress = { ...attempt.progress, isRequested, ...change }
+    const progress = { ...attempt.progress, ...change }
     const { replacesMs, admittedMs, retryMs = 0 } = progress
     const endMs = Math.max(replacesMs, admittedMs + WEEK_MS, Math.max(retryMs, Date.now()) + DAY_MS)
     attempt.progress = progress
-    return this.node.records.put(PROGRESS, attempt.name, progress, endMs)
+    await this.node.records.put(PROGRESS, attempt.name, progress, endMs)
   }
 }
 

@@ -49,7 +49,7 @@ function planOf({ flags = [], yaml, online = [], keys = {}, tenants = [], files 
     [PROGRESS, progresses],
   ])
   const records = {
-    get: (kind, key) => held.get(kind)[key] && { key, value: held.get(kind)[key] },
+    get: (kind, key) => held.get(kind)?.[key] && { key, value: held.get(kind)[key] },
     list: (kind) => Object.entries(held.get(kind)).map(([key, value]) => ({ key, value })),
   }
   const config = load([...FLAGS, ...flags], yaml)

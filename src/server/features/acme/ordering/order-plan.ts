@@ -44,7 +44,9 @@ export class OrderPlan {
     this.ineligible = ineligible
     this.unserved = [...ineligible.keys()].filter(isWildcard)
     for (const [name, wanted] of names) this.names.set(name, { ...wanted, ...this.status(name) })
-    const fresh = [...this.names.values()].filter((one) => !one.isRenewal && !one.progress)
+    const fresh = [...this.names.values()].filter(
+      (one) => !one.isRenewal && !one.progress && one.requestId === undefined,
+    )
     if (fresh.length === 0) return
     const budget = this.budget()
     for (const one of fresh) this.names.set(one.name, { ...one, deferral: budget.admit(one) })
@@ -57,13 +59,14 @@ export class OrderPlan {
       .filter(({ key }) => !this.names.has(key) && !this.ineligible.has(key))
     return [
       ...Array.from(this.names.values(), (planned) => {
-        const { name, source, progress, deferral } = planned
+        const { name, source, progress, deferral, revokedMs } = planned
         const nextMs = deferral ? deferral.untilMs : Math.max(this.nowMs, dueMs(planned))
         return {
           name,
           state: stateOf(planned),
           source,
           ...timesOf(validityOf(planned)),
+          revoked: revokedMs === undefined ? undefined : timeText(revokedMs),
           next_attempt: nextMs === undefined ? undefined : timeText(nextMs),
           explanation_url: progress?.explanationUrl,
           failures: progress?.failures ?? 0,
@@ -87,8 +90,8 @@ export class OrderPlan {
    */
   listed(): ListedCertificate[] {
     const planned = Array.from(this.names.values(), (one) => {
-      const { progress, deferral } = one
-      const validity = validityOf(one)
+      const { progress, deferral, revokedMs } = one
+      const validity = revokedMs ? { expiresMs: revokedMs, isRevoked: true } : validityOf(one)
       const failuresMax = validity === undefined ? FIRST_FAILURES_MAX : 0
       const isUnderWay = deferral === undefined && (progress?.failures ?? 0) <= failuresMax
       return listedOf(one, validity, { isUnderWay, error: deferral?.reason ?? progress?.error })
@@ -145,10 +148,10 @@ function sharedDomains(
   return (domain) => (users.get(domain) ?? 0) > 1
 }
 
-function stateOf({ isRenewal, progress, deferral }: PlannedName): CertificateState {
+function stateOf({ isRenewal, progress, deferral, revokedMs }: PlannedName): CertificateState {
   if (deferral !== undefined) return 'deferred'
   if ((progress?.failures ?? 0) > 0) return 'failing'
-  return isRenewal ? 'valid' : 'pending'
+  return isRenewal && revokedMs === undefined ? 'valid' : 'pending'
 }
 
 /** The record of a certificate expires with it. The progress of its renewal still has the time. */

@@ -52,6 +52,10 @@ export interface NameStatus<Certificate extends Validity = StoredCertificate> {
   readonly isRenewal: boolean
   /** Undefined until a job has saved progress with the configured authority. */
   readonly progress: Progress | undefined
+  /** An operator's request for a new order that has not begun yet. */
+  readonly requestId?: string | undefined
+  /** When an operator has revoked the certificate in use. */
+  readonly revokedMs?: number | undefined
 }
 
 export function statusOf<Certificate extends Validity>(
@@ -89,9 +93,11 @@ export function progressAfterIssue(progress: Progress, { notAfterMs }: Validity)
  * When the next order is due; 0 for at once. A renewal is due when the authority has advised it, or
  * else after two thirds of the lifetime, within `earliestRenewalMs` and `latestRenewalMs`.
  */
-export function dueMs({ certificate, isRenewal, progress }: NameStatus<Validity>): number {
-  if (progress?.isRequested === true) return 0
+export function dueMs(status: NameStatus<Validity>): number {
+  const { certificate, isRenewal, progress, requestId, revokedMs } = status
+  if (requestId !== undefined) return 0
   if (progress?.retryMs !== undefined) return progress.retryMs
+  if (revokedMs !== undefined) return 0
   if (certificate === undefined || !isRenewal || progress?.orderUrl !== undefined) return 0
   const { notBeforeMs, notAfterMs } = certificate
   const lifetimeMs = notAfterMs - notBeforeMs

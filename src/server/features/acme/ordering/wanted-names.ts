@@ -11,7 +11,7 @@ import type { ServerConfig } from '../../../settings.ts'
 import { splitRouteKey } from '../../../tenants/route-key.ts'
 import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import type { NodeServices } from '../../feature.ts'
-import { CERTIFICATE, PROGRESS } from '../records.ts'
+import { CERTIFICATE, PROGRESS, REQUEST, REVOCATION, certificateKey } from '../records.ts'
 import { canPublishTxt, type ChallengeType } from '../settings.ts'
 import { latestRenewalMs, statusOf, type NameStatus } from './schedule.ts'
 
@@ -25,7 +25,7 @@ const WILDCARD_PATIENCE = { failures: 3, waitMs: 600_000 } as const
 const NEEDS_DNS = 'a wildcard host needs acme.dns for its domain on the nodes'
 const NO_DNS_NAME =
   'authorities take only letters, digits and inner hyphens in a name, and 253 characters at ' +
-  'most; choose another name, or set acme.dns on the nodes for a wildcard'
+  'most; choose another name, or get its domain a wildcard through acme.dns'
 
 /** A host name or wildcard that needs a certificate. */
 export interface WantedName {
@@ -215,9 +215,19 @@ export class WantedNames {
   }
 }
 
-export function storedStatus({ config, records }: NameSources, name: string): NameStatus {
+export function storedStatus(
+  { config, records }: Pick<NameSources, 'config' | 'records'>,
+  name: string,
+): NameStatus {
   const [certificate, progress] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
-  return statusOf(config.acme.directory, certificate?.value, progress?.value)
+  const key = certificateKey(name, certificate?.value)
+  const request = records.get(REQUEST, name)?.value
+  const isOpen = request?.certificate === key && request.id !== progress?.value.requestId
+  return {
+    ...statusOf(config.acme.directory, certificate?.value, progress?.value),
+    requestId: isOpen ? request.id : undefined,
+    revokedMs: records.get(REVOCATION, key)?.value.revokedMs,
+  }
 }
 
 /**
