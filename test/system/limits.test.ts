@@ -34,6 +34,8 @@ test('every counted limit is a setting, or is said to be none', () => {
     'dials',
     'requests_per_address',
     'costly_heads',
+    'dns_queries',
+    'dns_connections',
   ])
 })
 
