@@ -1,10 +1,10 @@
 import type { JSX } from 'preact'
-import type { CertificateDocument } from '../../src/server/features/acme/certificate-documents.ts'
 import type {
   AccountDocument,
+  CertificateDocument,
   RequestedDocument,
   RevokedDocument,
-} from '../../src/server/features/acme/certificate-operations.ts'
+} from '../../src/server/features/acme/certificate-documents.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { sentence } from '../parts/state.tsx'

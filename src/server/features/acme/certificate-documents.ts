@@ -1,3 +1,4 @@
+import { WRITTEN } from '../../admin/api/members.ts'
 import {
   integer,
   list,
@@ -46,3 +47,39 @@ export const certificateList = object('Certificates', 'The automatic certificate
 
 export type CertificateDocument = ValueOf<typeof certificate>
 export type CertificatesDocument = ValueOf<typeof certificateList>
+
+/** The reasons that a subscriber may give, with their codes (RFC 5280 §5.3.1). */
+export const REVOCATION_REASONS = {
+  unspecified: 0,
+  key_compromise: 1,
+  superseded: 4,
+  cessation_of_operation: 5,
+} as const
+
+export type RevocationReason = keyof typeof REVOCATION_REASONS
+
+export const certificateRequested = object('CertificateRequested', 'An order is about to begin.', {
+  name: text('The name. `GET /api/v1/certificates` shows how its order goes.'),
+  ...WRITTEN,
+})
+
+export const certificateRevoked = object(
+  'CertificateRevoked',
+  'The authority has revoked the certificate.',
+  {
+    name: text('The name.'),
+    next: word(
+      '`renewal`: another one is being ordered. `removal`: nothing needs one, so it is deleted.',
+      ['renewal', 'removal'],
+    ),
+    ...WRITTEN,
+  },
+)
+
+export const acmeAccount = object('AcmeAccount', 'The cluster has a new account.', {
+  account_url: text('Its URL, as a CAA record names it in `accounturi`.'),
+})
+
+export type RequestedDocument = ValueOf<typeof certificateRequested>
+export type RevokedDocument = ValueOf<typeof certificateRevoked>
+export type AccountDocument = ValueOf<typeof acmeAccount>

@@ -1,18 +1,15 @@
-import { WRITTEN } from '../../admin/api/members.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
-import { object, optional, text, word, type ValueOf } from '../../admin/api/schema.ts'
-import { type CertificatesDocument, certificateList } from './certificate-documents.ts'
+import { object, optional, text, word } from '../../admin/api/schema.ts'
+import {
+  acmeAccount,
+  type CertificatesDocument,
+  certificateList,
+  certificateRequested,
+  certificateRevoked,
+  REVOCATION_REASONS,
+  type RevocationReason,
+} from './certificate-documents.ts'
 import type { Levers } from './ordering/levers.ts'
-
-/** The reasons that a subscriber may give, with their codes (RFC 5280 §5.3.1). */
-export const REVOCATION_REASONS = {
-  unspecified: 0,
-  key_compromise: 1,
-  superseded: 4,
-  cessation_of_operation: 5,
-} as const
-
-export type RevocationReason = keyof typeof REVOCATION_REASONS
 
 interface Source {
   list(): CertificatesDocument
@@ -25,28 +22,6 @@ const NO_ACME = new ApiError(409, 'no port of this node has tls.acme')
 const params = {
   name: text('The host name or wildcard, as the list has it.', { maxLength: 253 }),
 }
-
-const requested = object('CertificateRequested', 'An order is about to begin.', {
-  name: text('The name. `GET /api/v1/certificates` shows how its order goes.'),
-  ...WRITTEN,
-})
-
-const revoked = object('CertificateRevoked', 'The authority has revoked the certificate.', {
-  name: text('The name.'),
-  next: word(
-    '`renewal`: another one is being ordered. `removal`: nothing needs one, so it is deleted.',
-    ['renewal', 'removal'],
-  ),
-  ...WRITTEN,
-})
-
-const account = object('AcmeAccount', 'The cluster has a new account.', {
-  account_url: text('Its URL, as a CAA record names it in `accounturi`.'),
-})
-
-export type RequestedDocument = ValueOf<typeof requested>
-export type RevokedDocument = ValueOf<typeof revoked>
-export type AccountDocument = ValueOf<typeof account>
 
 const listCertificates = operation({
   id: 'listCertificates',
@@ -68,7 +43,7 @@ const renewCertificate = operation({
     'It ends any wait after a failure, and takes a place beyond `acme.weekly_budget`. `warnings` ' +
     'names the limits of the authority that the order may hit.',
   params,
-  response: requested,
+  response: certificateRequested,
   respond: async (source: Source, { params: { name } }) =>
     source.levers()?.renew(listedName(name)) ?? NO_ACME,
 })
@@ -90,7 +65,7 @@ const revokeCertificate = operation({
     ),
   }),
   auditFields: ({ reason = 'unspecified' }) => ({ 'revocation-reason': reason }),
-  response: revoked,
+  response: certificateRevoked,
   respond: async (source: Source, { params: { name }, body }) =>
     source.levers()?.revoke(listedName(name), body.reason ?? 'unspecified') ?? NO_ACME,
 })
@@ -102,7 +77,7 @@ const replaceAcmeAccount = operation({
   scope: 'write',
   summary: 'Registers a new account at the authority, in place of the present one.',
   description: 'The certificates stay in use. Names that fail are tried again at once.',
-  response: account,
+  response: acmeAccount,
   respond: async (source: Source) => source.levers()?.replaceAccount() ?? NO_ACME,
 })
 

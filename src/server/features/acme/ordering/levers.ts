@@ -11,7 +11,7 @@ import {
   REVOCATION_REASONS,
   type RevocationReason,
   type RevokedDocument,
-} from '../certificate-operations.ts'
+} from '../certificate-documents.ts'
 import { AcmeError } from '../protocol/acme-error.ts'
 import { CERTIFICATE, REQUEST, REVOCATION, certificateKey } from '../records.ts'
 import type { NameOrders } from './name-orders.ts'
