@@ -33,6 +33,12 @@ const MARKS_AT_ONCE = 12
 const BASE_AGE_MS = 10_000
 const BASE_AGE_ROUND_TRIPS = 32
 
+/**
+ * Credit waits for a turn of the event loop at each end, which the lowest round trip of a near link
+ * leaves out. Windows that cover less wake both ends more often, and a transfer costs more CPU.
+ */
+const CREDIT_RTT_MS_MIN = 16
+
 /** A side that has received so much since its last ping may need larger windows. */
 const UNMEASURED_BYTES_MAX = INITIAL_WINDOW_BYTES / 2
 
@@ -122,7 +128,8 @@ export class FlightLimit {
   get creditRttMs(): number {
     const { rttMs = 0, minRttMs, peerTellsClock } = this.pings
     if (!peerTellsClock) return Math.min(rttMs, minRttMs)
-    return Math.min(rttMs, Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_MS_MIN))
+    const coveredMs = Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_MS_MIN)
+    return Math.max(CREDIT_RTT_MS_MIN, Math.min(rttMs, coveredMs))
   }
 
   /** Whether `creditRttMs` needs a ping, in case the round trip has changed during a transfer. */
