@@ -36,6 +36,10 @@ test('Each node lists the agents of all, with their round trip, also after they 
     expect(await api.get('listEndpoints', { query: { q: 'a=x' } })).toMatchObject({
       endpoints: [{ id: 'shop', labels: ['a=X'] }],
     })
+    // Endpoints travel by gossip, later than agents. A node remembers only those that it heard of.
+    expect(await api.get('listEndpoints', { query: { q: 'b=y' } })).toMatchObject({
+      endpoints: [{ id: 'wiki', labels: ['b=y'] }],
+    })
   })
   const enrolled = { params: { name: 'vm1' }, query: { enrolled: 'true' } }
   expect(await api.call('getAgent', enrolled)).toMatchObject({ status: 404 })
