@@ -34,8 +34,9 @@ const BASE_AGE_MS = 10_000
 const BASE_AGE_ROUND_TRIPS = 32
 
 /**
- * Credit waits for a turn of the event loop at each end, which the lowest round trip of a near link
- * leaves out. Windows that cover less wake both ends more often, and a transfer costs more CPU.
+ * The shortest round trip that receive windows are sized for. On a near link, a window update waits
+ * longer for the event loops of both ends than for the link. Smaller windows need more updates,
+ * each of which wakes both ends, so a transfer costs more CPU.
  */
 const CREDIT_RTT_MS_MIN = 16
 
