@@ -170,13 +170,6 @@ test('FlightLimit: windows follow a route that gets longer while the receiver ta
   expect(link.measure(4_000).toAgent).toBeGreaterThan(0.9)
 })
 
-test('FlightLimit: on a near link, windows are sized for a round trip of 16 ms', () => {
-  const link = new SimulatedLink({ kbits: 200_000, rttMs: 2 })
-  link.agent.pour()
-  link.run(1_000)
-  expect(link.node.session['streams'].rttMs).toBe(16)
-})
-
 test('FlightLimit: windows for a Go-like peer follow a route that got longer while idle', () => {
   const link = new SimulatedLink({ kbits: 30_000, rttMs: 10, goLike: true })
   link.run(1_000)

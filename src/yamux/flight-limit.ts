@@ -33,13 +33,6 @@ const MARKS_AT_ONCE = 12
 const BASE_AGE_MS = 10_000
 const BASE_AGE_ROUND_TRIPS = 32
 
-/**
- * The shortest round trip that receive windows are sized for. On a near link, a window update waits
- * longer for the event loops of both ends than for the link. Smaller windows need more updates,
- * each of which wakes both ends, so a transfer costs more CPU.
- */
-const CREDIT_RTT_MS_MIN = 16
-
 /** A side that has received so much since its last ping may need larger windows. */
 const UNMEASURED_BYTES_MAX = INITIAL_WINDOW_BYTES / 2
 
@@ -129,8 +122,7 @@ export class FlightLimit {
   get creditRttMs(): number {
     const { rttMs = 0, minRttMs, peerTellsClock } = this.pings
     if (!peerTellsClock) return Math.min(rttMs, minRttMs)
-    const coveredMs = Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_MS_MIN)
-    return Math.max(CREDIT_RTT_MS_MIN, Math.min(rttMs, coveredMs))
+    return Math.min(rttMs, Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_MS_MIN))
   }
 
   /** Whether `creditRttMs` needs a ping, in case the round trip has changed during a transfer. */
