@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ReceiveWindow, SendWindow } from './flow-control.ts'
+import { LONG_STREAM_BYTES, ReceiveWindow, SendWindow } from './flow-control.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
 test('SendWindow: is the granted bytes minus the sent ones, at most 2^32 − 1', () => {
@@ -86,6 +86,29 @@ test('ReceiveWindow: consuming all bytes always leaves credit, up to the largest
       }
     }),
   )
+})
+
+test('ReceiveWindow: on a near link it grows only for a stream that has proved long', () => {
+  const bytesPerMs = 200_000
+  let consumed = 0
+  const window = new ReceiveWindow({
+    rttMs: 0.1,
+    windowBytesMax: 2 ** 24,
+    clockMs: () => consumed / bytesPerMs,
+    growWindow: () => true,
+  })
+  const readUpTo = (byteCount: number) => {
+    while (consumed + 65_536 < byteCount) {
+      window.reserve(65_536)
+      window.deliver(65_536)
+      consumed += 65_536
+      window.consume(65_536)
+    }
+  }
+  readUpTo(LONG_STREAM_BYTES)
+  expect(window.grownBytes).toBe(0)
+  readUpTo(2 * LONG_STREAM_BYTES)
+  expect((INITIAL_WINDOW_BYTES + window.grownBytes) / bytesPerMs).toBeCloseTo(64)
 })
 
 test('ReceiveWindow: asserts if more is consumed than was delivered', () => {

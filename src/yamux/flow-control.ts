@@ -2,6 +2,15 @@ import { assert } from '../std/assert.ts'
 import { windowGrowth } from '../std/window-growth.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
+/**
+ * Credit waits for a turn of the event loop at each end, which the round trip of a near link leaves
+ * out. Windows that cover less wake both ends more often, and a long transfer costs more CPU.
+ */
+const LONG_STREAM_RTT_MS_MIN = 16
+
+/** The buffers of the kernel take megabytes at once, also for a client that reads nothing. */
+export const LONG_STREAM_BYTES = 64 * 1024 * 1024
+
 /** The number of payload bytes that this side may still send on a stream. */
 export class SendWindow {
   private left = INITIAL_WINDOW_BYTES
@@ -49,6 +58,7 @@ export class ReceiveWindow {
   private left = INITIAL_WINDOW_BYTES
   private held = 0
   private owed = 0
+  private creditedBytes = 0
   /** The bytes that were consumed since the window update at `timedFromMs`. */
   private timedBytes = 0
   private timedFromMs: number | undefined
@@ -101,14 +111,17 @@ export class ReceiveWindow {
   /** Times a whole window, so that the pause of a reader that takes bursts is always included. */
   private growthAfter(consumedBytes: number): number {
     const { host, sizeBytes, timedFromMs } = this
+    this.creditedBytes += consumedBytes
     this.timedBytes += consumedBytes
     if (timedFromMs !== undefined && this.timedBytes < sizeBytes) return 0
     const nowMs = host.clockMs()
     const bytesPerMs = this.timedBytes / Math.max(1, nowMs - (timedFromMs ?? -Infinity))
     this.timedBytes = 0
     this.timedFromMs = nowMs
-    const { rttMs, windowBytesMax: bytesMax } = host
+    const isLong = this.creditedBytes >= LONG_STREAM_BYTES
+    const rttMs = Math.max(host.rttMs, isLong ? LONG_STREAM_RTT_MS_MIN : 0)
     const bytesMin = INITIAL_WINDOW_BYTES
+    const bytesMax = host.windowBytesMax
     const growth = windowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs })
     return growth !== 0 && host.growWindow(growth) ? growth : 0
   }
