@@ -3,12 +3,16 @@ import { windowGrowth } from '../std/window-growth.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
 /**
- * Credit waits for a turn of the event loop at each end, which the round trip of a near link leaves
- * out. Windows that cover less wake both ends more often, and a long transfer costs more CPU.
+ * The shortest round trip that the window of a long stream is sized for. Credit waits for a turn of
+ * the event loop at each end, which the measured round trip of a near link leaves out. A smaller
+ * window wakes both ends more often, and the transfer costs more CPU.
  */
 const LONG_STREAM_RTT_MS_MIN = 16
 
-/** The buffers of the kernel take megabytes at once, also for a client that reads nothing. */
+/**
+ * A stream is long once so many of its bytes were consumed. Before that, its speed may be that of
+ * the kernel's buffers, which take megabytes at once even for a client that reads nothing.
+ */
 export const LONG_STREAM_BYTES = 64 * 1024 * 1024
 
 /** The number of payload bytes that this side may still send on a stream. */
@@ -58,6 +62,7 @@ export class ReceiveWindow {
   private left = INITIAL_WINDOW_BYTES
   private held = 0
   private owed = 0
+  /** All consumed bytes that have returned to the peer as credit. */
   private creditedBytes = 0
   /** The bytes that were consumed since the window update at `timedFromMs`. */
   private timedBytes = 0
