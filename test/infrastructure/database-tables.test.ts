@@ -1,10 +1,12 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { Client } from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { SecretText } from '../../src/config/schema/secret-text.ts'
 import { SYSTEM_TIMERS } from '../../src/net/loop/timers.ts'
 import { Database } from '../../src/server/database/database.ts'
 import type { RecordStore } from '../../src/server/records/record-store.ts'
+import { NO_CURSOR, RecordTable } from '../../src/server/records/record-table.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { Build } from '../releases/build.ts'
 import { releases } from '../releases/releases.ts'
@@ -209,6 +211,7 @@ test.each(['0.3.0', 'this release'])(
       const lifted = `SELECT revision FROM piko_records WHERE record LIKE '%"lifted"%'`
       const held = await postgres.query(lifted)
       const output = await restore()
+      if (way.includes('clean')) expect(output).not.toContain('deadlock')
       if (isFilled && !way.includes('clean')) expect(await postgres.query(lifted)).toEqual(held)
       if (way === 'plain') expect(output).toContain('removed after this dump may return')
       await block(node, 'restored')
@@ -230,6 +233,40 @@ test.each(['0.3.0', 'this release'])(
     }
   },
 )
+
+test('a node never deadlocks with a restore that drops the tables in one transaction', async () => {
+  const postgres = await startPostgres()
+  const database = new Database(new SecretText(postgres.url))
+  onTestFinished(() => database.close())
+  await database.inspect()
+  const table = new RecordTable(database)
+  const dump = await postgres.tool('pg_dump', '--clean', postgres.url)
+  const order = [...new Set(dump.match(/(?<=public\.)piko_[a-z]+(?=;)/g))]
+  expect(order).toHaveLength(5)
+  const restore = new Client(postgres.url)
+  await restore.connect()
+  onTestFinished(async () => restore.end())
+  for (const [name, work] of Object.entries({
+    read: async () => table.changes(NO_CURSOR, () => undefined),
+    write: async () => table.put([{ kind: 'block', key: 'orders' }], NO_CURSOR),
+    history: async () => table.filledSince(0, NO_CURSOR),
+    probe: async () => table.probe(),
+  })) {
+    for (let locked = 1; locked < order.length; locked++) {
+      await restore.query(`BEGIN; LOCK ${order.slice(0, locked).join()}`)
+      let isDone = false
+      const done = work().finally(() => (isDone = true))
+      const waiting = 'SELECT FROM pg_locks WHERE NOT granted'
+      await eventually(async () =>
+        expect(isDone || (await restore.query(waiting)).rowCount > 0).toBe(true),
+      )
+      const rest = restore.query(`LOCK ${order.join()} NOWAIT`).then(() => 'locked', String)
+      expect([name, locked, await rest]).toEqual([name, locked, 'locked'])
+      await restore.query('ROLLBACK')
+      await done
+    }
+  }
+})
 
 test("a dump moves to another database, but not into another cluster's tables", async () => {
   const postgres = await startPostgres()

@@ -22,7 +22,7 @@ const DISK_FULL = '53100'
 /**
  * Needs what writes need, and changes nothing. The statements without rows check the user's rights,
  * and the update of the head is a real commit. As that needs no new page, a series that exceeds
- * `work_mem` asks the disk for 70 kB in a temporary file.
+ * `work_mem` asks the disk for 70 kB in a temporary file. For the order, see `LOCKS_IN_ORDER`.
  */
 const PROBE = `
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -32,7 +32,6 @@ const PROBE = `
     PERFORM count(*) FROM generate_series(1, 5000);
   EXCEPTION WHEN configuration_limit_exceeded THEN NULL;
   END $$;
-  UPDATE piko_head SET revision = revision;
   ${['piko_records', 'piko_usage']
     .map(
       (table) => `
@@ -40,7 +39,8 @@ const PROBE = `
       UPDATE ${table} SET id = id WHERE false;
       DELETE FROM ${table} WHERE false;`,
     )
-    .join('')}`
+    .join('')}
+  UPDATE piko_head SET revision = revision;`
 
 /** Writes a row of 64 kB and takes it back. A quota on the tables spares temporary files. */
 const PROBE_FOR_ROOM = `

@@ -35,6 +35,13 @@ const OPEN_GRANTS = `
   WHERE relnamespace = ${HOME} AND relname IN (${ALL_TABLES}) AND grantee <> relowner
     AND (grantee = 0 OR rolname IN ('anon', 'authenticated', 'service_role'))`
 
+/**
+ * The first part of the WITH of a statement that uses several tables. A restore that drops the
+ * tables locks the records, then the head, then the format. A node with another order could
+ * deadlock with it, and PostgreSQL may end the restore. Naming a table locks it; nothing is read.
+ */
+export const LOCKS_IN_ORDER = 'locks AS (SELECT FROM piko_records, piko_head)'
+
 const TOP_REVISION = '(SELECT coalesce(max(revision), 0) FROM piko_records)'
 
 /** The condition that there is one head, and that no row has a later revision. */
@@ -188,6 +195,7 @@ const MEND = `
   END $mend$`
 
 const SURVEY = `
+  WITH ${LOCKS_IN_ORDER}
   SELECT (SELECT max(format) FROM piko_format) AS format, ${exist(FIRST_TABLES)} AS is_there,
          ARRAY[${INVARIANTS.map(({ holds }) => holds).join(', ')}] AS holds`
 

@@ -1,7 +1,7 @@
 import { jsonOf } from '../../std/shape.ts'
 import { DatabaseError } from '../database/database-health.ts'
 import type { Database } from '../database/database.ts'
-import { HEAD_IS_SOUND } from '../database/table-schema.ts'
+import { HEAD_IS_SOUND, LOCKS_IN_ORDER } from '../database/table-schema.ts'
 import { type RecordParser, type SharedRecord, hashOf } from './record.ts'
 
 /** The most rows that a node reads with one statement, or uploads with one. */
@@ -38,6 +38,7 @@ const NOW_MS = '(extract(epoch FROM now()) * 1000)::bigint'
 
 /** Reads the rows after revision $1. The join yields one row even if nothing has changed. */
 const CHANGES = `
+  WITH ${LOCKS_IN_ORDER}
   SELECT ${LINEAGE} AS lineage, head.revision AS head, since_ms, ${NOW_MS} AS now_ms,
          ${HEAD_IS_SOUND} AS is_sound, changed.revision, changed.record
   FROM piko_head head LEFT JOIN (
@@ -51,7 +52,7 @@ const CHANGES = `
  * committed in ascending order, and a reader's cursor never skips one.
  */
 const PUT = `
-  WITH moved AS (
+  WITH ${LOCKS_IN_ORDER}, moved AS (
     UPDATE piko_head head SET revision = revision + cardinality($3::bytea[])
     WHERE ${LINEAGE} = $1 AND revision >= $2
     RETURNING revision - cardinality($3::bytea[]) AS base
