@@ -1,4 +1,5 @@
 import { AGENT_NAME_RULE, isAgentName } from '../announcement/enrollment.ts'
+import { hasIdentityKey } from '../client/enrollment/agent-folder.ts'
 import { EnrolledAgent } from '../client/enrollment/enrolled-agent.ts'
 import { orFile } from '../config/schema/file-fields.ts'
 import type { SecretText } from '../config/schema/secret-text.ts'
@@ -10,11 +11,12 @@ import type { ClientTls } from '../net/tls/client-tls.ts'
 export function joinKeyFields(basic: boolean) {
   const help = 'Key to enroll with, in place of a token. An agent that has enrolled needs none.'
   const ofEnvironment = { variable: 'PIKO_JOIN_KEY', sentTo: 'PIKO_URL' }
-  return orFile('joinKey', bearerToken({ basic, ...ofEnvironment, help }))
+  return orFile('joinKey', bearerToken({ basic, ...ofEnvironment, help, mayBeWiped: true }))
 }
 
 export const STATE_DIR_HELP =
-  'Folder that keeps the private key of an agent that enrolls. It has to outlast restarts.'
+  'Folder that keeps the private key and the name of an agent that enrolls. It has to outlast ' +
+  'restarts.'
 
 /** The settings of an agent that enrolls; without `stateDir` it does not. */
 export interface EnrollmentSettings {
@@ -23,6 +25,7 @@ export interface EnrollmentSettings {
     readonly url: string
     readonly name: string
     readonly joinKey: SecretText
+    readonly joinKeyFile: string
     readonly token?: SecretText
     readonly timeoutMs: number
     readonly proxyUrl: string
@@ -33,9 +36,9 @@ export function* enrollmentMistakes({
   stateDir,
   connect,
 }: EnrollmentSettings): Iterable<Diagnostic> {
-  const { name, joinKey, token } = connect
+  const { name, joinKey, joinKeyFile, token } = connect
   if (stateDir === '') {
-    if (!joinKey.isSet) return
+    if (!joinKey.isSet && joinKeyFile === '') return
     yield { at: 'connect', text: 'connect.join_key needs state_dir, to keep the private key' }
   } else if (token?.isSet === true) {
     const advice = 'remove connect.token (PIKO_TOKEN), or state_dir'
@@ -43,6 +46,13 @@ export function* enrollmentMistakes({
   } else if (name !== '' && !isAgentName(name)) {
     yield { at: 'connect', text: `connect.name of an agent that enrolls has ${AGENT_NAME_RULE}` }
   }
+}
+
+/** For `piko config check`: the file of a join key may be gone only after the enrollment. */
+export function* missingJoinKey({ stateDir, connect }: EnrollmentSettings): Iterable<Diagnostic> {
+  if (connect.joinKeyFile === '' || connect.joinKey.isSet || hasIdentityKey(stateDir)) return
+  const text = 'connect.join_key_file has no join key, and the agent has not enrolled yet'
+  yield { at: 'connect', text }
 }
 
 /** Reads or makes the key pair. Throws a PikoError. */

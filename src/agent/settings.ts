@@ -9,7 +9,12 @@ import { connectFields, longEndpointIds } from '../net/connect-settings.ts'
 import { streamSection } from '../mux/settings.ts'
 import { agentTracingSection } from '../tracing/settings.ts'
 import { workerCountField } from '../workers/worker-count.ts'
-import { enrollmentMistakes, joinKeyFields, STATE_DIR_HELP } from './enrollment-settings.ts'
+import {
+  enrollmentMistakes,
+  joinKeyFields,
+  missingJoinKey,
+  STATE_DIR_HELP,
+} from './enrollment-settings.ts'
 import {
   listenerFields,
   listenerSection,
@@ -38,8 +43,8 @@ const connectSection = section(
       ifEmpty: 'harmless',
       help:
         'Name of this agent in the API, the dashboard, events and the logs of nodes; at most 128 ' +
-        'characters are sent. An agent that enrolls does so under this name. By default the name ' +
-        'of the host.',
+        'characters are sent. An agent that enrolls does so under this name, and keeps it in ' +
+        'state_dir. By default the name of the host.',
     }),
     tunnels: integer({
       default: DEFAULT_TUNNELS,
@@ -112,6 +117,7 @@ export const agentConfig = section(
       yield* longEndpointIds('listeners', listeners, connect.tenantId)
       if (listeners.length === 0) yield 'no listeners configured'
     },
+    checkFiles: missingJoinKey,
   },
 )
 
@@ -142,7 +148,7 @@ export const enrollConfig = section(
         name: text({
           ifEmpty: 'harmless',
           basic: true,
-          help: 'Name to enroll under. By default that of the host.',
+          help: 'Name to enroll under. By default the one in state_dir, else that of the host.',
         }),
         ...joinKeyFields(true),
         timeoutMs: connectFields('The command does not retry.').timeoutMs,

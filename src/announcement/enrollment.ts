@@ -26,6 +26,17 @@ export function signedText({ challenge, name, machine = '' }: EnrollmentProof): 
   return `piko-enroll-v1\n${challenge}\n${name}\n${machine}`
 }
 
+/** The error of the 409 for a key pair that asks under another name. Agents read the name in it. */
+export function enrolledAsText(name: string): string {
+  return `this key pair is enrolled as ${name}`
+}
+
+/** Undoes `enrolledAsText`, also within a longer message; undefined for any other text. */
+export function enrolledNameIn(message: string): string | undefined {
+  const name = /\bthis key pair is enrolled as ([a-z\d-]+)/.exec(message)?.[1]
+  return name !== undefined && isAgentName(name) ? name : undefined
+}
+
 export const AGENT_NAME_RULE =
   'up to 63 lower-case letters, digits and single hyphens, with no hyphen at either end'
 

@@ -167,11 +167,11 @@ describe.each(StoredState.all())('what $version has stored', (stored) => {
   })
 
   // With the real clock: an enrolled agent may return after any absence.
-  test('an agent connects with its directory, and without a join key', async () => {
+  test('an agent connects with its directory, and without a join key or a name', async () => {
     const node = await startServer([`--state-dir=${stored.copyOf('node')}`, UPSTREAM_KEY])
     const service = await HttpService.start((_, response) => response.end('hello'))
     onTestFinished(async () => service.close())
-    const flags = [`--state-dir=${stored.copyOf('agent')}`, '--connect.name=pump-1']
+    const flags = [`--state-dir=${stored.copyOf('agent')}`]
     await startAgent(node.addresses.upstream, service, { endpointId: 'pump-1', flags })
     await node.log.logged('upstream connected')
     const { body } = await send(node.addresses.proxy, { headers: { 'x-piko-endpoint': 'pump-1' } })

@@ -5,11 +5,11 @@ import { EnrolledAgent } from './enrolled-agent.ts'
 
 /** Options of `enroll`. `url` is the upstream port. */
 export interface EnrollOptions extends Omit<ConnectOptions, 'token' | 'tenantId' | 'logger'> {
-  /** The folder that keeps the private key of this program. It has to outlast restarts. */
+  /** The folder that keeps the key and the name of this program. It has to outlast restarts. */
   readonly stateDir: string
   /** Needed until the program has enrolled. Default: the environment variable PIKO_JOIN_KEY. */
   readonly joinKey?: string | undefined
-  /** The name to enroll under. Default: the first label of the host's name. */
+  /** The name to enroll under. Default: the one in `stateDir`, else that of the host. */
   readonly name?: string | undefined
 }
 

@@ -1,18 +1,23 @@
 import { createPublicKey, type KeyObject, sign } from 'node:crypto'
-import { AGENT_NAME_RULE, isAgentName, signedText } from '../../announcement/enrollment.ts'
+import {
+  AGENT_NAME_RULE,
+  enrolledNameIn,
+  isAgentName,
+  signedText,
+} from '../../announcement/enrollment.ts'
 import { shaped } from '../../std/shape.ts'
 import type { ConnectTarget } from '../connect/connect.ts'
 import type { Enrollment } from '../connect/connect-options.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { enrollmentUrl } from '../connect/piko-url.ts'
+import { identityKey, keepName, keptName } from './agent-folder.ts'
 import { askNode } from './ask-node.ts'
-import { identityKey } from './identity-key.ts'
 import { defaultAgentName, machineId } from './machine.ts'
 
 export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'tenantId'> {
   readonly url: string
   readonly stateDir: string
-  /** '' for the name of the host. */
+  /** '' for the name that it enrolled under; at first that of the host. */
   readonly name: string
   /** Called for each request; '' without one. */
   readonly joinKey: () => string
@@ -23,6 +28,9 @@ export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'ten
 const SHARED_PART = 1 / 3
 /** The listeners of a program share a failure for so long, too. */
 const PAUSE_MS = 1_000
+
+/** What is left in the file of a join key after `shred` may not even fit in a request. */
+const JOIN_KEY = /^.{1,1024}$/
 
 const parseChallenge = shaped({ challenge: 'text' })
 const parseToken = shaped({ token: 'text', expires_in: 'integer' })
@@ -41,7 +49,7 @@ export class EnrolledAgent {
   })
   private readonly options: EnrolledAgentOptions
   private readonly url: URL
-  private readonly name: string
+  private name: string
   private readonly key: KeyObject
   private readonly machine = machineId()
   private held: HeldToken | undefined
@@ -51,17 +59,21 @@ export class EnrolledAgent {
   constructor(options: EnrolledAgentOptions) {
     this.options = options
     this.url = enrollmentUrl(options.url)
-    this.name = options.name || defaultAgentName()
+    this.name = options.name || (keptName(options.stateDir) ?? defaultAgentName())
     if (!isAgentName(this.name)) {
       const text = `name: is ${JSON.stringify(this.name)}, and must have ${AGENT_NAME_RULE}`
       throw new PikoError('invalid-option', text)
     }
-    this.key = identityKey(options.stateDir, options.joinKey() !== '')
+    this.key = identityKey(options.stateDir, this.joinKey !== undefined)
   }
 
   /** The token that listeners got last; '' without one. */
   get lastToken(): string {
     return this.held?.token ?? ''
+  }
+
+  private get joinKey(): string | undefined {
+    return JOIN_KEY.exec(this.options.joinKey())?.[0]
   }
 
   private async renewed(): Promise<string> {
@@ -86,7 +98,8 @@ export class EnrolledAgent {
 
   private async ask(): Promise<string> {
     try {
-      this.held = await this.exchange()
+      this.held = await this.exchange().catch(async (error: unknown) => this.underOwnName(error))
+      keepName(this.options.stateDir, this.name)
       this.asking = undefined
       return this.held.token
     } catch (error) {
@@ -95,9 +108,25 @@ export class EnrolledAgent {
     }
   }
 
+  /**
+   * Asks again if the node knows the key pair under another name. That happens when the host was
+   * renamed before the folder had the name. A name that the settings give is never overruled.
+   */
+  private async underOwnName(error: unknown): Promise<HeldToken> {
+    if (!(error instanceof PikoError) || error.status !== 409) throw error
+    const name = enrolledNameIn(error.message)
+    if (name === undefined) throw error
+    if (this.options.name !== '') {
+      const advice = `give that name or none, or another folder for ${this.name}`
+      throw new PikoError(error.code, `${error.message}; ${advice}`, { status: error.status })
+    }
+    this.name = name
+    return this.exchange()
+  }
+
   private async exchange(): Promise<HeldToken> {
     const { url, name, key, machine } = this
-    const { tls, proxyUrl, connectTimeoutMs: timeoutMs, signal, joinKey } = this.options
+    const { tls, proxyUrl, connectTimeoutMs: timeoutMs, signal } = this.options
     const target = { url, tls: tls?.(), proxyUrl, timeoutMs, signal }
     const { challenge } = await askNode({ ...target, parse: parseChallenge })
     const proof = { challenge, name, machine }
@@ -106,7 +135,7 @@ export class EnrolledAgent {
       ...proof,
       public_key: publicKey.toString('base64url'),
       signature: sign(null, Buffer.from(signedText(proof)), key).toString('base64url'),
-      join_key: joinKey() || undefined,
+      join_key: this.joinKey,
     }
     const [steadyMs, dateMs] = [performance.now(), Date.now()]
     const { token, expires_in: lifetimeS } = await askNode({ ...target, body, parse: parseToken })

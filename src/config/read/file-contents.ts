@@ -76,6 +76,14 @@ function readContent(
   const parsed = 'refused' in read ? read : field.parse(read.text, nameOf(settingPath))
   if ('refused' in parsed) {
     const sentence = 'refused' in read ? `${nameOf(settingPath)} ${read.refused}` : parsed.refused
+    if (field.options.mayBeWiped === true) {
+      diagnostics.warn(
+        settingPath.path,
+        `${sentence}; going on without it`,
+        originOf(file, origins),
+      )
+      return field.ofFile?.(path, '')
+    }
     diagnostics.report(settingPath.path, sentence, originOf(file, origins), { found: path })
     return undefined
   }

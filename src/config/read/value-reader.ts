@@ -200,6 +200,7 @@ export class ValueReader {
     const needsAny = field.file === true || ifEmpty !== 'harmless'
     if (
       missing !== undefined &&
+      field.options.mayBeWiped !== true &&
       (needsEachVariable(field, text) || (needsAny && /^[\s,]*$/.test(text)))
     ) {
       const [state, remedy] = isEmpty ? EMPTY : INCOMPLETE

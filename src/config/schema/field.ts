@@ -37,6 +37,11 @@ export interface FieldOptions<Value = unknown> {
   readonly ifEmpty?: IfEmpty
   /** With `orFile`: the program reads the file again by itself, so a change needs no restart. */
   readonly followsFile?: boolean
+  /**
+   * A secret that is needed once, and that installers erase afterwards. A variable that is not set
+   * and a file that cannot be used then mean that there is no value; the file causes a warning.
+   */
+  readonly mayBeWiped?: boolean
   /** The environment variable that gives the value when no flag and no file does. */
   readonly variable?: string
   /** For the variable of a token: the variable of the URL that it is for, an earlier setting. */

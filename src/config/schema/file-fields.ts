@@ -49,11 +49,12 @@ export function orFile<const Key extends string, Value>(
   field: Field<Value>,
 ): WithFile<Key, Value> {
   const spoken = spokenName(yamlName(key))
-  const { reload = false, basic = false, ifEmpty = 'harmless' } = field.options
+  const { reload = false, basic = false, ifEmpty = 'harmless', mayBeWiped = false } = field.options
   const options = {
     reload,
     basic,
     ifEmpty,
+    mayBeWiped,
     help: `File that holds the ${spoken}, instead of the setting itself.`,
   }
   const pair: Record<string, Field<Value> | Field<string>> = {

@@ -62,7 +62,8 @@ export function bearerToken(options: FieldOptions<SecretText>): Field<SecretText
     ...secretKind,
     parse(value, name) {
       const token = bareToken(value)
-      if (token === '' && value !== '') return { refused: `${name} has only blanks or quotes` }
+      const isBlank = token === '' && value !== '' && options.mayBeWiped !== true
+      if (isBlank) return { refused: `${name} has only blanks or quotes` }
       if (/[\r\n]/.test(token)) return { refused: `${name} has several lines; a token is one` }
       return { value: new SecretText(token) }
     },

@@ -206,6 +206,7 @@ class AgentDirectory implements AgentSource {
         join_key_id: record.joinKeyId,
         listen: record.listen,
       },
+      duplicated: row.isDuplicated,
       last_seen: seenMs === 0 ? undefined : timeText(seenMs),
       version,
       platform,

@@ -28,6 +28,7 @@ const summary = {
   tenant_id: text('Its tenant; empty outside of tenants.'),
   state: word('`pending` waits for approval; `gone` has no tunnel.', LISTED_STATES),
   enrollment: optional(enrollment),
+  duplicated: flag('Whether its key pair has tunnels from several machines at once.'),
   last_seen: optional(time('When it had a tunnel last; missing if it never had one.')),
   version: text('Its version; empty while unknown, as are `platform` and `address`.'),
   platform: text('Operating system and processor.'),

@@ -50,6 +50,8 @@ export class AgentRow {
   past: LastSeen | undefined
   /** `atMs` of the LAST_SEEN record; 0 without one. */
   savedAtMs = 0
+  /** Whether its key pair has tunnels from several machines at once. */
+  isDuplicated = false
   /** A copy of `lastSeen.listeners`, by which the row is indexed. */
   listeners: readonly string[] = []
   /** The text that a search matches, in lower case. `labelText` has only the labels. */

@@ -1,6 +1,7 @@
 import { createPublicKey, verify } from 'node:crypto'
 import {
   AGENT_NAME_RULE,
+  enrolledAsText,
   ENROLLMENT_BYTES_MAX,
   isAgentName,
   signedText,
@@ -140,7 +141,7 @@ export class TokenExchange {
 /** Refuses an enrolled agent that asks under another name, or that still waits for approval. */
 function refusalOf({ key, agent: { state } }: Enrolled, askedName: string): Refusal | undefined {
   const { name } = splitAgentKey(key)
-  if (name !== askedName) return { status: 409, error: `this key pair is enrolled as ${name}` }
+  if (name !== askedName) return { status: 409, error: enrolledAsText(name) }
   return state === 'pending' ? PENDING : undefined
 }
 
