@@ -1,3 +1,4 @@
+import { compareNaturally } from '../../std/natural-order.ts'
 import { Timestamp } from './status-output.ts'
 import type { StatusDocument } from './status-output.ts'
 
@@ -157,14 +158,9 @@ export function proxyEndpointsDocument(upstreams: EndpointUpstreams): StatusDocu
 }
 
 function byId<Node extends { readonly id: string }>(nodes: readonly Node[]): Node[] {
-  return [...nodes].sort((a, b) => compare(a.id, b.id))
+  return [...nodes].sort((a, b) => compareNaturally(a.id, b.id))
 }
 
 function byName<Value>(record: Readonly<Record<string, Value>>): [string, Value][] {
-  return Object.entries(record).sort(([a], [b]) => compare(a, b))
-}
-
-function compare(a: string, b: string): number {
-  if (a === b) return 0
-  return a < b ? -1 : 1
+  return Object.entries(record).sort(([a], [b]) => compareNaturally(a, b))
 }

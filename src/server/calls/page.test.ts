@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { compareNaturally } from '../../std/natural-order.ts'
 import { pageOf, type SortKey } from './page.ts'
 
 interface Item {
@@ -25,7 +26,7 @@ test('pageOf: the pages together are the sorted list', () => {
       } while (cursor !== undefined)
       const sorted = all.toSorted((a, b) => {
         if (a.rank !== b.rank) return a.rank - b.rank
-        return a.name < b.name ? -1 : 1
+        return compareNaturally(a.name, b.name)
       })
       expect(found).toEqual(sorted)
     }),
@@ -38,6 +39,14 @@ test('pageOf: items that come or go between two pages shift no others', () => {
   const cursor = first.next
   const second = pageOf(named('a', 'd', 'e', 'f', 'h'), { keyOf, limit: 9, cursor })
   expect(second.items.map(({ name }) => name)).toEqual(['e', 'f', 'h'])
+})
+
+test('pageOf: a cursor keeps its place among numbered names', () => {
+  const pumps = [10, 9, 100, 2].map((number) => ({ rank: 0, name: `pump-${number}` }))
+  const first = pageOf(pumps, { keyOf, limit: 2 })
+  const second = pageOf(pumps, { keyOf, limit: 2, cursor: first.next })
+  const names = [...first.items, ...second.items].map(({ name }) => name)
+  expect(names).toEqual(['pump-2', 'pump-9', 'pump-10', 'pump-100'])
 })
 
 test.each(['', 'x', 'e30', Buffer.from('[1]').toString('base64url')])(

@@ -1,3 +1,4 @@
+import { compareNaturally } from '../../std/natural-order.ts'
 import { jsonOf } from '../../std/shape.ts'
 
 /** Part of a sorted list, and where it goes on. */
@@ -15,6 +16,8 @@ export interface PageOptions<Item> {
   readonly limit: number
   /** `next` of the page before. */
   readonly cursor?: string | undefined
+  /** The order of the texts; by default `pump-2` precedes `pump-10`. */
+  readonly compareTexts?: (a: string, b: string) => number
 }
 
 /**
@@ -23,8 +26,10 @@ export interface PageOptions<Item> {
  */
 export function pageOf<Item>(
   items: Iterable<Item>,
-  { keyOf, limit, cursor }: PageOptions<Item>,
+  { keyOf, limit, cursor, compareTexts = compareNaturally }: PageOptions<Item>,
 ): Page<Item> {
+  const compare = (a: SortKey, b: SortKey): number =>
+    a[0] === b[0] ? compareTexts(a[1], b[1]) : a[0] - b[0]
   const after = cursor === undefined ? undefined : readCursor(cursor)
   // One more than the limit shows that the list goes on. The rest of a long list is not sorted.
   const wanted = limit + 1
@@ -45,12 +50,6 @@ export function pageOf<Item>(
     items: found.slice(0, limit).map(({ item }) => item),
     next: last === undefined ? undefined : cursorOf(last.key),
   }
-}
-
-function compare([aNumber, aText]: SortKey, [bNumber, bText]: SortKey): number {
-  if (aNumber !== bNumber) return aNumber - bNumber
-  if (aText === bText) return 0
-  return aText < bText ? -1 : 1
 }
 
 function cursorOf(key: SortKey): string {

@@ -1,6 +1,7 @@
 import { UNANNOUNCED } from '../../../announcement/agent-announcement.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shaped } from '../../../std/shape.ts'
+import { compareCodeUnits } from '../../../std/natural-order.ts'
 import { timeText } from '../../admin/api/schema.ts'
 import { defineCall, textBody, handler, type Call } from '../../calls/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
@@ -55,6 +56,9 @@ const DISCONNECT_CALL = defineCall<string, DisconnectedDocument | undefined>({
 /** Between the id of the node and that of the tunnel on it. */
 const SEPARATOR = '.'
 
+/** Each node cuts its own page at the cursor, so all need one order, whatever their release. */
+const ORDER = { compareTexts: compareCodeUnits }
+
 /** The matches among the tunnels of one node. */
 interface LocalSearch {
   readonly tunnels: readonly TunnelDocument[]
@@ -83,7 +87,7 @@ class TunnelView implements TunnelSource {
     const found = await gather(calls, reachableIds(table, search.node), SEARCH_CALL, search)
     const page = pageOf(
       found.results.flatMap(({ tunnels }) => tunnels),
-      { ...search, keyOf: ({ endpoint_id: endpointId, id }) => sortKey(endpointId, id) },
+      { ...search, ...ORDER, keyOf: ({ endpoint_id: endpointId, id }) => sortKey(endpointId, id) },
     )
     return {
       tunnels: page.items,
@@ -120,6 +124,7 @@ class TunnelView implements TunnelSource {
     )
     const { items } = pageOf(matching, {
       ...search,
+      ...ORDER,
       // One more than the limit, from which the caller sees that there are further ones.
       limit: search.limit + 1,
       keyOf: (tunnel) => sortKey(endpointIdOf(tunnel), this.idOf(tunnel)),

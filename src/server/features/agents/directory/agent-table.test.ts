@@ -145,7 +145,7 @@ test('findAgents: pages hold each agent once, in order, across slices and feed p
     read.push(...page.names)
     cursor = page.next
   } while (cursor !== undefined)
-  expect(read).toEqual(names.toSorted())
+  expect(read).toEqual(names.map((_, i) => `vm-${i}`))
 })
 
 test('OwnAgents: a reader loses no agent when a feed drops those that left', async () => {
