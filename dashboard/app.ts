@@ -47,6 +47,13 @@ export function useApp(): App {
   return app
 }
 
+/** Whether the operator may change something. Without that, pages leave out their controls. */
+export const MayWriteContext = createContext(true)
+
+export function useMayWrite(): boolean {
+  return useContext(MayWriteContext)
+}
+
 /** A document of the API as a part of the page sees it. */
 export interface Shown<Document> {
   /** The last value; undefined before the first. */

@@ -1,12 +1,13 @@
 import type { ComponentType, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import type { ClusterDocument } from '../src/server/features/nodes/cluster-operations.ts'
-import { useApp, useDocument, type Shown } from './app.ts'
+import { MayWriteContext, useApp, useDocument, type Shown } from './app.ts'
 import { AgentDetail } from './pages/agent-detail.tsx'
 import { AgentsPage } from './pages/agents-page.tsx'
 import { ConfigPage } from './pages/config-page.tsx'
 import { EndpointPage } from './pages/endpoint-page.tsx'
 import { EndpointsPage } from './pages/endpoints-page.tsx'
+import { JoinKeysPage } from './pages/join-keys-page.tsx'
 import { NodesPage } from './pages/nodes-page.tsx'
 import { OverviewPage } from './pages/overview-page.tsx'
 import { RequestsPage } from './pages/requests-page.tsx'
@@ -22,6 +23,8 @@ interface Page {
   readonly page: ComponentType
   /** The page of one item: `#/endpoints/shop`. */
   readonly item?: ComponentType
+  /** The page that leads to this one, which then has no link of its own at the top. */
+  readonly parent?: string
 }
 
 /** The pages by the first part of their address. */
@@ -29,6 +32,7 @@ const PAGES: Readonly<Record<string, Page>> = {
   '': { title: 'Overview', page: OverviewPage },
   nodes: { title: 'Nodes', page: NodesPage },
   agents: { title: 'Agents', page: AgentsPage, item: AgentDetail },
+  'join-keys': { title: 'Join keys', page: JoinKeysPage, parent: 'agents' },
   endpoints: { title: 'Endpoints', page: EndpointsPage, item: EndpointPage },
   requests: { title: 'Requests', page: RequestsPage },
   usage: { title: 'Usage', page: UsagePage },
@@ -36,16 +40,21 @@ const PAGES: Readonly<Record<string, Page>> = {
   config: { title: 'Configuration', page: ConfigPage },
 }
 
+const LINKS = Object.entries(PAGES).filter(([, { parent }]) => parent === undefined)
+const NOT_FOUND: Page = { title: 'Not found', page: UnknownPage }
+
 /** What surrounds each page: the way to the others, and whether what it shows is up to date. */
 export function Shell(): JSX.Element {
   const { api, router, signIn } = useApp()
   const cluster = useDocument<ClusterDocument>('/cluster', 2_000)
   const [name = '', id] = router.route.value.path
-  const { title: kind, page, item } = PAGES[name] ?? { title: 'Not found', page: UnknownPage }
+  const { title: kind, page, item, parent = name } = PAGES[name] ?? NOT_FOUND
   const title = id === undefined ? kind : id
   const CurrentPage = id === undefined ? page : (item ?? UnknownPage)
   const status = cluster.failure?.status
   const isRefused = status === 401 || (status === 403 && signIn.value?.login?.user !== undefined)
+  // An older node does not tell, and refuses what is not permitted.
+  const mayWrite = cluster.value !== undefined && cluster.value.may_write !== false
   useEffect(() => {
     document.title = `${title} – Piko`
   }, [title])
@@ -62,8 +71,8 @@ export function Shell(): JSX.Element {
           piko
         </a>
         <nav aria-label="Pages">
-          {Object.entries(PAGES).map(([path, { title: text }]) => (
-            <a key={path} href={hrefOf([path])} aria-current={path === name ? 'page' : undefined}>
+          {LINKS.map(([path, { title: text }]) => (
+            <a key={path} href={hrefOf([path])} aria-current={path === parent ? 'page' : undefined}>
               {text}
             </a>
           ))}
@@ -74,23 +83,32 @@ export function Shell(): JSX.Element {
         {isRefused ? (
           <SignIn />
         ) : (
-          <>
+          <MayWriteContext.Provider value={mayWrite}>
             <Staleness cluster={cluster} />
             <CurrentPage />
             <WriteWarning />
-          </>
+          </MayWriteContext.Provider>
         )}
       </main>
     </>
   )
 }
 
+const READER = 'Changes need a token with piko.admin: write, or the claims of admin.login.write.'
+const OPEN_PORT = 'Changes need admin.auth, or a direct request to an admin port on loopback.'
+
 /** The version, and the way out for an operator with a token or a login. */
 function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boolean }) {
   const app = useApp()
   const login = app.signIn.value?.login
+  const isOpen = login === undefined && app.signIn.value?.takes_tokens === false
   return (
     <div class="identity">
+      {props.cluster?.may_write === false && (
+        <span class="tag" title={isOpen ? OPEN_PORT : READER}>
+          Read-only
+        </span>
+      )}
       {props.cluster !== undefined && (
         <span title={`Node ${props.cluster.node_id} responds`}>{props.cluster.version}</span>
       )}

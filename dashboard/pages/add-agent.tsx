@@ -1,5 +1,5 @@
 import { useSignal } from '@preact/signals'
-import type { ComponentChildren, JSX } from 'preact'
+import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import type { AgentDetailDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
 import type {
@@ -8,11 +8,11 @@ import type {
 } from '../../src/server/features/agents/enrollment/join-key-operations.ts'
 import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import type { TenantsDocument } from '../../src/server/features/tenants/tenant-operations.ts'
-import { describeFailure } from '../api/api-client.ts'
-import { useApp, useDocument } from '../app.ts'
+import { useApp, useDocument, useMayWrite } from '../app.ts'
 import { Command } from '../parts/command.tsx'
+import { Dialog, DialogForm, Field, itemsOf } from '../parts/dialog.tsx'
 import { countOf } from '../parts/quantities.ts'
-import { Failure, State, sentence } from '../parts/state.tsx'
+import { Failure, State } from '../parts/state.tsx'
 import { Until } from '../parts/time.tsx'
 import { AgentState } from './agent-parts.tsx'
 import { ClientCommands } from './client-commands.ts'
@@ -20,78 +20,37 @@ import { ClientCommands } from './client-commands.ts'
 const LIFETIMES = { '1h': 'an hour', '24h': 'a day', '168h': 'a week', '2160h': '90 days' } as const
 
 /** Makes a join key, and shows the command that enrolls a machine with it. */
-export function AddAgent(): JSX.Element {
+export function AddAgent({ made }: { readonly made?: () => void }): JSX.Element | null {
   const isOpen = useSignal(false)
+  if (!useMayWrite()) return null
   return (
     <>
       <button type="button" class="strong" onClick={() => (isOpen.value = true)}>
         Add an agent
       </button>
-      {isOpen.value && <Dialog closed={() => (isOpen.value = false)} />}
+      {isOpen.value && (
+        <Dialog title="Add an agent" closed={() => (isOpen.value = false)}>
+          {(close) => <Steps made={made} close={close} />}
+        </Dialog>
+      )}
     </>
   )
 }
 
 /** The key lives only here: the page forgets it when the dialog closes. */
-function Dialog({ closed }: { readonly closed: () => void }): JSX.Element {
-  const dialog = useRef<HTMLDialogElement>(null)
-  const made = useSignal<CreatedJoinKeyDocument | undefined>(undefined)
-  useEffect(() => dialog.current?.showModal(), [])
-  const close = (): void => dialog.current?.close()
-  return (
-    <dialog ref={dialog} aria-labelledby="add-agent" onClose={closed}>
-      <h2 id="add-agent">Add an agent</h2>
-      {made.value === undefined ? (
-        <KeyForm made={(key) => (made.value = key)} cancel={close} />
-      ) : (
-        <NewKey joinKey={made.value} done={close} />
-      )}
-    </dialog>
-  )
-}
-
-interface KeyFormProps {
-  readonly made: (key: CreatedJoinKeyDocument) => void
-  readonly cancel: () => void
-}
-
-function KeyForm({ made, cancel }: KeyFormProps): JSX.Element {
+function Steps({ made, close }: { made: (() => void) | undefined; close: () => void }) {
   const { api } = useApp()
-  const isSending = useSignal(false)
-  const failure = useSignal('')
-  const submit = async (form: HTMLFormElement): Promise<void> => {
-    if (isSending.value) return
-    isSending.value = true
-    try {
-      made(await api.call('POST', '/join-keys', requestOf(new FormData(form))))
-    } catch (error) {
-      failure.value = sentence(describeFailure(error))
-    }
-    isSending.value = false
+  const key = useSignal<CreatedJoinKeyDocument | undefined>(undefined)
+  const send = async (form: FormData): Promise<void> => {
+    key.value = await api.call<CreatedJoinKeyDocument>('POST', '/join-keys', requestOf(form))
+    made?.()
   }
+  if (key.value !== undefined) return <NewKey joinKey={key.value} done={close} />
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        void submit(event.currentTarget)
-      }}
-    >
+    <DialogForm verb="Make a join key" send={send} cancel={close}>
       <p>A machine enrolls once with a join key. From then on it renews its own tokens.</p>
       <KeyFields />
-      {failure.value !== '' && (
-        <p class="notice" role="alert">
-          {failure.value}
-        </p>
-      )}
-      <div class="actions">
-        <button type="button" onClick={cancel}>
-          Cancel
-        </button>
-        <button type="submit" class="strong" aria-disabled={isSending.value}>
-          Make a join key
-        </button>
-      </div>
-    </form>
+    </DialogForm>
   )
 }
 
@@ -143,27 +102,14 @@ function KeyFields(): JSX.Element {
   )
 }
 
-function Field(props: { title: string; hint: string; children: ComponentChildren }): JSX.Element {
-  return (
-    <label>
-      {props.title}
-      {props.children}
-      <span class="label">{props.hint}</span>
-    </label>
-  )
-}
-
 /** Throws for what the node would misread; the node checks all else. */
 function requestOf(form: FormData): JoinKeyRequestDocument {
   const field = (name: string): string => ((form.get(name) ?? '') as string).trim()
   const [names, uses] = [field('names'), Number(field('uses'))]
   if (uses > 1 && !names.endsWith('*')) throw new Error('for several machines, end the name with *')
-  const texts = field('labels')
-    .split(',')
-    .filter((text) => text.trim() !== '')
-  const labels = texts.map((text) => {
+  const labels = itemsOf(field('labels')).map((text) => {
     const [, key, value] = /^\s*([^=]+?)\s*=\s*(.*?)\s*$/.exec(text) ?? []
-    if (key === undefined) throw new Error(`write labels as name=value, not “${text.trim()}”`)
+    if (key === undefined) throw new Error(`write labels as name=value, not “${text}”`)
     return [key, value ?? ''] as const
   })
   return {

@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import type { AgentDetailDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { type Fact, Facts } from '../parts/facts.tsx'
+import { namesText } from '../parts/names-text.ts'
 import { countText, latencyText } from '../parts/quantities.ts'
 import { Empty, Failure, MissingNodes } from '../parts/state.tsx'
 import { hrefOf } from '../router.ts'
@@ -61,7 +62,7 @@ function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
     ],
     Connection: [
       ['Tunnels', countText(agent.tunnels)],
-      ['Nodes', agent.nodes.join(', ')],
+      ['Nodes', namesText(agent.nodes)],
       ['Round trip', rtt === undefined ? '' : latencyText(rtt)],
       [
         'Endpoints',

@@ -1,11 +1,13 @@
 import type { JSX } from 'preact'
 import type { ListedAgentDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
+import { compareNaturally } from '../../src/std/natural-order.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { Labels } from '../parts/labels.tsx'
+import { Labels, labelTexts } from '../parts/labels.tsx'
 import { State, type Tone } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { hrefOf } from '../router.ts'
+import { agentPath } from './agent-batch.ts'
 
 interface AgentProps {
   readonly agent: ListedAgentDocument
@@ -40,8 +42,7 @@ export function LastSeen({ agent: { tunnels, last_seen: seen } }: AgentProps): J
 }
 
 export function AgentLabels({ agent }: AgentProps): JSX.Element {
-  const labels = Object.entries(agent.labels).map((label) => label.join('='))
-  return <Labels labels={labels.toSorted()} page="agents" />
+  return <Labels labels={labelTexts(agent.labels)} page="agents" />
 }
 
 /** Links to the first endpoints of an agent, and the number of the others. */
@@ -49,11 +50,14 @@ export function AgentEndpoints({ agent, max }: AgentProps & { readonly max: numb
   const { endpoints, endpoint_tenant_id: tenant } = agent
   return (
     <span class="names">
-      {endpoints.slice(0, max).map((id) => (
-        <a key={id} href={hrefOf(['endpoints', id], { tenant })}>
-          {id}
-        </a>
-      ))}
+      {endpoints
+        .toSorted(compareNaturally)
+        .slice(0, max)
+        .map((id) => (
+          <a key={id} href={hrefOf(['endpoints', id], { tenant })}>
+            {id}
+          </a>
+        ))}
       {endpoints.length > max && <span class="label">and {endpoints.length - max} more</span>}
     </span>
   )
@@ -64,11 +68,10 @@ export function AgentActions(
   props: AgentProps & { readonly done: () => void },
 ): JSX.Element | null {
   const { api } = useApp()
-  const { name, tenant_id: tenant, state, enrollment } = props.agent
+  const { name, state, enrollment } = props.agent
   if (enrollment === undefined) return null
   const run = (method: 'POST' | 'DELETE', verb: string) => async (): Promise<string> => {
-    const query = new URLSearchParams({ tenant })
-    await api.call(method, `/agents/${encodeURIComponent(name)}${verb}?${query}`)
+    await api.call(method, agentPath(props.agent, verb))
     props.done()
     return ''
   }

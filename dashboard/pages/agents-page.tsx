@@ -1,9 +1,10 @@
 import type { JSX } from 'preact'
+import { useEffect, useMemo } from 'preact/hooks'
 import type {
   AgentsDocument,
   ListedAgentDocument,
 } from '../../src/server/features/agents/directory/agent-operations.ts'
-import { useApp } from '../app.ts'
+import { useApp, useMayWrite } from '../app.ts'
 import { Choice, choiceOf } from '../parts/choice.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { MoreRows, useLongList } from '../parts/long-list.tsx'
@@ -12,6 +13,7 @@ import { SearchField } from '../parts/search-field.tsx'
 import { Empty, Failure, MissingNodes } from '../parts/state.tsx'
 import { hrefOf } from '../router.ts'
 import { AddAgent } from './add-agent.tsx'
+import { AgentBatch, agentKeyOf } from './agent-batch.ts'
 import {
   AGENT_STATES,
   AgentActions,
@@ -20,18 +22,22 @@ import {
   AgentState,
   LastSeen,
 } from './agent-parts.tsx'
+import { BatchOutcome, ChooseBox, ChosenAgents } from './chosen-agents.tsx'
 
 const STATES = { all: 'All', ...AGENT_STATES } as const
 const ORDERS = { name: 'By name', recent: 'Last seen first', silent: 'Longest unseen' } as const
 
 /** The agents that the cluster knows, online or not; the server searches and sorts them. */
 export function AgentsPage(): JSX.Element {
-  const { router } = useApp()
+  const { api, router } = useApp()
   const { query } = router.route.value
   const state = choiceOf(STATES, query.get('state'), 'all')
   const sort = choiceOf(ORDERS, query.get('sort'), 'name')
   const q = query.get('q') ?? ''
   const { value, failure, refresh } = useLongList<AgentsDocument>('/agents', { state, sort, q })
+  const batch = useMemo(() => new AgentBatch(api), [api])
+  useEffect(() => batch.chooseNone(), [batch, state, q])
+  const enrolled = value?.agents.filter(isEnrolled) ?? []
   return (
     <>
       <header class="title">
@@ -47,15 +53,27 @@ export function AgentsPage(): JSX.Element {
           options={ORDERS}
           choose={(chosen) => router.setQuery({ sort: chosen })}
         />
-        <AddAgent />
+        <span class="actions">
+          <a class="button" href={hrefOf(['join-keys'])}>
+            Join keys
+          </a>
+          <AddAgent />
+        </span>
       </header>
       <Failure failure={failure} />
       {value !== undefined && (
         <>
           <MissingNodes nodes={value.missing_nodes} />
-          <StateFilter counts={value.counts} chosen={state} />
+          <div class="above-rows">
+            {enrolled.some((agent) => batch.has(agent)) ? (
+              <ChosenAgents batch={batch} agents={enrolled} changed={refresh} />
+            ) : (
+              <StateFilter counts={value.counts} chosen={state} />
+            )}
+            <BatchOutcome batch={batch} />
+          </div>
           {value.total > 0 ? (
-            <AgentTable found={value} changed={refresh} />
+            <AgentTable found={value} batch={batch} changed={refresh} />
           ) : (
             <NoAgents isSearch={q !== '' || state !== 'all'} />
           )}
@@ -86,20 +104,56 @@ function StateFilter(props: { counts: AgentsDocument['counts']; chosen: string }
   )
 }
 
-function AgentTable(props: { found: AgentsDocument; changed: () => void }): JSX.Element {
-  const { agents, total } = props.found
+interface TableProps {
+  readonly found: AgentsDocument
+  readonly batch: AgentBatch
+  readonly changed: () => void
+}
+
+function AgentTable({ found: { agents, total }, batch, changed }: TableProps): JSX.Element {
+  const enrolled = agents.filter(isEnrolled)
+  const name = useMayWrite() && enrolled.length > 0 ? withChoice(batch, enrolled) : NAME
   const hasTenants = agents.some(({ tenant_id: tenant }) => tenant !== '')
   const actions: Column<ListedAgentDocument> = {
     title: '',
-    cell: (agent) => <AgentActions agent={agent} done={props.changed} />,
+    cell: (agent) => <AgentActions agent={agent} done={changed} />,
   }
-  const columns = [NAME, ...(hasTenants ? [TENANT] : []), ...COLUMNS, actions]
+  const columns = [name, ...(hasTenants ? [TENANT] : []), ...COLUMNS, actions]
   return (
     <div class="agents">
       <DataTable caption="Agents" columns={columns} rows={agents} keyOf={hrefOfAgent} />
       <MoreRows count={agents.length} total={total} />
     </div>
   )
+}
+
+/** Only an enrolled agent has a record that an operator can change. */
+function isEnrolled({ enrollment }: ListedAgentDocument): boolean {
+  return enrollment !== undefined
+}
+
+/** The column of names, with a box before each enrolled agent. */
+function withChoice(
+  batch: AgentBatch,
+  enrolled: readonly ListedAgentDocument[],
+): Column<ListedAgentDocument> {
+  return {
+    title: NAME.title,
+    head: (
+      <div class="choosable">
+        <ChooseBox batch={batch} agents={enrolled} label="Choose all shown" />
+        <div>{NAME.title}</div>
+      </div>
+    ),
+    cell: (agent) => (
+      <div class="choosable">
+        {isEnrolled(agent) && (
+          <ChooseBox batch={batch} agents={[agent]} label={`Choose ${agentKeyOf(agent)}`} />
+        )}
+        <div>{NAME.cell(agent)}</div>
+      </div>
+    ),
+  }
 }
 
 function NoAgents({ isSearch }: { readonly isSearch: boolean }): JSX.Element {

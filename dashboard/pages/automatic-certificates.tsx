@@ -3,6 +3,8 @@ import type {
   CertificateDocument,
   CertificatesDocument,
 } from '../../src/server/features/acme/certificate-documents.ts'
+import { compareNaturally } from '../../src/std/natural-order.ts'
+import { useMayWrite } from '../app.ts'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { countText } from '../parts/quantities.ts'
 import { State } from '../parts/state.tsx'
@@ -49,19 +51,22 @@ interface Props {
 /** The certificates that the cluster orders itself, and why an order fails. */
 export function AutomaticCertificates({ of, changed }: Props): JSX.Element {
   const { directory, account_url: account, certificates } = of
+  const mayWrite = useMayWrite()
   const actions: Column<CertificateDocument> = {
     title: 'Actions',
     // A new certificate ends what the buttons have said about the one before.
     cell: (one) => <CertificateActions key={one.issued} of={one} changed={changed} />,
   }
-  const sorted = certificates.toSorted((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state))
+  const sorted = certificates.toSorted(
+    (a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state) || compareNaturally(a.name, b.name),
+  )
   const more = sorted.length - SHOWN_MAX
   return (
     <section class="certificates">
       <h2>Automatic certificates</h2>
       <DataTable
         caption="Automatic certificates"
-        columns={[...COLUMNS, actions]}
+        columns={mayWrite ? [...COLUMNS, actions] : COLUMNS}
         rows={sorted.slice(0, SHOWN_MAX)}
         keyOf={({ name }) => name}
       />

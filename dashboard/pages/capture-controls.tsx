@@ -2,7 +2,7 @@ import { type Signal, useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
 import type { CapturedRequestsDocument } from '../../src/server/features/inspector/capture-operations.ts'
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
-import { useDocument } from '../app.ts'
+import { useDocument, useMayWrite } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Choice } from '../parts/choice.tsx'
 import { saveFile } from '../parts/save-file.ts'
@@ -24,6 +24,7 @@ export function CaptureStart({ reader }: ReaderProps): JSX.Element {
     await reader.start(duration.value)
     return 'All nodes begin to record.'
   }
+  if (!useMayWrite()) return <Empty title="Nobody has captured the requests of this endpoint." />
   return (
     <Empty title="Record every request of this endpoint.">
       <p>

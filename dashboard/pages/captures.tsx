@@ -3,7 +3,7 @@ import type {
   CaptureDocument,
   CapturesDocument,
 } from '../../src/server/features/inspector/capture-operations.ts'
-import { useDocument } from '../app.ts'
+import { useDocument, useMayWrite } from '../app.ts'
 import { State } from '../parts/state.tsx'
 import { Age, Until } from '../parts/time.tsx'
 import { hrefOf } from '../router.ts'
@@ -14,11 +14,12 @@ function useCaptures(): readonly CaptureDocument[] {
 }
 
 /** Leads to the capture of an endpoint, and says whether one is running. */
-export function CaptureLink({ endpoint }: { endpoint: Required<CommandEndpoint> }): JSX.Element {
+export function CaptureLink({ endpoint }: { endpoint: Required<CommandEndpoint> }) {
   const { id, tenantId } = endpoint
   const capture = useCaptures().find(
     ({ endpoint_id: endpointId, tenant_id: tenant }) => endpointId === id && tenant === tenantId,
   )
+  if (!useMayWrite() && capture === undefined) return null
   return (
     <a class="button capture" href={hrefOf(['endpoints', id, 'capture'], { tenant: tenantId })}>
       {capture === undefined ? (

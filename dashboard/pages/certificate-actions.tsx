@@ -19,7 +19,7 @@ export function CertificateActions({
   of: { name, state, expires, revoked, next_attempt: next },
   changed,
 }: ChangeProps & { readonly of: CertificateDocument }): JSX.Element {
-  const { api } = useApp()
+  const { api, nowMs } = useApp()
   const call = async (verb: string): Promise<string> => {
     const path = `/certificates/${encodeURIComponent(name)}/${verb}`
     const result = await api.call<RequestedDocument | RevokedDocument>('POST', path)
@@ -27,6 +27,7 @@ export function CertificateActions({
     const done = 'next' in result ? 'Revoked.' : 'An order is on its way.'
     return [done, ...(result.warnings ?? []).map(sentence)].join(' ')
   }
+  const isCurrent = expires !== undefined && Date.parse(expires) > nowMs.value
   const isWanted = next !== undefined || state === 'deferred'
   return (
     <span class="actions">
@@ -37,7 +38,7 @@ export function CertificateActions({
           run={async () => call('renew')}
         />
       )}
-      {expires !== undefined && revoked === undefined && (
+      {isCurrent && revoked === undefined && (
         <Action
           label="Revoke"
           question="Clients may refuse it until the next one has arrived. This cannot be undone."

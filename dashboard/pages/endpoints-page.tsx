@@ -9,6 +9,7 @@ import { Choice, choiceOf } from '../parts/choice.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { Labels } from '../parts/labels.tsx'
 import { MoreRows, useLongList } from '../parts/long-list.tsx'
+import { namesText } from '../parts/names-text.ts'
 import { causesOf } from '../parts/outcomes.ts'
 import { countOf, countText, numberText, shareText } from '../parts/quantities.ts'
 import { SearchField } from '../parts/search-field.tsx'
@@ -137,7 +138,7 @@ const TENANT: Column<Row> = { title: 'Tenant', cell: (row) => row.tenant_id }
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'State', cell: (row) => <Presence row={row} /> },
-  { title: 'Nodes', cell: ({ nodes }) => nodes.toSorted().join(', ') },
+  { title: 'Nodes', cell: ({ nodes }) => namesText(nodes) },
   { title: 'Tunnels', isNumber: true, cell: ({ tunnels }) => countText(tunnels) },
   {
     title: 'Requests/s',

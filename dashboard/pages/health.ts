@@ -2,6 +2,7 @@ import type { ClusterDocument } from '../../src/server/features/nodes/cluster-op
 import type { LimitsDocument } from '../../src/server/features/limits/limit-documents.ts'
 import type { ProblemsDocument } from '../../src/server/features/problems/problems.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
+import { compareNaturally } from '../../src/std/natural-order.ts'
 import { causesOf, serviceErrorsOf } from '../parts/outcomes.ts'
 import { countOf, countText, shareText, spanText } from '../parts/quantities.ts'
 import { sentence, type Tone } from '../parts/state.tsx'
@@ -124,7 +125,7 @@ function reportedProblems({ problems }: ProblemsDocument): Problem[] {
     const { code, text, remedy } = problem
     const same = problems.filter((other) => other.code === code && other.text === text)
     if (same[0] !== problem) return []
-    const nodes = [...new Set(same.map(({ node_id: id }) => id))].toSorted()
+    const nodes = [...new Set(same.map(({ node_id: id }) => id))].toSorted(compareNaturally)
     return [
       {
         tone: code === 'certificate-expiring' ? 'warning' : 'bad',

@@ -2,6 +2,7 @@ import type {
   LimitsDocument,
   NodeLimitsDocument,
 } from '../../src/server/features/limits/limit-documents.ts'
+import { compareNaturally } from '../../src/std/natural-order.ts'
 
 type Certificate = NodeLimitsDocument['certificates'][number]
 type Port = NonNullable<NodeLimitsDocument['ports']>[number]
@@ -73,7 +74,7 @@ function onNodes<Fact extends object>(
     for (const fact of read(node)) {
       const key = JSON.stringify(fact)
       const ids = [...(found.get(key)?.nodes ?? []), node.node_id]
-      found.set(key, { ...fact, nodes: ids.toSorted() })
+      found.set(key, { ...fact, nodes: ids.toSorted(compareNaturally) })
     }
   }
   return [...found.values()]

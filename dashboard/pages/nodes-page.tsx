@@ -7,6 +7,7 @@ import type {
   DrainDocument,
   RebalanceDocument,
 } from '../../src/server/features/nodes/node-actions.ts'
+import { compareNaturally } from '../../src/std/natural-order.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { Facts } from '../parts/facts.tsx'
@@ -23,7 +24,7 @@ export function NodesPage(): JSX.Element {
     1_000,
   )
   const nodes = value?.nodes ?? []
-  const sorted = nodes.toSorted((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }))
+  const sorted = nodes.toSorted((a, b) => compareNaturally(a.id, b.id))
   const present = sorted.filter(({ status }) => status !== 'left')
   const left = sorted.filter(({ status }) => status === 'left')
   return (

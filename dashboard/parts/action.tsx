@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { describeFailure } from '../api/api-client.ts'
+import { useMayWrite } from '../app.ts'
 import { sentence } from './state.tsx'
 
 export interface ActionProps {
@@ -14,10 +15,14 @@ export interface ActionProps {
 
 type Step = 'idle' | 'asking' | 'running'
 
-/** A button for something that changes the cluster. It says what will happen, and what happened. */
-export function Action({ label, question, run }: ActionProps): JSX.Element {
+/**
+ * A button for something that changes the cluster. It says what will happen, and what happened. An
+ * operator who may only read does not see it.
+ */
+export function Action({ label, question, run }: ActionProps): JSX.Element | null {
   const step = useSignal<Step>('idle')
   const outcome = useSignal<{ text: string; failed: boolean } | undefined>(undefined)
+  if (!useMayWrite()) return null
   const begin = async (): Promise<void> => {
     step.value = 'running'
     try {

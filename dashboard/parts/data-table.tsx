@@ -2,6 +2,8 @@ import type { ComponentChildren, JSX } from 'preact'
 
 export interface Column<Row> {
   readonly title: string
+  /** Stands above the column in place of the title. */
+  readonly head?: ComponentChildren
   readonly cell: (row: Row) => ComponentChildren
   /** Numbers stand below each other. */
   readonly isNumber?: boolean
@@ -26,7 +28,7 @@ export function DataTable<Row>(props: DataTableProps<Row>): JSX.Element {
         <tr>
           {columns.map((column) => (
             <th key={column.title} scope="col" class={classOf(column)}>
-              {column.title}
+              {column.head ?? column.title}
             </th>
           ))}
         </tr>

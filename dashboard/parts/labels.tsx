@@ -1,4 +1,5 @@
 import type { JSX } from 'preact'
+import { compareNaturally } from '../../src/std/natural-order.ts'
 import { hrefOf } from '../router.ts'
 
 interface LabelsProps {
@@ -8,12 +9,16 @@ interface LabelsProps {
   readonly page: string
 }
 
+export function labelTexts(labels: Readonly<Record<string, string>>): string[] {
+  return Object.entries(labels).map((label) => label.join('='))
+}
+
 /** Labels, each a link to all that have it. */
 export function Labels({ labels, page }: LabelsProps): JSX.Element | null {
   if (labels.length === 0) return null
   return (
     <span class="labels">
-      {labels.map((label) => (
+      {labels.toSorted(compareNaturally).map((label) => (
         <a key={label} href={hrefOf([page], { q: label })}>
           {label}
         </a>

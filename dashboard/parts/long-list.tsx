@@ -9,13 +9,18 @@ const FIRST_ROWS = 40
 const MORE_ROWS = 100
 const ROWS_MAX = 1_000
 
+/** How many rows of its list the page shows. */
+export function useRowLimit(): number {
+  const rows = Number.parseInt(useApp().router.route.value.query.get('rows') ?? '', 10)
+  return rows > 0 ? Math.min(rows, ROWS_MAX) : FIRST_ROWS
+}
+
 /** The first rows of a list that the server searches. Values that are '' are not sent. */
 export function useLongList<Document>(
   path: string,
   search: Readonly<Record<string, string>>,
 ): Shown<Document> {
-  const rows = Number.parseInt(useApp().router.route.value.query.get('rows') ?? '', 10)
-  const limit = String(rows > 0 ? Math.min(rows, ROWS_MAX) : FIRST_ROWS)
+  const limit = String(useRowLimit())
   const given = Object.entries({ ...search, limit }).filter(([, value]) => value !== '')
   const shown = useDocument<Document>(`${path}?${new URLSearchParams(given)}`, 3_000)
   // While another search runs, the result of the last one stays.

@@ -1,13 +1,15 @@
 import { expect, test } from 'vitest'
+import { ApiClient } from '../support/api-client.ts'
 import { whyNoChromium } from '../support/browser.ts'
 import { openDashboard } from '../support/dashboard-page.ts'
-import { startEnrollingNode } from '../support/enrollment.ts'
+import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
 import { PATIENCE_MS } from '../support/eventually.ts'
 import { startServer } from '../support/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { listenOn } from '../support/sdk.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { stateFolder } from '../support/state-folder.ts'
+import { makeSigningKey, signToken } from '../support/token-keys.ts'
 
 /** Agents on the dashboard, in a real browser. */
 
@@ -93,4 +95,108 @@ test('What an agent claims stays text, and its label finds it and its endpoint',
   await page.keyboard.press('Enter')
   await page.getByRole('alert').getByText('state_dir').waitFor()
   expect(faults).toEqual([])
+})
+
+/** Enrolls agents that then wait for approval. */
+async function enrollWaiting(node, names, terms = {}) {
+  const key = await makeJoinKey(node, { uses: names.length, approve: true, ...terms })
+  for (const name of names) await expect(enrollAt(node.url, name, key)()).rejects.toThrow('approv')
+}
+
+const statesOf = async ({ api }) => (await api.get('listAgents')).agents.map(({ state }) => state)
+
+test('Many agents are approved and removed at once, and each failure is named', async () => {
+  const node = await startEnrollingNode()
+  await enrollWaiting(node, ['pump-10', 'pump-9', 'pump-2'])
+  const dashboard = await openAgents(node)
+  const { page } = dashboard
+  const button = (name: string) => page.getByRole('button', { name, exact: true })
+  await page.getByLabel('Choose all shown').check()
+  expect(await page.locator('a.name').allInnerTexts()).toEqual(['pump-2', 'pump-9', 'pump-10'])
+  // Another operator is faster.
+  await page.route('**/pump-9/approve*', async (route) => {
+    await node.api.get('removeAgent', { params: { name: 'pump-9' } })
+    await route.continue()
+  })
+  await button('Approve 3').click()
+  await page.getByText('Let pump-2, pump-9 and pump-10 connect?').waitFor()
+  await button('Approve 3').click()
+  await page.getByText('Approved 2 of 3 agents.').waitFor()
+  expect(await page.getByLabel('Failures').innerText()).toMatch(/^pump-9: pump-9 was removed/)
+  expect(await statesOf(node)).toEqual(['gone', 'removed', 'gone'])
+  await page.getByText('1 chosen').waitFor()
+  expect(await page.getByLabel('Choose pump-9').isChecked()).toBe(true)
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+
+  // A row that a search has hidden is not changed.
+  await page.getByLabel('Choose pump-2').check()
+  await page.getByRole('searchbox').fill('pump-10')
+  await button('All 1').waitFor()
+  await page.getByLabel('Choose all shown').check()
+  await button('Remove 1').click()
+  await button('Remove 1').click()
+  await page.getByText('Removed 1 agent.').waitFor()
+  expect(await statesOf(node)).toEqual(['gone', 'removed', 'removed'])
+  expect(dashboard.faults).toEqual([])
+})
+
+test('A change to many agents stops when the node no longer responds', async () => {
+  const node = await startEnrollingNode()
+  await enrollWaiting(
+    node,
+    [1, 2, 3, 4, 5, 6].map((number) => `pump-${number}`),
+  )
+  const { page } = await openAgents(node)
+  await page.route('**/approve*', async (route) => route.abort())
+  await page.getByLabel('Choose all shown').check()
+  await page.getByRole('button', { name: 'Approve 6' }).click()
+  await page.getByRole('button', { name: 'Approve 6' }).click()
+  await page.getByText('4 failed. The node stopped responding, with 2 not yet tried.').waitFor()
+  await page.getByRole('button', { name: 'Dismiss' }).waitFor()
+  expect(await page.getByLabel('Choose all shown').isChecked()).toBe(true)
+})
+
+test('The join keys are listed with their use, and a deleted one admits nobody', async () => {
+  const node = await startEnrollingNode()
+  await enrollWaiting(node, ['pump-1'])
+  const key = await makeJoinKey(node, { names: 'valve-*', uses: 5, labels: { note: HOSTILE } })
+  const dashboard = await openAgents(node)
+  const { page } = dashboard
+  await page.getByRole('link', { name: 'Join keys' }).click()
+  await page.getByRole('row', { name: /pump-\* Used up .* 1 of 1/ }).waitFor()
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await page.getByRole('link', { name: `note=${HOSTILE}` }).click()
+  await page.getByText('Used up').waitFor({ state: 'detached' })
+  await page.getByRole('row', { name: /Valid .* 0 of 5/ }).waitFor()
+  await page.getByRole('button', { name: 'Delete' }).click()
+  await page.getByRole('button', { name: 'Delete' }).click()
+  await page.getByText('No join key matches.').waitFor()
+  await expect(enrollAt(node.url, 'valve-1', key)()).rejects.toThrow('join key')
+  expect(dashboard.faults).toEqual([])
+})
+
+test('A token that reads sees agents, keys and endpoints without any control', async () => {
+  const key = makeSigningKey('HS256')
+  const node = await startEnrollingNode('n1', [`--admin.auth.hmac-secret-key=${key.verifier}`])
+  const authorization = `Bearer ${await signToken(key, { piko: { admin: 'write' } })}`
+  const writer = { ...node, api: new ApiClient(node, { authorization }) }
+  await enrollWaiting(writer, ['pump-1'])
+  const token = enrollAt(node.url, 'pump-2', await makeJoinKey(writer))
+  await listenOn('pump-2', { url: node.url, token })
+  const { page } = await openAgents(node)
+  await page.getByLabel('Token').fill(await signToken(key, { piko: { admin: 'read' } }))
+  await page.keyboard.press('Enter')
+  await page.getByText('Read-only').waitFor()
+  const controls = page.locator('main :is(button:not(.filters *, .command *), .capture)')
+  for (const [path, text] of [
+    ['agents', 'pump-2'],
+    ['agents/pump-1', 'Needs approval'],
+    ['join-keys', 'After approval'],
+    ['endpoints/pump-2', 'Online for'],
+  ]) {
+    await page.evaluate(`location.hash = '#/${path}'`)
+    await page.getByText(text).first().waitFor()
+    expect(await controls.allInnerTexts()).toEqual([])
+    expect(await page.getByRole('checkbox').count()).toBe(0)
+  }
 })

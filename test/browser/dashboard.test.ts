@@ -23,6 +23,7 @@ const PAGES = [
   '',
   'nodes',
   'agents',
+  'join-keys',
   'endpoints',
   `endpoints/${ENDPOINT}`,
   'requests',
@@ -130,12 +131,15 @@ test('A port with keys asks for a token, and says why it refuses one', async () 
   await field.fill(await signToken(key, { piko: { admin: 'read' } }))
   await field.press('Enter')
   // The token reads, and does not write.
-  await page.getByRole('button', { name: 'Drain' }).click()
-  await page.getByRole('button', { name: 'Drain' }).click()
-  await page.locator('.outcome.failed', { hasText: 'piko.admin' }).waitFor()
+  await page.getByText('Read-only').waitFor()
+  await page.getByText('Active', { exact: true }).waitFor()
+  expect(await page.locator('main button').count()).toBe(0)
   await page.getByRole('button', { name: 'Sign out' }).click()
   await field.waitFor()
   expect(await page.evaluate('sessionStorage.length')).toBe(0)
+  await field.fill(await signToken(key, { piko: { admin: 'write' } }))
+  await field.press('Enter')
+  await page.getByRole('button', { name: 'Drain' }).waitFor()
 })
 
 test('admin.ui turns the dashboard off', async () => {
@@ -186,4 +190,27 @@ test('A stored rule that is invalid is a problem, and the Security page says why
   await page.getByText('The rule of access old is invalid and admits nobody.').click()
   const part = page.locator('main section', { hasText: 'Invalid rules' })
   expect(await part.innerText()).toMatch(/old[^]*endpoint is no list/)
+})
+
+test('Only a certificate that has not expired can be revoked', async () => {
+  const node = await startServer()
+  const { page } = await openDashboard(dashboardOf(node.addresses.admin))
+  // No authority issues a certificate that has expired.
+  const certificates = [
+    { name: 'new.example', state: 'valid', expires: '2200-01-01T00:00:00Z' },
+    { name: 'old.example', state: 'failing', expires: '2020-01-01T00:00:00Z' },
+  ]
+  const json = { directory: 'https://acme.example', certificates }
+  await page.route('**/certificates', async (route) => route.fulfill({ json }))
+  await page.getByRole('link', { name: 'Security' }).click()
+  await page.getByRole('row', { name: 'new.example' }).getByText('Revoke').waitFor()
+  expect(await page.getByRole('row', { name: 'old.example' }).innerText()).not.toContain('Revoke')
+})
+
+test('A port without keys that is open to other machines shows no controls', async () => {
+  const node = await startServer(['--admin.bind-addr=:0'])
+  const { page } = await openDashboard(`${dashboardOf(node.addresses.admin)}#/nodes`)
+  expect(await page.getByText('Read-only').getAttribute('title')).toContain('admin.auth')
+  await page.getByText('Active', { exact: true }).waitFor()
+  expect(await page.locator('main button').count()).toBe(0)
 })

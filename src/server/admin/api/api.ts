@@ -77,7 +77,7 @@ export class Api {
 
   private async perform(
     { operation, names }: FoundOperation,
-    { request, url }: AdmittedRequest,
+    { request, url, identity: { grant } }: AdmittedRequest,
     tellAudit: (about: AuditFields) => void,
   ): Promise<Reply | ApiError> {
     const refusal = callerError(request, operation.scope, this.options.rules)
@@ -89,7 +89,10 @@ export class Api {
     const body = await bodyOf(operation, request)
     if (body instanceof ApiError) return body
     tellAudit({ ...targetFields(query), ...operation.auditFields?.(body) })
-    const asked: ApiRequest = { params, query, body, signal: request.signal }
+    const mayWrite =
+      (grant === undefined || grant.admin === 'write') &&
+      callerError(request, 'write', this.options.rules) === undefined
+    const asked: ApiRequest = { params, query, body, mayWrite, signal: request.signal }
     try {
       if (operation.isStream) return eventsOf(operation, asked, request)
       const result = await operation.respond(asked)

@@ -22,6 +22,8 @@ export interface ApiRequest<
   readonly params: MembersOf<Params>
   readonly query: MembersOf<Query>
   readonly body: Body
+  /** Whether the caller may also use the operations of the scope `write`. */
+  readonly mayWrite: boolean
   /** Ends when the client is gone. */
   readonly signal: AbortSignal
 }

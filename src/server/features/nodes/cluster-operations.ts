@@ -70,6 +70,7 @@ const clusterSummary = object('Cluster', 'The cluster in numbers.', {
   endpoints: integer('Endpoints with a tunnel, each counted once.'),
   tunnels: integer('Tunnels to all active nodes.'),
   requests_in_flight: integer('Requests and connections of clients, on all nodes that report.'),
+  may_write: optional(flag('Whether the caller may change the cluster. Missing before 0.4.0.')),
 })
 
 export type NodeReport = ValueOf<typeof nodeReport>
@@ -92,7 +93,10 @@ const getCluster = operation({
   scope: 'read',
   summary: 'The cluster in numbers.',
   response: clusterSummary,
-  respond: async (cluster: ClusterSource) => cluster.summary(),
+  respond: async (cluster: ClusterSource, { mayWrite }) => ({
+    ...(await cluster.summary()),
+    may_write: mayWrite,
+  }),
 })
 
 const listNodes = operation({

@@ -1,0 +1,110 @@
+import { signal } from '@preact/signals'
+import type { ListedAgentDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
+import type { Written } from '../../src/server/records/record-backend.ts'
+import { type ApiClient, ApiFailure, describeFailure } from '../api/api-client.ts'
+
+/** Browsers have six connections to a host, and the page goes on reading meanwhile. */
+const AT_ONCE = 4
+
+/** One change, for any agent. */
+export interface AgentChange {
+  /** `Approved`. */
+  readonly done: string
+  readonly apply: (agent: ListedAgentDocument) => Promise<Written>
+}
+
+export interface BatchReport {
+  readonly done: string
+  readonly total: number
+  readonly changed: number
+  readonly failures: readonly { readonly agent: ListedAgentDocument; readonly reason: string }[]
+  /** How many agents were not tried, because the node stopped responding. */
+  readonly untried: number
+}
+
+/** Tells enrolled agents apart. A tenant's id has no slash. */
+export function agentKeyOf({ name, tenant_id: tenant }: ListedAgentDocument): string {
+  return tenant === '' ? name : `${tenant}/${name}`
+}
+
+/** The path of an agent in the API, with an action such as `/approve`. */
+export function agentPath({ name, tenant_id: tenant }: ListedAgentDocument, action = ''): string {
+  return `/agents/${encodeURIComponent(name)}${action}?${new URLSearchParams({ tenant })}`
+}
+
+/**
+ * The rows that an operator has chosen, and what became of the last change to them. The API changes
+ * one agent at a time, so a change can fail for some. These stay chosen, for another attempt.
+ */
+export class AgentBatch {
+  readonly chosen = signal<ReadonlySet<string>>(new Set())
+  readonly report = signal<BatchReport | undefined>(undefined)
+  readonly isRunning = signal(false)
+  private readonly api: ApiClient
+
+  constructor(api: ApiClient) {
+    this.api = api
+  }
+
+  has(agent: ListedAgentDocument): boolean {
+    return agent.enrollment !== undefined && this.chosen.value.has(agentKeyOf(agent))
+  }
+
+  choose(agents: readonly ListedAgentDocument[], isChosen: boolean): void {
+    const chosen = new Set(this.chosen.peek())
+    for (const key of agents.map(agentKeyOf)) {
+      if (isChosen) chosen.add(key)
+      else chosen.delete(key)
+    }
+    this.chosen.value = chosen
+  }
+
+  chooseNone(): void {
+    this.chosen.value = new Set()
+  }
+
+  async run(agents: readonly ListedAgentDocument[], { done, apply }: AgentChange): Promise<void> {
+    const waiting = [...agents]
+    const writes: Written[] = []
+    const reasons = new Map<ListedAgentDocument, string>()
+    const untried: ListedAgentDocument[] = []
+    const tell = (): void => {
+      const failures = agents.flatMap((agent) => {
+        const reason = reasons.get(agent)
+        return reason === undefined ? [] : [{ agent, reason }]
+      })
+      const counts = { total: agents.length, changed: writes.length, untried: untried.length }
+      this.report.value = { done, ...counts, failures }
+    }
+    const work = async (): Promise<void> => {
+      for (let agent = waiting.shift(); agent !== undefined; agent = waiting.shift()) {
+        try {
+          writes.push(await apply(agent))
+        } catch (error) {
+          const isSilent = error instanceof ApiFailure && error.status === 0
+          const doubt = isSilent ? '; the change may have been made' : ''
+          reasons.set(agent, describeFailure(error) + doubt)
+          // Each further agent could take the whole timeout.
+          if (isSilent) untried.push(...waiting.splice(0))
+        }
+        tell()
+      }
+    }
+    this.isRunning.value = true
+    tell()
+    await Promise.all(Array.from({ length: AT_ONCE }, work))
+    this.isRunning.value = false
+    this.chosen.value = new Set([...reasons.keys(), ...untried].map(agentKeyOf))
+    if (writes.length > 0) this.api.written.value = weakestOf(writes)
+  }
+}
+
+/** What holds for all of the writes, so that the last one hides no warning of an earlier one. */
+function weakestOf(writes: readonly Written[]): Written {
+  const missing = writes.flatMap(({ missing_nodes: nodes = [] }) => nodes)
+  return {
+    durable: writes.every(({ durable }) => durable),
+    missing_nodes: [...new Map(missing.map((node) => [node.id, node])).values()],
+    warnings: [...new Set(writes.flatMap(({ warnings = [] }) => warnings))],
+  }
+}

@@ -1,0 +1,121 @@
+import type { JSX } from 'preact'
+import type { ListedAgentDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
+import { useApp } from '../app.ts'
+import { Action } from '../parts/action.tsx'
+import { countOf, countText } from '../parts/quantities.ts'
+import { type AgentBatch, type AgentChange, agentKeyOf, agentPath } from './agent-batch.ts'
+
+interface BatchProps {
+  readonly batch: AgentBatch
+  /** The enrolled agents that the page shows. No change reaches a row that is out of sight. */
+  readonly agents: readonly ListedAgentDocument[]
+}
+
+/** Chooses these rows, or none of them. */
+export function ChooseBox({ batch, agents, label }: BatchProps & { label: string }): JSX.Element {
+  const count = agents.filter((agent) => batch.has(agent)).length
+  return (
+    <input
+      type="checkbox"
+      aria-label={label}
+      checked={count > 0 && count === agents.length}
+      indeterminate={count > 0 && count < agents.length}
+      disabled={agents.length === 0 || batch.isRunning.value}
+      onChange={({ currentTarget }) => batch.choose(agents, currentTarget.checked)}
+    />
+  )
+}
+
+/** What can be done with the chosen rows. Each button counts the agents that it applies to. */
+export function ChosenAgents(props: BatchProps & { readonly changed: () => void }): JSX.Element {
+  const { api } = useApp()
+  const { batch, agents, changed } = props
+  const chosen = agents.filter((agent) => batch.has(agent))
+  const waiting = chosen.filter(({ state }) => state === 'pending')
+  const admitted = chosen.filter(({ state }) => state !== 'removed')
+  const run = async (some: readonly ListedAgentDocument[], change: AgentChange) => {
+    await batch.run(some, change)
+    changed()
+    return ''
+  }
+  const post = (done: string, action: string): AgentChange => ({
+    done,
+    apply: async (agent) => api.call('POST', agentPath(agent, action)),
+  })
+  return (
+    <div class="tools chosen" role="group" aria-label="Chosen agents">
+      <strong>{countText(chosen.length)} chosen</strong>
+      {chosen.length < agents.length && (
+        <button type="button" class="link" onClick={() => batch.choose(agents, true)}>
+          Choose all {countText(agents.length)} shown
+        </button>
+      )}
+      <button type="button" class="link" onClick={() => batch.chooseNone()}>
+        Choose none
+      </button>
+      {!batch.isRunning.value && (
+        <span class="actions">
+          {waiting.length > 0 && (
+            <Action
+              label={`Approve ${countText(waiting.length)}`}
+              question={`Let ${namesOf(waiting)} connect?`}
+              run={async () => run(waiting, post('Approved', '/approve'))}
+            />
+          )}
+          {admitted.length > 0 && (
+            <Action
+              label={`Remove ${countText(admitted.length)}`}
+              question={`End the tunnels of ${namesOf(admitted)}, and refuse new ones?`}
+              run={async () => run(admitted, post('Removed', '/remove'))}
+            />
+          )}
+        </span>
+      )}
+    </div>
+  )
+}
+
+const NAMES_MAX = 3
+
+function namesOf(agents: readonly ListedAgentDocument[]): string {
+  const names = agents.slice(0, NAMES_MAX).map(agentKeyOf)
+  if (agents.length > NAMES_MAX) names.push(`${countText(agents.length - NAMES_MAX)} more`)
+  return new Intl.ListFormat('en-GB').format(names)
+}
+
+/** How far a change has come, and each agent for which it failed. */
+export function BatchOutcome({ batch }: Pick<BatchProps, 'batch'>): JSX.Element {
+  const report = batch.report.value
+  if (report === undefined) return <div role="status" />
+  const { done, total, changed, failures, untried } = report
+  const part = changed < total ? `${countText(changed)} of ` : ''
+  return (
+    <div role="status" class={failures.length > 0 ? 'notice report' : 'notice report plain'}>
+      <p class="row">
+        <span>
+          <strong>
+            {done} {part}
+            {countOf(total, 'agent')}
+            {batch.isRunning.value ? '…' : '.'}
+          </strong>
+          {failures.length > 0 && ` ${countText(failures.length)} failed.`}
+          {untried > 0 && ` The node stopped responding, with ${countText(untried)} not yet tried.`}
+        </span>
+        {!batch.isRunning.value && (
+          <button type="button" class="link" onClick={() => (batch.report.value = undefined)}>
+            Dismiss
+          </button>
+        )}
+      </p>
+      {failures.length > 0 && (
+        <ul tabIndex={0} aria-label="Failures">
+          {failures.map(({ agent, reason }) => (
+            <li key={agentKeyOf(agent)}>
+              <span class="name">{agentKeyOf(agent)}</span>: {reason}
+            </li>
+          ))}
+        </ul>
+      )}
+    </div>
+  )
+}

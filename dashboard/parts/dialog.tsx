@@ -1,0 +1,96 @@
+import { useSignal } from '@preact/signals'
+import type { ComponentChildren, JSX } from 'preact'
+import { useEffect, useId, useRef } from 'preact/hooks'
+import { describeFailure } from '../api/api-client.ts'
+import { sentence } from './state.tsx'
+
+interface DialogProps {
+  readonly title: string
+  readonly closed: () => void
+  /** `close` gives the focus back to where it was. */
+  readonly children: (close: () => void) => ComponentChildren
+}
+
+/** A window before the page, open for as long as it is rendered. */
+export function Dialog({ title, closed, children }: DialogProps): JSX.Element {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const id = useId()
+  useEffect(() => dialog.current?.showModal(), [])
+  return (
+    <dialog ref={dialog} aria-labelledby={id} onClose={closed}>
+      <h2 id={id}>{title}</h2>
+      {children(() => dialog.current?.close())}
+    </dialog>
+  )
+}
+
+interface FormProps {
+  /** The text of the button that submits. */
+  readonly verb: string
+  /** If it rejects, the form stays and shows the reason. */
+  readonly send: (form: FormData) => Promise<void>
+  readonly cancel: () => void
+  readonly children: ComponentChildren
+}
+
+export function DialogForm({ verb, send, cancel, children }: FormProps): JSX.Element {
+  const isSending = useSignal(false)
+  const failure = useSignal('')
+  const submit = async (form: HTMLFormElement): Promise<void> => {
+    if (isSending.value) return
+    isSending.value = true
+    try {
+      await send(new FormData(form))
+    } catch (error) {
+      failure.value = sentence(describeFailure(error))
+    }
+    isSending.value = false
+  }
+  return (
+    <form
+      onSubmit={(event) => {
+        event.preventDefault()
+        void submit(event.currentTarget)
+      }}
+    >
+      {children}
+      {failure.value !== '' && (
+        <p class="notice" role="alert">
+          {failure.value}
+        </p>
+      )}
+      <div class="actions">
+        <button type="button" onClick={cancel}>
+          Cancel
+        </button>
+        <button type="submit" class="strong" aria-disabled={isSending.value}>
+          {verb}
+        </button>
+      </div>
+    </form>
+  )
+}
+
+interface FieldProps {
+  readonly title: string
+  readonly hint: string
+  readonly children: ComponentChildren
+}
+
+export function Field({ title, hint, children }: FieldProps): JSX.Element {
+  return (
+    <label>
+      {title}
+      {children}
+      <span class="label">{hint}</span>
+    </label>
+  )
+}
+
+/** The items of a field in which commas separate them. */
+export function itemsOf(text: string): string[] {
+  return text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '')
+}
