@@ -264,7 +264,9 @@ describe('the API', () => {
     expect(new Set(names)).toEqual(
       new Set([
         'blockEndpoint.reason',
+        'changeAgent.labels',
         'createJoinKey.labels',
+        'createJoinKey.shared',
         'createJoinKey.tenant',
         'exportRecords.cursor',
         'importRecords.records',

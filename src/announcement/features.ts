@@ -91,6 +91,9 @@ export const NODE_FEATURES = {
     'Responds to calls of other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
     'either direction.',
   'enrolls-agents': 'Responds to the calls `agents.enroll` and `agents.sighted`.',
+  'changes-agents':
+    'Applies changed labels and patterns of agents, and `shared` and `reenroll` of join keys. ' +
+    'Responds to the call `agents.is-online`.',
   'takes-records':
     'Responds to the calls `records.push` and `records.hand-over`, and divides buckets among the ' +
     'pages of `records.pull`.',

@@ -124,9 +124,9 @@ export const ENROLLMENT_FAULTS: readonly Fault[] = [
   },
   {
     name: 'approval-undoes-removal',
-    file: 'src/server/features/agents/enrollment/agent-operations.ts',
+    file: 'src/server/features/agents/agent-record.ts',
     search: 'approve: 1,',
-    replace: 'approve: 3,',
+    replace: 'approve: 31,',
     why: 'An approval overwrites a removal from the other side of a partition.',
     tests: ['test/campaigns/sim/enrollment.test.ts'],
   },

@@ -180,6 +180,7 @@ test('every operation responds as the document says, from any node', async () =>
   const { join_keys: keys } = await fleet.api.get<{ join_keys: { id: string }[] }>('listJoinKeys')
   expect(keys).toMatchObject([{ names: 'pump-*', used: 1, approve: true }])
   await fleet.api.get('deleteJoinKey', { params: { id: keys[0]?.id ?? '' } })
+  await fleet.api.get('changeAgent', { params: { name: 'pump-1' }, body: { labels: { a: 'b' } } })
   for (const id of ['approveAgent', 'removeAgent', 'clearAgent']) {
     expect(await fleet.api.get(id, { params: { name: 'pump-1' } })).toEqual({ durable: true })
   }

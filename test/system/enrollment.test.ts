@@ -21,6 +21,7 @@ import {
 import { eventually } from '../support/eventually.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
+import { knock } from '../support/knock.ts'
 import { startAgent, startServer } from '../support/piko.ts'
 import { listenOn } from '../support/sdk.ts'
 import { stateFolder } from '../support/state-folder.ts'
@@ -187,10 +188,12 @@ test('the join key gives the tenant, and a later tenant of that id gets no agent
 
   await api.get('deleteTenant', { params: { id: 'acme' } })
   await api.get('createTenant', tenant)
-  await eventually(async () =>
-    expect(listenOn('pump-1', { url, token })).rejects.toThrow('revoked'),
-  )
-  expect(await outcomeOf(enrollAt(url, 'pump-1', '', stateDir))).toMatch('removed')
+  const fields = { authorization: `Bearer ${token}` }
+  const handshake = { path: '/piko/v1/upstream/pump-1', fields, upgrade: true }
+  expect(await knock(node.addresses.upstream, handshake)).toMatchObject({ status: 401 })
+  expect(
+    await api.call('getAgent', { ...PUMP, query: { tenant: 'acme', enrolled: true } }),
+  ).toMatchObject({ status: 404 })
   expect(await outcomeOf(enrollAt(url, 'pump-2', joinKey))).toBe('403: unknown join key')
 })
 

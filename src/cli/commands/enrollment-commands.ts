@@ -1,6 +1,6 @@
 import { duration, flag, integer } from '../../config/schema/number-fields.ts'
 import { list, section } from '../../config/schema/section.ts'
-import { text } from '../../config/schema/text-fields.ts'
+import { choice, text } from '../../config/schema/text-fields.ts'
 import { labelList } from '../../net/label-settings.ts'
 import type {
   CreatedJoinKeyDocument,
@@ -24,6 +24,7 @@ const createJoinKey = defineCommand({
   examples: [
     'piko admin join-key create --names pump-17',
     "piko admin join-key create --names 'pump-*' --uses 1000 --expires-in 7d --labels fleet=pumps",
+    "piko admin join-key create --names 'acme-*' --uses 2 --shared acme",
   ],
   root: adminConfig,
   own: section({
@@ -36,6 +37,10 @@ const createJoinKey = defineCommand({
       default: ['{name}', '{name}--*'],
       help: 'Endpoints of each agent: ids, or beginnings and *. {name} is the name of the agent.',
     }),
+    shared: list({
+      ifEmpty: 'harmless',
+      help: 'Endpoints that all agents of the key may serve together, as replicas.',
+    }),
     uses: integer({ default: 1, min: 1, help: 'How many agents may enroll with the key.' }),
     expiresInMs: duration({
       default: '24h',
@@ -45,10 +50,18 @@ const createJoinKey = defineCommand({
     tenant: text({ ifEmpty: 'refused', help: 'Tenant of the agents.' }),
     labels: labelList({ help: 'Labels of the agents in the list of agents.' }),
     approve: flag({ help: 'Whether agents wait for "piko admin agent approve".' }),
+    reenroll: choice(['never', 'approve', 'allow'], {
+      help: 'Whether a re-imaged device may take the name of an agent that is gone.',
+    }),
   }),
-  async run({ config, own: { expiresInMs, labels, ...terms }, context }) {
+  async run({ config, own: { expiresInMs, labels, shared, reenroll, ...terms }, context }) {
     const expiry = { expires_in: formatDuration(expiresInMs) }
-    const body = { ...terms, ...expiry, labels: Object.fromEntries(labels) }
+    // A node of 0.3.0 refuses these members, so they are sent only if they say something.
+    const later = {
+      ...(shared.length > 0 && { shared }),
+      ...(reenroll !== 'never' && { reenroll }),
+    }
+    const body = { ...terms, ...expiry, ...later, labels: Object.fromEntries(labels) }
     const call = { what: 'make a join key', method: 'POST', path: 'join-keys', body } as const
     const made = (await callApi(config, call)) as CreatedJoinKeyDocument
     context.print(`${made.key}\n`)
@@ -92,14 +105,68 @@ const deleteJoinKey = adminCommand({
   }),
 })
 
-function agentCommand(verb: 'approve' | 'remove' | 'clear', summary: string, description: string) {
+const tenantFlag = text({ ifEmpty: 'refused', help: 'Tenant of the agent.' })
+
+const approveAgent = adminCommand({
+  word: 'agent approve',
+  arguments: '<name>',
+  summary: 'Let in an agent that waits for approval',
+  description:
+    'An agent waits if it is new, re-imaged or forgotten. Compare its key fingerprint with the ' +
+    'one in its log. It connects with its next attempt.',
+  examples: ['piko admin agent approve pump-17'],
+  own: section({
+    tenant: tenantFlag,
+    keyFingerprint: text({ ifEmpty: 'refused', help: 'Approve only the key pair with this one.' }),
+  }),
+  call: ({ positionals: [name = ''], own: { tenant, keyFingerprint } }) => ({
+    what: `approve agent ${JSON.stringify(name)}`,
+    method: 'POST',
+    path: `agents/${encodeURIComponent(name)}/approve`,
+    query: { tenant, ...(keyFingerprint !== '' && { key_fingerprint: keyFingerprint }) },
+  }),
+})
+
+const changeAgent = adminCommand({
+  word: 'agent change',
+  arguments: '<name>',
+  summary: 'Change the labels or endpoints of an enrolled agent',
+  description:
+    'Each flag replaces the whole list. Within 2 s all nodes end the tunnels that --listen no ' +
+    'longer permits.',
+  examples: [
+    'piko admin agent change pump-17 --labels fleet=pumps --labels site=basel',
+    "piko admin agent change pump-17 --listen '{name}'",
+  ],
+  own: section({
+    tenant: tenantFlag,
+    listen: list({
+      ifEmpty: 'refused',
+      help: 'Its endpoints, with the shared ones: ids, or beginnings and *. {name} is its name.',
+    }),
+    labels: labelList({ help: 'Its labels in the list of agents.' }),
+    dropLabels: flag({ help: 'Whether to leave it without labels.' }),
+  }),
+  call: ({ positionals: [name = ''], own: { tenant, listen, labels, dropLabels } }) => ({
+    what: `change agent ${JSON.stringify(name)}`,
+    method: 'PATCH',
+    path: `agents/${encodeURIComponent(name)}`,
+    query: { tenant },
+    body: {
+      ...(listen.length > 0 && { listen }),
+      ...((labels.length > 0 || dropLabels) && { labels: Object.fromEntries(labels) }),
+    },
+  }),
+})
+
+function agentCommand(verb: 'remove' | 'clear', summary: string, description: string) {
   return adminCommand({
     word: `agent ${verb}`,
     arguments: '<name>',
     summary,
     description,
     examples: [`piko admin agent ${verb} pump-17`],
-    own: section({ tenant: text({ ifEmpty: 'refused', help: 'Tenant of the agent.' }) }),
+    own: section({ tenant: tenantFlag }),
     call: ({ positionals: [name = ''], own: { tenant } }) => ({
       what: `${verb} agent ${JSON.stringify(name)}`,
       method: verb === 'clear' ? 'DELETE' : 'POST',
@@ -113,11 +180,8 @@ export const COMMANDS: readonly Command[] = [
   createJoinKey,
   listJoinKeys,
   deleteJoinKey,
-  agentCommand(
-    'approve',
-    'Let in an agent that waits for approval',
-    'Agents wait if their join key was made with --approve. It connects with its next attempt.',
-  ),
+  approveAgent,
+  changeAgent,
   agentCommand(
     'remove',
     'Shut out an enrolled agent',

@@ -57,7 +57,7 @@ export async function askStatus(config: StatusTarget, question: StatusQuestion):
 export interface ApiCall {
   /** Its purpose, for errors: `drain node "n2"`. */
   readonly what: string
-  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** Below `/api/v1/`; names in it are percent-encoded. */
   readonly path: string
   /** Empty values are left out. */

@@ -89,6 +89,8 @@ export interface PikoEvent {
     | 'tunnel.connected'
     | 'tunnel.disconnected'
     | 'agent.enrolled'
+    | 'agent.reenrolled'
+    | 'agent.waiting'
     | 'agent.duplicated'
     | 'certificate.expiring'
     | 'certificate.issued'

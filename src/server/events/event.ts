@@ -18,6 +18,8 @@ export const EVENT_TYPES = {
   'tunnel.connected': 'An agent or SDK program opened a tunnel to a node.',
   'tunnel.disconnected': 'An agent or SDK program lost or closed its tunnel to a node.',
   'agent.enrolled': 'An agent enrolled with a join key. It may wait for approval.',
+  'agent.reenrolled': 'A re-imaged device took the name of an enrolled agent, with a new key pair.',
+  'agent.waiting': 'A re-imaged or forgotten agent began to wait for approval.',
   'agent.duplicated': 'The identity of an enrolled agent is in use on several machines.',
   'certificate.expiring':
     'The certificate of a port or of a host name expires within 14 days, 7 days or a day.',

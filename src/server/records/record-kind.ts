@@ -13,6 +13,8 @@ export interface RecordKind<Value extends object> {
    * records that have an end, but never these. Take their times from `RecordStore.time`.
    */
   readonly takesAccessAway?: boolean
+  /** Returns the tenant that owns a record. The record is deleted with that tenant. */
+  tenantOf?(key: string, value: Value): string
 }
 
 export function defineRecordKind<Value extends object>(kind: RecordKind<Value>): RecordKind<Value> {

@@ -28,6 +28,8 @@ import { type RestorePlan, planRestore } from './restore-plan.ts'
 /** How often the store expires records, compares digests, and checks for saves that are due. */
 const TICK_MS = 250
 
+const DELETIONS_PER_WRITE = 1_000
+
 const UNSHARED = 'nodes share this only if all of them have the same cluster.secret'
 
 /** Who holds a lease, and until when by the backend's clock. */
@@ -206,6 +208,25 @@ export class RecordStore {
 
   async delete(kind: RecordKind<object>, key: string): Promise<Written> {
     return this.putAll(kind, [[key, {}]])
+  }
+
+  /**
+   * Deletes the records that a tenant owns (`RecordKind.tenantOf`). Resolves with the outcome of
+   * the last write, or with undefined if there were none. Rejects like `put`.
+   */
+  async deleteOfTenant(tenantId: string): Promise<Written | undefined> {
+    let written: Written | undefined
+    for (const { kind } of this.replica.kinds.values()) {
+      if (kind.tenantOf === undefined) continue
+      const owned = this.list(kind).filter(({ key, value }) => {
+        return kind.tenantOf?.(key, value) === tenantId
+      })
+      while (owned.length > 0) {
+        const deletions = owned.splice(0, DELETIONS_PER_WRITE).map(({ key }) => [key, {}] as const)
+        written = await this.putAll(kind, deletions)
+      }
+    }
+    return written
   }
 
   /**

@@ -43,7 +43,7 @@ export class ApiError {
 export interface OperationFacts<Params extends Members, Query extends Members, Body> {
   /** `operationId`: unique, and the name of the generated client's method. */
   readonly id: string
-  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** Below `/api/v1`; each `{name}` is one of `params`, and never empty. */
   readonly path: string
   readonly scope: Scope

@@ -1,6 +1,8 @@
 import { parseTarget } from '../../../announcement/target.ts'
+import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shaped } from '../../../std/shape.ts'
 import { defineRecordKind } from '../../records/record-kind.ts'
+import { splitRouteKey } from '../../tenants/route-key.ts'
 
 /** One target in the network of an agent, as an endpoint. */
 export interface Service {
@@ -23,4 +25,5 @@ export const SERVICE = defineRecordKind<Service>({
     return service && parseTarget(service.target) && service
   },
   budget: 100_000,
+  tenantOf: (key) => splitRouteKey(asRouteKey(key)).tenantId,
 })

@@ -148,6 +148,9 @@ const deleteTenant = operation({
   path: '/tenants/{id}',
   scope: 'write',
   summary: 'Deletes a tenant that the API made, and ends its tunnels.',
+  description:
+    'Its enrolled agents, join keys and network services are deleted too. After a 503, call ' +
+    'it again to delete the rest.',
   params,
   response: written,
   respond: async (source: TenantSource, { params: { id } }) => source.delete(id),

@@ -97,8 +97,11 @@ class TenantRecords {
   async delete(id: string): Outcome {
     const { records, tenants } = this.node
     if (tenants.isOfFile(id)) return ofFile(id)
-    if (records.get(TENANT, id) === undefined) return unknownTenant(id)
-    return { id, ...(await records.delete(TENANT, id)) }
+    // The tenant goes first, which ends all access. If the rest fails, a second call finishes it.
+    const deleted = records.get(TENANT, id) && (await records.delete(TENANT, id))
+    const swept = await records.deleteOfTenant(id)
+    const written = deleted ?? swept
+    return written === undefined ? unknownTenant(id) : { id, ...written }
   }
 
   /** Only conflicts of this tenant count: those of others must not block it. */

@@ -63,7 +63,7 @@ export class EnrollingNode extends SimNode {
     const { id: nodeId, records, calls, order, timers, logger, majority } = this
     const tenants = new TenantDirectory([])
     const config = { stateDir: machine.disk ? 'disk' : '', stateUrl: { isSet: false } }
-    const table = { node: (id: string) => this.process.table.node(id) }
+    const table = { node: (id: string) => this.process.table.node(id), watch: () => {} }
     const services = { nodeId, records, calls, logger, tenants, config, table, events: this.bus }
     this.services = services as unknown as NodeServices
     this.roster = new Roster(tenants, true)
@@ -93,6 +93,7 @@ export class EnrollingNode extends SimNode {
   async operate(id: string, name: string): Promise<{ readonly status: number }> {
     const bound = AGENT_OPERATIONS.find((operation) => operation.id === id)?.bind({
       node: this.services,
+      roster: this.roster,
     })
     const response = await bound?.respond({ params: { name }, query: { tenant: '' } } as never)
     return response instanceof ApiError ? response : { status: 200, ...(response as object) }

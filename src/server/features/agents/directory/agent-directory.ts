@@ -12,7 +12,16 @@ import {
   type PrimaryServices,
   defineFeature,
 } from '../../feature.ts'
-import { AGENT, splitAgentKey } from '../agent-record.ts'
+import {
+  AGENT,
+  AGENT_CHANGE,
+  agentOf,
+  CANDIDATE,
+  candidateOf,
+  keyFingerprint,
+  sharedOf,
+  splitAgentKey,
+} from '../agent-record.ts'
 import {
   type AgentDetailDocument,
   type AgentSearch,
@@ -69,6 +78,8 @@ class AgentDirectory implements AgentSource {
   ]
   readonly recordHandlers = [
     recordHandler(AGENT, (key) => this.recordChanged(key)),
+    recordHandler(AGENT_CHANGE, (key) => this.recordChanged(key)),
+    recordHandler(CANDIDATE, (key) => this.recordChanged(key)),
     recordHandler(LAST_SEEN, (key) => this.recordChanged(key)),
   ]
   readonly endpointLabels: EndpointLabels
@@ -137,7 +148,7 @@ class AgentDirectory implements AgentSource {
 
   private recordChanged(key: string): void {
     if (this.primary === undefined) return
-    const record = this.node.records.get(AGENT, key)?.value
+    const record = candidateOf(this.node.records, key)?.agent ?? agentOf(this.node.records, key)
     const saved = this.node.records.get(LAST_SEEN, key)?.value
     this.hasEnrolled = true
     this.agents.recordChanged(splitAgentKey(key), record, saved)
@@ -195,6 +206,7 @@ class AgentDirectory implements AgentSource {
   private documentOf(row: AgentRow, rttMs: number | undefined): ListedAgentDocument {
     const { tenantId, record, present, past } = row
     const { version = '', platform = '', address = '', listeners = [] } = row.lastSeen ?? {}
+    const waiting = record?.state === 'pending' ? record.waiting : undefined
     const labels = row.labelsOf(listeners)
     const seenMs = Math.max(past?.atMs ?? 0, ...present.map(({ feed }) => feed.readAtMs))
     return {
@@ -205,12 +217,16 @@ class AgentDirectory implements AgentSource {
         enrolled_at: timeText(record.enrolledAtMs),
         join_key_id: record.joinKeyId,
         listen: record.listen,
+        shared: sharedOf(record),
+        key_fingerprint: keyFingerprint(record.publicKey),
+        cause: record.state === 'pending' ? (waiting?.cause ?? 'new') : undefined,
+        contested: waiting?.contested,
       },
       duplicated: row.isDuplicated,
       last_seen: seenMs === 0 ? undefined : timeText(seenMs),
       version,
-      platform,
-      address,
+      platform: waiting?.platform ?? platform,
+      address: waiting?.address ?? address,
       labels: Object.fromEntries(
         labels.map((label) => label.split(/=(.*)/s, 2) as [string, string]),
       ),

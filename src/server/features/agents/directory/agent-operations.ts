@@ -14,6 +14,7 @@ import {
   type ValueOf,
   word,
 } from '../../../admin/api/schema.ts'
+import { WAITING_CAUSES } from '../agent-record.ts'
 import { LISTED_STATES } from './agent-table.ts'
 import { listedId } from './last-seen.ts'
 
@@ -21,6 +22,16 @@ const enrollment = object('Enrollment', 'How an agent enrolled; missing with an 
   enrolled_at: time('When it enrolled.'),
   join_key_id: text('The join key that it used.'),
   listen: list('The endpoints that it may listen on; `*` ends a beginning.', text('')),
+  shared: list('Those of `listen` that it shares with the agents of its join key.', text('')),
+  key_fingerprint: text('Names its key pair. An agent that waits shows it too.'),
+  cause: optional(
+    word(
+      'Why it waits. `reimaged`: a new key pair asks for an enrolled name. `forgotten`: it says ' +
+        'that it was enrolled, as after a restore, and nothing proves that.',
+      WAITING_CAUSES,
+    ),
+  ),
+  contested: optional(text('While it waits: a pattern under which another identity listened.')),
 })
 
 const summary = {

@@ -1,27 +1,43 @@
 import { DAY_MS } from '../../../../std/duration.ts'
 import { WRITTEN } from '../../../admin/api/members.ts'
 import { ApiError, operation } from '../../../admin/api/operation.ts'
-import { mayBeEmpty, object, text } from '../../../admin/api/schema.ts'
+import {
+  list,
+  mayBeEmpty,
+  type MembersOf,
+  nonEmpty,
+  object,
+  optional,
+  table,
+  text,
+} from '../../../admin/api/schema.ts'
 import type { Written } from '../../../records/record-backend.ts'
 import { RecordError, type RecordErrorCode } from '../../../records/record-set.ts'
 import type { NodeServices } from '../../feature.ts'
-import { AGENT, agentKey, type AgentRecord } from '../agent-record.ts'
-import { CLEARED, JOIN_KEY } from './join-key.ts'
-import { hasDurableStorage } from './registrar.ts'
-import { enrollmentId } from './roster.ts'
-
-/**
- * How far each change raises the version of an AGENT record (`Replacement.step`). Two sides of a
- * partition may change the same enrollment, and their clocks must not decide the outcome. A removal
- * wins against an approval. Clearing wins against a removal, or a late removal of the old agent
- * would overwrite the one that has enrolled under its name since.
- */
-const STEPS = { approve: 1, remove: 2, clear: 1_000 } as const
+import {
+  AGENT,
+  AGENT_CHANGE,
+  agentKey,
+  type AgentName,
+  agentOf,
+  type AgentRecord,
+  CANDIDATE,
+  candidateOf,
+  keyFingerprint,
+  splitAgentKey,
+  STEPS,
+} from '../agent-record.ts'
+import { overlapRefusal } from './admission.ts'
+import { CLEARED, JOIN_KEY, listenOf } from './join-key.ts'
+import { ENROLL, ENROLL_TIMEOUT_MS, hasDurableStorage } from './registrar.ts'
+import { enrollmentId, type Roster } from './roster.ts'
+import { mistakeInTerms, olderNodeError } from './terms.ts'
 
 const UNDECIDED = new Set<RecordErrorCode>(['minority', 'not-confirmed'])
 
 interface Source {
   readonly node: NodeServices
+  readonly roster: Roster
 }
 
 const AGENT_PARAMETERS = {
@@ -38,10 +54,44 @@ const approveAgent = operation({
   scope: 'write',
   summary: 'Lets in an agent that waits for approval.',
   description: 'It connects with its next attempt.',
-  ...AGENT_PARAMETERS,
+  params: AGENT_PARAMETERS.params,
+  query: {
+    ...AGENT_PARAMETERS.query,
+    key_fingerprint: optional(nonEmpty(text('Approves only this key pair; otherwise 409.'))),
+  },
   response: changed,
-  respond: async ({ node }: Source, { params: { name }, query: { tenant: tenantId } }) =>
-    approve(node, agentKey({ tenantId, name })),
+  respond: async ({ node }: Source, { params: { name }, query }) =>
+    approve(node, agentKey({ tenantId: query.tenant, name }), query.key_fingerprint),
+})
+
+const TERMS = {
+  labels: optional(mayBeEmpty(table('Replaces the labels that it was given.', text('The value.')))),
+  listen: optional(
+    nonEmpty(
+      list(
+        'Replaces the endpoints that it may listen on, with the shared ones: ids, or beginnings ' +
+          'and `*`. `{name}` is its name.',
+        text('A pattern.'),
+      ),
+    ),
+  ),
+}
+
+const changeAgent = operation({
+  id: 'changeAgent',
+  method: 'PATCH',
+  path: '/agents/{name}',
+  scope: 'write',
+  summary: 'Changes the labels or the endpoints of an enrolled agent.',
+  description:
+    'Within 2 s all nodes end its tunnels that `listen` no longer permits. Endpoints of another ' +
+    'agent are refused with 409, unless their join key shares them.',
+  ...AGENT_PARAMETERS,
+  body: object('AgentChange', 'What changes; the rest stays.', TERMS),
+  auditFields: ({ listen }) => (listen === undefined ? {} : { listen: listen.join(' ') }),
+  response: changed,
+  respond: async (source: Source, { params: { name }, query: { tenant: tenantId }, body }) =>
+    change(source, { tenantId, name }, body),
 })
 
 const removeAgent = operation({
@@ -74,18 +124,56 @@ const clearAgent = operation({
     clearOrRemove(node, agentKey({ tenantId, name })),
 })
 
-export const AGENT_OPERATIONS = [approveAgent, removeAgent, clearAgent]
+export const AGENT_OPERATIONS = [approveAgent, changeAgent, removeAgent, clearAgent]
 
-async function approve({ records, config }: NodeServices, key: string) {
-  const { value: agent, swap } = await records.readForSwap(AGENT, key)
+async function approve(node: NodeServices, key: string, fingerprint: string | undefined) {
+  const { records, config } = node
+  const { value: enrolled, swap } = await records.readForSwap(AGENT, key)
+  const candidate = candidateOf(records, key)?.agent
+  const agent = candidate ?? enrolled
   if (agent === undefined) return notEnrolled(key)
-  if (agent.state === 'removed') {
-    return new ApiError(409, `${key} was removed; clear it, and let it enroll again`)
-  }
-  // A second approval must not be written: two steps would equal that of a removal.
+  if (agent.state === 'removed') return wasRemoved(key)
+  const own = keyFingerprint(agent.publicKey)
+  if ((fingerprint ?? own) !== own)
+    return new ApiError(409, `${key} has the key fingerprint ${own}`)
+  if (candidate !== undefined) return approveCandidate(node, key, candidate)
   if (agent.state === 'approved') return { durable: hasDurableStorage(config) }
-  const written = await swap({ value: { ...agent, state: 'approved' }, step: STEPS.approve })
-  return written ?? changedMeanwhile(key)
+  const value = { ...agent, state: 'approved', waiting: undefined } as const
+  return (await swap({ value, step: STEPS.approve })) ?? changedMeanwhile(key)
+}
+
+/** A candidate holds neither its name nor its endpoints yet, so the registrar has to enroll it. */
+async function approveCandidate(node: NodeServices, key: string, agent: AgentRecord) {
+  const { publicKey, waiting } = agent
+  const { name } = splitAgentKey(key)
+  const applicant = { name, publicKey, address: waiting?.address ?? '', approved: key }
+  const outcome = await node.calls.call(node.nodeId, ENROLL, applicant, ENROLL_TIMEOUT_MS)
+  if ('error' in outcome) return new ApiError(outcome.status === 503 ? 503 : 409, outcome.error)
+  if (outcome.key === key) return { durable: hasDurableStorage(node.config) }
+  return new ApiError(409, `its key pair is enrolled as ${outcome.key}`)
+}
+
+async function change({ node, roster }: Source, name: AgentName, terms: MembersOf<typeof TERMS>) {
+  const { records } = node
+  const key = agentKey(name)
+  if (terms.labels === undefined && terms.listen === undefined) {
+    return new ApiError(400, 'nothing to change: give labels, listen or both')
+  }
+  const patterns = terms.listen && [...new Set(listenOf({ listen: terms.listen }, name.name))]
+  const mistake = mistakeInTerms({ ...terms, listen: patterns }, name.tenantId)
+  if (mistake !== undefined) return new ApiError(400, mistake)
+  const older = olderNodeError(node.table, 'changes of agents')
+  if (older !== undefined) return older
+  const { swap } = await records.readForSwap(AGENT_CHANGE, key)
+  const agent = agentOf(records, key)
+  if (agent === undefined) return notEnrolled(key)
+  if (agent.state === 'removed') return wasRemoved(key)
+  const [labels, listen] = [terms.labels ?? agent.labels, patterns ?? agent.listen]
+  const added = listen.filter((pattern) => !agent.listen.includes(pattern))
+  const overlap = overlapRefusal(roster, { key, agent: { ...agent, listen: added } })
+  if (overlap !== undefined) return new ApiError(overlap.status, overlap.error)
+  const value = { labels, listen, enrolledAtMs: agent.enrolledAtMs }
+  return (await swap({ value })) ?? changedMeanwhile(key)
 }
 
 /** A removal is a plain write, so it works in a minority and without the coordinating node. */
@@ -99,8 +187,12 @@ async function remove({ records }: NodeServices, key: string): Promise<Written |
     if (written === undefined) throw error
   })
   const agent = records.get(AGENT, key)?.value
-  if (agent === undefined) return written ?? notEnrolled(key)
-  return agent.state === 'removed' && written !== undefined ? written : put(agent)
+  if (agent !== undefined) {
+    return agent.state === 'removed' && written !== undefined ? written : put(agent)
+  }
+  // A forgotten agent has proven nothing, so its removal reserves no endpoints.
+  const forgotten = candidateOf(records, key)?.agent
+  return written ?? (forgotten ? put({ ...forgotten, listen: [] }) : notEnrolled(key))
 }
 
 /** Clearing also takes access away, and that half of it needs no majority. */
@@ -121,14 +213,26 @@ async function clearOrRemove(node: NodeServices, key: string): Promise<Written |
 /** Clearing frees a name and undoes a removal, so both of its writes need a majority. */
 async function clear({ records }: NodeServices, key: string): Promise<Written | ApiError> {
   const { value: agent, nowMs, swap } = await records.readForSwap(AGENT, key)
-  if (agent === undefined) return notEnrolled(key)
+  if (agent === undefined) {
+    return records.get(CANDIDATE, key) ? records.delete(CANDIDATE, key) : notEnrolled(key)
+  }
   const { joinKeyId } = agent
   const endMs = Math.max(nowMs, records.get(JOIN_KEY, joinKeyId)?.value.endsAtMs ?? 0)
   // CLEARED comes first, so that a crash between the two writes cannot free a use of the join key.
   // It lasts a day longer than the key can be used.
   const mark = { value: { joinKeyId }, expiresAtMs: endMs + DAY_MS }
   const marked = await records.compareAndSet(CLEARED, enrollmentId({ key, agent }), () => mark)
-  return (marked && (await swap({ step: STEPS.clear }))) ?? changedMeanwhile(key)
+  const cleared = marked && (await swap({ step: STEPS.clear }))
+  if (cleared === undefined) return changedMeanwhile(key)
+  // What is left has no effect, so a failure to delete it is none of the operation.
+  for (const kind of [AGENT_CHANGE, CANDIDATE]) {
+    if (records.has(kind, key)) await records.delete(kind, key).catch(() => {})
+  }
+  return cleared
+}
+
+function wasRemoved(key: string): ApiError {
+  return new ApiError(409, `${key} was removed; clear it, and let it enroll again`)
 }
 
 function changedMeanwhile(key: string): ApiError {

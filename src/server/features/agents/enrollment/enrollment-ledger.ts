@@ -1,16 +1,40 @@
 import { shaped } from '../../../../std/shape.ts'
+import { defineCall, textBody } from '../../../calls/call.ts'
+import { gather, reachableIds } from '../../../calls/gather.ts'
 import { eventId } from '../../../events/event-bus.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import { RecordError } from '../../../records/record-set.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
-import { AGENT, splitAgentKey } from '../agent-record.ts'
-import { admit, type Applicant, type Refusal } from './admission.ts'
-import { CLEARED, findJoinKey } from './join-key.ts'
+import {
+  AGENT,
+  agentKey,
+  type AgentRecord,
+  CANDIDATE,
+  candidateOf,
+  keyFingerprint,
+  splitAgentKey,
+  STEPS,
+} from '../agent-record.ts'
+import { admit, type Admitted, type Applicant, type Refusal } from './admission.ts'
+import { CLEARED, findJoinKey, joinKeyId, reenrollOf } from './join-key.ts'
 import { type Enrolled, enrollmentId, type Roster } from './roster.ts'
+import { ServedEndpoints } from './served-endpoints.ts'
+import { WaitingList } from './waiting-list.ts'
+
+/** Asks whether a node has a tunnel of the enrolled agent with this public key. */
+export const IS_ONLINE = defineCall<string, boolean>({
+  name: 'agents.is-online',
+  parse: textBody,
+  merge: (results) => results.includes(true),
+})
 
 /** An accepted enrollment. It is finished once its AGENT record has been written. */
 interface Entry extends Enrolled {
   readonly address: string
+  /** For a re-imaged device: the public key that the record has until then. */
+  readonly replaces?: string | undefined
+  /** For a re-imaged device: the id of the join key that it presented. */
+  readonly presented?: string | undefined
 }
 
 /** The value of the ledger: the enrollments that were accepted last, and the deciding node. */
@@ -47,6 +71,9 @@ const ROUNDS_MAX = 5
 /** For each applicant that was decided, in order: its refusal, or undefined if it is enrolled. */
 type Outcomes = readonly (Refusal | undefined)[]
 
+/** Undefined for a key pair that is enrolled already. */
+type Decision = Admitted | Refusal | undefined
+
 /**
  * Decides enrollments so that no name, endpoint or use of a join key is given away twice.
  *
@@ -70,11 +97,25 @@ export class EnrollmentLedger {
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
   private readonly roster: Roster
+  private readonly served: ServedEndpoints
+  private readonly waitingList: WaitingList
 
   constructor(node: NodeServices, primary: PrimaryServices, roster: Roster) {
     this.node = node
     this.primary = primary
     this.roster = roster
+    this.served = new ServedEndpoints(node.table, roster)
+    this.waitingList = new WaitingList(node)
+  }
+
+  /** The response to an applicant that is in the waiting list, and needs no new decision yet. */
+  recall(applicant: Applicant): Refusal | undefined {
+    const { name, receipt, approved } = applicant
+    const tenantIds = [this.joinKeyOf(applicant)?.tenantId, receipt?.tenant_id]
+    const keys = tenantIds.flatMap((id) =>
+      id === undefined ? [] : agentKey({ tenantId: id, name }),
+    )
+    return approved === undefined ? this.waitingList.recall(applicant, keys, Date.now()) : undefined
   }
 
   /**
@@ -85,44 +126,105 @@ export class EnrollmentLedger {
   async enroll(applicants: readonly Applicant[]): Promise<Outcomes> {
     const { records, nodeId } = this.node
     for (let round = 0; round < ROUNDS_MAX; round++) {
+      const gone = await this.goneOf(applicants)
       const ledger = await records.readForSwap(ENROLLMENT_LEDGER, 'last')
       const { value: last, nowMs } = ledger
       if (last?.nodeId !== nodeId) await this.catchUpWithOlder()
       await this.finish(last?.entries ?? [])
       if (last?.entries.some((entry) => this.isUnfinished(entry)) === true) continue
-      const { outcomes, entries } = this.decide(applicants, nowMs)
-      if (entries.length === 0) return outcomes
+      const { decisions, entries } = this.decide(applicants, gone, nowMs)
+      if (entries.length === 0) return this.outcomesOf(applicants, decisions, nowMs)
       const batch = { value: { nodeId, entries }, expiresAtMs: nowMs + KEPT_MS }
       if ((await ledger.swap(batch)) === undefined) continue
       await this.finish(entries)
-      return outcomes
+      return this.outcomesOf(applicants, decisions, nowMs)
     }
     throw new RecordError('not-confirmed', 'another node enrolls agents at the same time')
   }
 
+  /** The public keys of the agents that applicants may replace, and that have no tunnel. */
+  private async goneOf(applicants: readonly Applicant[]): Promise<ReadonlySet<string>> {
+    const { calls, table } = this.node
+    const gone = new Set<string>()
+    const check = async (applicant: Applicant): Promise<void> => {
+      const joinKey = this.joinKeyOf(applicant)
+      const mayReplace = joinKey !== undefined && reenrollOf(joinKey) !== 'never'
+      const asked = mayReplace ? agentKey({ ...joinKey, name: applicant.name }) : ''
+      const { publicKey } = this.roster.get(applicant.approved ?? asked) ?? {}
+      if (publicKey === undefined) return
+      const { results, missing } = await gather(calls, reachableIds(table), IS_ONLINE, publicKey)
+      if (missing.length === 0 && !results.includes(true)) gone.add(publicKey)
+    }
+    await Promise.all(applicants.map(check))
+    return gone
+  }
+
   /** Applies `admit` to one applicant after the other. A known key pair needs no new entry. */
-  private decide(applicants: readonly Applicant[], nowMs: number) {
-    const { roster, node } = this
-    const usesOf = roster.usesOfJoinKeys(node.records)
-    const outcomes: (Refusal | undefined)[] = []
+  private decide(applicants: readonly Applicant[], gone: ReadonlySet<string>, nowMs: number) {
+    const { roster } = this
+    const facts = this.factsAt(gone, nowMs)
+    const decisions: Decision[] = []
     const entries: Entry[] = []
+    const before = new Map<string, AgentRecord | undefined>()
     let byteLength = 0
     for (const applicant of applicants) {
       if (byteLength >= BATCH_BYTES) break
-      const outcome =
+      const decision: Decision =
         roster.withPublicKey(applicant.publicKey) === undefined
-          ? admit(applicant, { roster, joinKey: this.joinKeyOf(applicant), usesOf, nowMs })
+          ? admit(applicant, { ...facts, joinKey: this.joinKeyOf(applicant) })
           : undefined
-      outcomes.push(outcome !== undefined && 'error' in outcome ? outcome : undefined)
-      if (outcome === undefined || 'error' in outcome) continue
-      entries.push({ ...outcome, address: applicant.address })
+      decisions.push(decision)
+      if (decision === undefined || 'error' in decision || decision.isCandidate === true) continue
+      const { key, agent, replaces } = decision
+      const { address, joinKeyHash } = applicant
+      const presented =
+        replaces && (joinKeyHash ? joinKeyId(joinKeyHash) : facts.candidateOf(key)?.presented)
+      entries.push({ key, agent, address, ...(replaces && { replaces, presented }) })
       byteLength += Buffer.byteLength(JSON.stringify(entries.at(-1)))
       // The following applicants must see this agent. It leaves the roster again below, and returns
       // when its record is written.
-      roster.set(outcome.key, outcome.agent)
+      before.set(key, roster.get(key))
+      roster.set(key, agent)
     }
-    for (const { key } of entries) roster.set(key, undefined)
-    return { outcomes, entries }
+    for (const [key, agent] of before) roster.set(key, agent)
+    return { decisions, entries }
+  }
+
+  private factsAt(gone: ReadonlySet<string>, nowMs: number) {
+    const { roster, served } = this
+    const { records, tenants, config } = this.node
+    let cleared: ReadonlySet<string | undefined> | undefined
+    return {
+      roster,
+      nowMs,
+      usesOf: roster.usesOfJoinKeys(records),
+      candidateOf: (key: string) => candidateOf(records, key),
+      contestOf: (applicant: Enrolled) => served.contestOf(applicant, nowMs),
+      isGone: (publicKey: string) => gone.has(publicKey),
+      isCleared: (publicKey: string) => {
+        cleared ??= new Set(records.list(CLEARED).map(({ key }) => key.split(' ')[2]))
+        return cleared.has(publicKey)
+      },
+      tenantOf: (id: string) => {
+        const isKnown = id === '' ? config.upstream.tenants.length === 0 : tenants.get(id)
+        return isKnown ? { incarnation: tenants.incarnationOf(id) } : undefined
+      },
+    }
+  }
+
+  /** Lists the candidates one after the other, so that each sees the bounds of the list. */
+  private async outcomesOf(
+    applicants: readonly Applicant[],
+    decisions: readonly Decision[],
+    nowMs: number,
+  ): Promise<Outcomes> {
+    const outcomes: (Refusal | undefined)[] = []
+    for (const [i, decision] of decisions.entries()) {
+      if (decision === undefined || 'error' in decision) outcomes.push(decision)
+      else if (decision.isCandidate !== true) outcomes.push(undefined)
+      else outcomes.push(await this.waitingList.add(applicants[i] as Applicant, decision, nowMs))
+    }
+    return outcomes
   }
 
   /** Undefined if the join key is unknown, or if its tenant was deleted or replaced. */
@@ -136,28 +238,53 @@ export class EnrollmentLedger {
 
   /**
    * Whether the AGENT record is still to be written. A cleared agent must not come back, even if
-   * the clock has just jumped past the end of its mark.
+   * the clock has just jumped past the end of its mark. Nor must the agent of a deleted tenant.
    */
   private isUnfinished(entry: Entry): boolean {
-    const isCleared = this.node.records.has(CLEARED, enrollmentId(entry))
-    return !isCleared && this.roster.get(entry.key) === undefined
+    const { records, tenants } = this.node
+    const {
+      key,
+      agent: { tenantIncarnation: own },
+      replaces,
+    } = entry
+    if (records.has(CLEARED, enrollmentId(entry))) return false
+    if (own !== undefined && tenants.incarnationOf(splitAgentKey(key).tenantId) !== own)
+      return false
+    const held = this.roster.get(key)
+    return held?.publicKey === replaces && held?.state !== 'removed'
   }
 
   /** Writes the missing AGENT records. The node whose write succeeds reports the enrollment. */
   private async finish(entries: readonly Entry[]): Promise<void> {
-    const { records, events, logger } = this.node
+    const { records } = this.node
     const write = async (entry: Entry): Promise<void> => {
-      const { key, agent, address } = entry
-      const create = () => (this.isUnfinished(entry) ? { value: agent } : undefined)
+      const { key, agent, replaces } = entry
+      const change = { value: agent, step: replaces === undefined ? undefined : STEPS.reenroll }
+      const create = () => (this.isUnfinished(entry) ? change : undefined)
       if ((await records.compareAndSet(AGENT, key, create)) === undefined) return
-      const { tenantId, name } = splitAgentKey(key)
-      const data = { state: agent.state, join_key_id: agent.joinKeyId, address }
-      const id = eventId('agent.enrolled', enrollmentId(entry))
-      events.emit({ type: 'agent.enrolled', subject: name, tenantId, data, id })
-      const about = { agent: key, 'join-key-id': agent.joinKeyId, 'client-ip': address }
-      logger.child('enrollment').info('agent enrolled', about)
+      this.report(entry)
+      if (records.get(CANDIDATE, key) !== undefined) await records.delete(CANDIDATE, key)
     }
     await Promise.all(entries.filter((entry) => this.isUnfinished(entry)).map(write))
+  }
+
+  private report(entry: Entry): void {
+    const { events, logger } = this.node
+    const { key, agent, address, replaces, presented: id = agent.joinKeyId } = entry
+    const { tenantId, name: subject } = splitAgentKey(key)
+    const type = replaces === undefined ? 'agent.enrolled' : 'agent.reenrolled'
+    const data = {
+      state: agent.state,
+      join_key_id: id,
+      address,
+      key_fingerprint: keyFingerprint(agent.publicKey),
+      ...(agent.waiting?.contested !== undefined && { contested: agent.waiting.contested }),
+    }
+    events.emit({ type, subject, tenantId, data, id: eventId(type, enrollmentId(entry)) })
+    const about = { agent: key, 'join-key-id': id, 'client-ip': address }
+    const log = logger.child('enrollment')
+    if (replaces === undefined) log.info('agent enrolled', about)
+    else log.warn('agent enrolled again with a new key pair', about)
   }
 
   /** Nodes before 0.4.0 enroll without a majority, so only they may have all of their agents. */

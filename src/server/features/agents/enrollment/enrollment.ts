@@ -1,19 +1,30 @@
+import { matches } from '../../../../auth/grant.ts'
 import { oncePerMicrotask } from '../../../../net/loop/once-per-microtask.ts'
 import { describeError } from '../../../../std/errors.ts'
+import { handler } from '../../../calls/call.ts'
 import { recordHandler } from '../../../records/record-kind.ts'
 import type { ServerConfig } from '../../../settings.ts'
+import { splitRouteKey } from '../../../tenants/route-key.ts'
 import {
   defineFeature,
   type FeatureParts,
   type NodeServices,
   type PrimaryServices,
 } from '../../feature.ts'
-import { AGENT, agentKey, type AgentRecord, enrolledAgentOf } from '../agent-record.ts'
+import {
+  AGENT,
+  AGENT_CHANGE,
+  agentKey,
+  agentOf,
+  type AgentRecord,
+  CANDIDATE,
+  enrolledAgentOf,
+} from '../agent-record.ts'
 import { AGENT_OPERATIONS } from './agent-operations.ts'
 import { verifyAgentToken } from './agent-token.ts'
 import { JOIN_KEY_OPERATIONS } from './join-key-operations.ts'
 import { CLEARED, JOIN_KEY } from './join-key.ts'
-import { ENROLLMENT_LEDGER } from './enrollment-ledger.ts'
+import { ENROLLMENT_LEDGER, IS_ONLINE } from './enrollment-ledger.ts'
 import { Registrar } from './registrar.ts'
 import { Roster } from './roster.ts'
 import { SIGNING_KEY, SigningKeys } from './signing-keys.ts'
@@ -36,23 +47,28 @@ class Enrollment implements FeatureParts {
   readonly roster: Roster
   readonly handlers
   readonly enrollment
-  readonly recordKinds = [AGENT, JOIN_KEY, CLEARED, ENROLLMENT_LEDGER, SIGNING_KEY]
+  readonly recordKinds = [CANDIDATE, JOIN_KEY, CLEARED, ENROLLMENT_LEDGER, SIGNING_KEY]
   readonly recordHandlers = [
-    recordHandler(AGENT, (key, record) => this.changed(key, record?.value)),
+    recordHandler(AGENT, (key) => this.changed(key)),
+    recordHandler(AGENT_CHANGE, (key) => this.changed(key)),
   ]
   private readonly keys: SigningKeys
   private readonly exchange: TokenExchange
   private readonly registrar: Registrar | undefined
   private timer: NodeJS.Timeout | undefined
 
-  /** Ends the tunnels of agents that were removed or cleared, or whose name has a new key pair. */
+  /**
+   * Ends the tunnels of agents that were removed or cleared, whose name has a new key pair, or whose
+   * patterns no longer cover the endpoint.
+   */
   private readonly endRevokedTunnels = oncePerMicrotask(() => {
     for (const tunnel of Array.from(this.node.upstream.tunnels.all())) {
       const name = enrolledAgentOf(tunnel.grant)
       if (name === undefined) continue
-      if (admittedKeyOf(this.roster.get(agentKey(name))) !== tunnel.grant?.agentPublicKey) {
-        tunnel.end()
-      }
+      const agent = this.roster.get(agentKey(name))
+      const { endpointId } = splitRouteKey(tunnel.routeKey)
+      const isCovered = agent?.listen.some((pattern) => matches(pattern, endpointId)) === true
+      if (!isCovered || admittedKeyOf(agent) !== tunnel.grant?.agentPublicKey) tunnel.end()
     }
   })
 
@@ -64,7 +80,12 @@ class Enrollment implements FeatureParts {
     this.keys = keys
     this.exchange = new TokenExchange(node, roster, keys)
     this.registrar = primary && new Registrar(node, primary, roster)
-    this.handlers = this.registrar?.handlers ?? []
+    this.handlers = [
+      ...(this.registrar?.handlers ?? []),
+      handler(IS_ONLINE, (publicKey) =>
+        [...node.upstream.tunnels.all()].some(({ grant }) => grant?.agentPublicKey === publicKey),
+      ),
+    ]
     this.enrollment = {
       respond: this.exchange.respond.bind(this.exchange),
       verify: (token: string) => verifyAgentToken(token, { keys, roster }, Date.now()),
@@ -104,10 +125,12 @@ class Enrollment implements FeatureParts {
     this.timer?.refresh()
   }
 
-  private changed(key: string, agent: AgentRecord | undefined): void {
-    const admitted = admittedKeyOf(this.roster.get(key))
+  private changed(key: string): void {
+    const [before, agent] = [this.roster.get(key), agentOf(this.node.records, key)]
     this.roster.set(key, agent)
-    if (admitted !== undefined && admitted !== admittedKeyOf(agent)) this.endRevokedTunnels()
+    if (before?.state !== 'approved') return
+    const isNarrowed = before.listen.some((pattern) => agent?.listen.includes(pattern) !== true)
+    if (isNarrowed || before.publicKey !== admittedKeyOf(agent)) this.endRevokedTunnels()
   }
 }
 

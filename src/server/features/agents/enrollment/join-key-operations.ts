@@ -1,7 +1,5 @@
-import { isLabel, LABELS_MAX } from '../../../../announcement/agent-announcement.ts'
 import { AGENT_NAME_RULE, isAgentName } from '../../../../announcement/enrollment.ts'
 import { isAuthEnabled } from '../../../../auth/settings.ts'
-import { endpointIdError } from '../../../../net/endpoint-id.ts'
 import { DAY_MS, parseDuration } from '../../../../std/duration.ts'
 import { unknownTenant, WRITTEN } from '../../../admin/api/members.ts'
 import { ApiError, operation } from '../../../admin/api/operation.ts'
@@ -18,9 +16,11 @@ import {
   time,
   timeText,
   type ValueOf,
+  word,
 } from '../../../admin/api/schema.ts'
 import type { NodeServices } from '../../feature.ts'
 import { AGENT } from '../agent-record.ts'
+import { EndpointClaims } from './endpoint-claims.ts'
 import {
   JOIN_KEY,
   type JoinKey,
@@ -28,25 +28,35 @@ import {
   joinKeyId,
   listenOf,
   makeJoinKey,
+  REENROLL,
+  reenrollOf,
 } from './join-key.ts'
 import { hasDurableStorage, NEEDS_STORAGE } from './registrar.ts'
 import type { Roster } from './roster.ts'
+import { mistakeInTerms, olderNodeError } from './terms.ts'
 
 const LIFETIME_MAX_MS = 3_660 * DAY_MS
 /** How long an expired key stays listed. Agents that use it are told "expired", not "unknown". */
 const KEPT_MS = 7 * DAY_MS
-const PATTERNS_MAX = 16
 const DEFAULT_LISTEN = ['{name}', '{name}--*']
 
 const NAMES = 'The names that agents may take: one name, or their beginning and `*`.'
 const LISTEN = 'The endpoints of each agent: ids, or beginnings and `*`. `{name}` is its name.'
 const APPROVE = 'Whether agents wait for the approval of an operator.'
+const SHARED = 'The endpoints that all its agents may serve together, as replicas.'
+const reenrollWord = word(
+  'Whether a re-imaged device may take the name of an agent that is gone: not at all (the ' +
+    'default), with the approval of an operator, or at once.',
+  REENROLL,
+)
 const labelTable = table('Labels of its agents.', text('The value.'))
 
 const members = {
   id: text('Names the join key, and is no secret.'),
   names: text(NAMES),
   listen: list(LISTEN, text('A pattern.')),
+  shared: list(SHARED, text('A pattern.')),
+  reenroll: reenrollWord,
   uses: integer('How many agents may enroll with it.'),
   used: integer('How many have.'),
   tenant_id: text('The tenant of its agents; empty outside of tenants.'),
@@ -73,6 +83,8 @@ const request = object('JoinKeyRequest', 'What the join key permits.', {
   listen: optional(
     nonEmpty(list(`${LISTEN} By default \`{name}\` and \`{name}--*\`.`, text('A pattern.'))),
   ),
+  shared: optional(mayBeEmpty(list(SHARED, text('A pattern.')))),
+  reenroll: optional(reenrollWord),
   uses: optional(
     integer('How many agents may enroll; 1 by default.', { minimum: 1, maximum: AGENT.budget }),
   ),
@@ -132,13 +144,17 @@ const createJoinKey = operation({
       return new ApiError(400, 'expires_in must be a duration above 0 of at most 3660d: 7d')
     }
     const [key, createdAtMs] = [makeJoinKey(), Date.now()]
-    const terms = { names, listen, uses, tenantId, labels, needsApproval: body.approve === true }
+    const { shared = [], reenroll = 'never', approve: needsApproval = false } = body
+    const terms = { names, listen, shared, reenroll, uses, tenantId, labels, needsApproval }
     const endsAtMs = createdAtMs + lifetimeMs
     const tenantIncarnation = source.node.tenants.incarnationOf(tenantId)
     const value = { hash: joinKeyHash(key), ...terms, tenantIncarnation, createdAtMs, endsAtMs }
     const mistake = mistakeIn(value)
     if (mistake !== undefined) return new ApiError(400, mistake)
-    const obstacle = obstacleAt(source.node, tenantId)
+    const isPlain = shared.length === 0 && reenroll === 'never'
+    const obstacle =
+      obstacleAt(source.node, tenantId) ??
+      (isPlain ? undefined : olderNodeError(source.node.table, 'shared and reenroll'))
     if (obstacle !== undefined) return obstacle
     await source.rotate()
     const id = joinKeyId(value.hash)
@@ -164,11 +180,13 @@ const deleteJoinKey = operation({
 export const JOIN_KEY_OPERATIONS = [listJoinKeys, createJoinKey, deleteJoinKey]
 
 function documentOf(key: JoinKey, used: number): JoinKeyDocument {
-  const { names, listen, uses, labels } = key
+  const { names, listen, shared = [], uses, labels } = key
   return {
     id: joinKeyId(key.hash),
     names,
     listen,
+    shared,
+    reenroll: reenrollOf(key),
     uses,
     used,
     tenant_id: key.tenantId,
@@ -180,25 +198,24 @@ function documentOf(key: JoinKey, used: number): JoinKeyDocument {
 }
 
 /** What is wrong with the requested join key; undefined if it is valid. */
-function mistakeIn({ names, listen, uses, tenantId, labels }: JoinKey): string | undefined {
-  if (!isAgentName(names.replace(/\*$/, 'x'))) {
+function mistakeIn(key: JoinKey): string | undefined {
+  const { names, listen, shared = [], uses, tenantId, labels } = key
+  const name = names.replace(/\*$/, 'x')
+  if (!isAgentName(name)) {
     return `names must be a name, or its beginning and *; a name has ${AGENT_NAME_RULE}`
   }
-  if (listen.length > PATTERNS_MAX) {
-    return `listen must have 1 to ${PATTERNS_MAX} patterns`
+  const mistake = mistakeInTerms({ listen: [...listen, ...shared], labels }, tenantId)
+  if (mistake !== undefined) return mistake
+  const common = listen.find((pattern) => uses > 1 && !pattern.includes('{name}'))
+  if (common !== undefined) {
+    const advice = 'add {name}, or move it to shared'
+    return `listen has ${JSON.stringify(common)}: agents cannot share it; ${advice}`
   }
-  for (const pattern of listen) {
-    const [longest = ''] = listenOf({ listen: [pattern] }, 'x'.repeat(63))
-    const isShared = uses > 1 && !pattern.includes('{name}')
-    const error =
-      endpointIdError(longest, tenantId) ??
-      (/[{}]|\*./.test(longest) ? 'only {name}, and * at the end, have a meaning' : undefined) ??
-      (isShared ? 'agents cannot share endpoints, so it needs {name}' : undefined)
-    if (error !== undefined) return `listen has ${JSON.stringify(pattern.slice(0, 100))}: ${error}`
-  }
-  const pairs = Object.entries(labels)
-  if (pairs.length <= LABELS_MAX && pairs.every((pair) => isLabel(...pair))) return undefined
-  return `labels must be at most ${LABELS_MAX}, with names and values as the labels of listeners`
+  const own = new EndpointClaims()
+  for (const pattern of listenOf(key, name)) own.add(pattern)
+  const mixed = shared.find((pattern) => pattern.includes('{name}') || own.overlaps(pattern))
+  if (mixed === undefined) return undefined
+  return `shared has ${JSON.stringify(mixed)}: it must have no {name}, and not overlap listen`
 }
 
 /** Why this cluster cannot enroll agents of the tenant; undefined if it can. */

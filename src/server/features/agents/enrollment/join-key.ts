@@ -3,6 +3,9 @@ import { shaped } from '../../../../std/shape.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
+/** Whether a new key pair may take the name of an agent that is gone. */
+export const REENROLL = ['never', 'approve', 'allow'] as const
+
 /** What a join key permits. The record never changes: `Roster.usesOfJoinKeys` counts the uses. */
 export interface JoinKey {
   /** The SHA-256 of the key, in hex. The key itself is not stored. */
@@ -11,6 +14,10 @@ export interface JoinKey {
   readonly names: string
   /** Patterns of endpoints, in which `{name}` stands for the name of the agent. */
   readonly listen: readonly string[]
+  /** Patterns of endpoints that all its agents may listen on. */
+  readonly shared?: readonly string[] | undefined
+  /** One of REENROLL. Read it with `reenrollOf`. */
+  readonly reenroll?: string | undefined
   /** How many agents may enroll. */
   readonly uses: number
   readonly tenantId: string
@@ -26,6 +33,8 @@ const parseShape = shaped({
   hash: 'text',
   names: 'text',
   listen: 'list',
+  shared: 'list?',
+  reenroll: 'text?',
   uses: 'integer',
   tenantId: 'text',
   tenantIncarnation: 'text?',
@@ -39,11 +48,12 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
   name: 'join-key',
   parse: (value) => {
     const key = parseShape(value) as JoinKey | undefined
-    const texts = key && [...key.listen, ...Object.values(key.labels)]
+    const texts = key && [...key.listen, ...(key.shared ?? []), ...Object.values(key.labels)]
     const isValid = texts?.every((text) => typeof text === 'string') === true
     return isValid && typeof key?.needsApproval === 'boolean' ? key : undefined
   },
   budget: 50_000,
+  tenantOf: (_id, { tenantId }) => tenantId,
 })
 
 /**
@@ -75,6 +85,11 @@ export function joinKeyId(hash: string): string {
 export function findJoinKey(records: RecordStore, hash: string): JoinKey | undefined {
   const key = records.get(JOIN_KEY, joinKeyId(hash))?.value
   return key?.hash === hash ? key : undefined
+}
+
+/** Keys of 0.3.0 have no `reenroll`, and a word of a later release permits nothing here. */
+export function reenrollOf({ reenroll }: JoinKey): (typeof REENROLL)[number] {
+  return REENROLL.find((word) => word === reenroll) ?? 'never'
 }
 
 /** The `listen` patterns of a join key for the agent with this name. */

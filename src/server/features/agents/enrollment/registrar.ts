@@ -23,16 +23,21 @@ interface WrongClock extends Refusal {
   readonly hasWrongClock: true
 }
 
+const parseApplicant = shaped({
+  name: 'text',
+  publicKey: 'text',
+  joinKeyHash: 'text?',
+  address: 'text',
+  platform: 'text?',
+  receipt: 'object?',
+  approved: 'text?',
+  hops: 'integer?',
+})
+
 /** Asks the registrar to enroll an agent. For a known key pair it returns the enrollment. */
 export const ENROLL = defineCall<Applicant & Forwarded, Enrolled | Refusal | WrongClock>({
   name: 'agents.enroll',
-  parse: shaped({
-    name: 'text',
-    publicKey: 'text',
-    joinKeyHash: 'text?',
-    address: 'text',
-    hops: 'integer?',
-  }),
+  parse: (body) => parseApplicant(body) as (Applicant & Forwarded) | undefined,
   needsSecret: true,
   merge: 'primary',
 })
@@ -45,7 +50,7 @@ export const TOKEN_ISSUED = defineCall<TokenIssue & Forwarded, null>({
   merge: 'primary',
 })
 
-const ENROLL_TIMEOUT_MS = 20_000
+export const ENROLL_TIMEOUT_MS = 20_000
 /**
  * How many applicants may wait. Each may occupy a call, so this is half of the calls that a node
  * serves at once: the writes that the applicants wait for need calls, too.
@@ -100,6 +105,8 @@ export class Registrar {
     const duplicates = new DuplicateDetector(node)
     this.handlers = [
       handler(ENROLL, async ({ hops = 0, ...applicant }) => {
+        const waiting = this.ledger.recall(applicant)
+        if (waiting !== undefined) return waiting
         if (this.isThisNode) return this.enroll(applicant)
         if (hops > 0) return unavailable('another node takes over the enrollments')
         const forwarded = { ...applicant, hops: 1 }

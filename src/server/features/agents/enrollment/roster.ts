@@ -1,6 +1,6 @@
 import type { RecordStore } from '../../../records/record-store.ts'
 import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
-import { type AgentRecord, splitAgentKey } from '../agent-record.ts'
+import { type AgentRecord, sharedOf, splitAgentKey } from '../agent-record.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
 import { CLEARED } from './join-key.ts'
 
@@ -21,6 +21,8 @@ export class Roster {
   private readonly agents = new Map<string, AgentRecord>()
   private readonly keysByPublicKey = new Map<string, string>()
   private readonly countsByJoinKey = new Map<string, number>()
+  /** How many agents hold each shared pattern, by `shareOf`. */
+  private readonly shares = new Map<string, number>()
   /** Undefined in a worker, which decides no enrollment. */
   private readonly claims: EndpointClaims | undefined
 
@@ -65,9 +67,24 @@ export class Roster {
     this.count({ key, agent }, 1)
   }
 
-  /** The first `listen` pattern of a new agent that overlaps a pattern of an enrolled agent. */
-  overlapOf({ key, agent }: Enrolled): string | undefined {
-    return agent.listen.find((pattern) => this.claims?.overlaps(this.claimOf(key, pattern)))
+  /** The first pattern of a new or changed agent that overlaps a pattern of another agent. */
+  overlapOf(enrolled: Enrolled): string | undefined {
+    const { key } = enrolled
+    const before = this.agents.get(key)
+    if (before !== undefined) this.count({ key, agent: before }, -1)
+    const overlap = this.unsharedOf(enrolled).find((pattern) =>
+      this.claims?.overlaps(this.claimOf(key, pattern)),
+    )
+    if (before !== undefined) this.count({ key, agent: before }, 1)
+    return overlap
+  }
+
+  /** The patterns of an agent, without those that agents of its join key share already. */
+  unsharedOf(enrolled: Enrolled): readonly string[] {
+    const { listen, shared = [] } = enrolled.agent
+    return listen.filter(
+      (pattern) => !shared.includes(pattern) || !this.shares.has(this.shareOf(enrolled, pattern)),
+    )
   }
 
   /**
@@ -87,17 +104,31 @@ export class Roster {
     return (id) => (this.countsByJoinKey.get(id) ?? 0) + (cleared.get(id) ?? 0)
   }
 
-  private count({ key, agent: { joinKeyId, listen } }: Enrolled, sign: 1 | -1): void {
-    const count = (this.countsByJoinKey.get(joinKeyId) ?? 0) + sign
-    if (count === 0) this.countsByJoinKey.delete(joinKeyId)
-    else this.countsByJoinKey.set(joinKeyId, count)
-    for (const pattern of listen) {
+  /** A pattern with its tenant's namespace. It is in lower case, because host names ignore case. */
+  claimOf(key: string, pattern: string): string {
+    return claimText(this.tenants.namespaceOf(splitAgentKey(key).tenantId), pattern)
+  }
+
+  private count(enrolled: Enrolled, sign: 1 | -1): void {
+    const { key, agent } = enrolled
+    addTo(this.countsByJoinKey, agent.joinKeyId, sign)
+    for (const pattern of sharedOf(agent)) addTo(this.shares, this.shareOf(enrolled, pattern), sign)
+    for (const pattern of agent.listen) {
       this.claims?.[sign === 1 ? 'add' : 'delete'](this.claimOf(key, pattern))
     }
   }
 
-  /** A pattern with its tenant's namespace. It is in lower case, because host names ignore case. */
-  private claimOf(key: string, pattern: string): string {
-    return `${this.tenants.namespaceOf(splitAgentKey(key).tenantId)}/${pattern.toLowerCase()}`
+  private shareOf({ key, agent }: Enrolled, pattern: string): string {
+    return `${agent.joinKeyId} ${this.claimOf(key, pattern)}`
   }
+}
+
+export function claimText(namespace: string, pattern: string): string {
+  return `${namespace}/${pattern.toLowerCase()}`
+}
+
+function addTo(counts: Map<string, number>, key: string, sign: 1 | -1): void {
+  const count = (counts.get(key) ?? 0) + sign
+  if (count === 0) counts.delete(key)
+  else counts.set(key, count)
 }

@@ -16,15 +16,21 @@ import { WindowCounter } from '../../../../std/window-counter.ts'
 import type { NodeServices } from '../../feature.ts'
 import { splitAgentKey } from '../agent-record.ts'
 import { makeAgentToken } from './agent-token.ts'
-import { forbidden, temporaryRefusal, type Refusal } from './admission.ts'
+import {
+  forbidden,
+  isWaitingRefusal,
+  temporaryRefusal,
+  type Refusal,
+  waitingRefusal,
+} from './admission.ts'
 import { joinKeyHash } from './join-key.ts'
+import { parseReceipt, receiptOf } from './receipt.ts'
 import { ENROLL, TOKEN_ISSUED } from './registrar.ts'
 import type { Enrolled, Roster } from './roster.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'
 
 const NO_KEYS = temporaryRefusal(503, 'this node knows no join keys', 5)
 const TOO_MANY = temporaryRefusal(429, 'too many failed enrollments from this address')
-const PENDING = temporaryRefusal(403, 'the agent waits for the approval of an operator', 2)
 const REMOVED = forbidden('an operator has removed the agent')
 
 const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
@@ -105,7 +111,8 @@ export class TokenExchange {
     if (!isSigned(request)) return forbidden('invalid signature')
     if (known !== undefined) return known
     const hash = joinKey === undefined ? undefined : joinKeyHash(joinKey)
-    const applicant = { name, publicKey, joinKeyHash: hash, address }
+    const claims = { platform: request.platform, receipt: parseReceipt(request.receipt) }
+    const applicant = { name, publicKey, joinKeyHash: hash, address, ...claims }
     return calls.call(nodeId, ENROLL, applicant).catch((error: unknown) => {
       logger.child('enrollment').debug('registrar not reached', { reason: describeError(error) })
       return temporaryRefusal(503, 'the node that decides enrollments is out of reach')
@@ -122,7 +129,7 @@ export class TokenExchange {
     const issued = { key: enrolled.key, machine, address }
     if (machine !== '') calls.call(nodeId, TOKEN_ISSUED, issued).catch(() => {})
     const token = makeAgentToken(enrolled, signer, { nowMs, lifetimeMs })
-    return { token, expires_in: Math.floor(lifetimeMs / 1_000) }
+    return { token, expires_in: Math.floor(lifetimeMs / 1_000), receipt: receiptOf(enrolled) }
   }
 
   /** Counts a refusal in the metric and in the limit of failures, and logs it. */
@@ -139,14 +146,14 @@ export class TokenExchange {
 }
 
 /** Refuses an enrolled agent that asks under another name, or that still waits for approval. */
-function refusalOf({ key, agent: { state } }: Enrolled, askedName: string): Refusal | undefined {
+function refusalOf({ key, agent }: Enrolled, askedName: string): Refusal | undefined {
   const { name } = splitAgentKey(key)
   if (name !== askedName) return { status: 409, error: enrolledAsText(name) }
-  return state === 'pending' ? PENDING : undefined
+  return agent.state === 'pending' ? waitingRefusal(agent) : undefined
 }
 
 function resultOf(refusal: Refusal): (typeof RESULTS)[number] {
-  if (refusal === PENDING) return 'pending'
+  if (isWaitingRefusal(refusal)) return 'pending'
   if (refusal === TOO_MANY) return 'limited'
   return refusal.status === 503 ? 'unavailable' : 'refused'
 }
@@ -158,6 +165,8 @@ const parseShape = shaped({
   signature: 'text',
   join_key: 'text?',
   machine: 'text?',
+  platform: 'text?',
+  receipt: 'object?',
 })
 
 /** The body of a POST. */
@@ -168,7 +177,7 @@ type TokenRequest = NonNullable<ReturnType<typeof parseShape>>
  * are compared as text, so a removed key could otherwise enroll again in another spelling.
  */
 const PUBLIC_KEY = /^[\w-]{42}[AEIMQUYcgkosw048]$/
-const MACHINE = /^[\w-]{0,64}$/
+const WORD = /^[\w-]{0,64}$/
 
 /** Returns the request, or a text that says what is wrong with it. */
 function parseTokenRequest(body: string): TokenRequest | string {
@@ -176,10 +185,11 @@ function parseTokenRequest(body: string): TokenRequest | string {
   if (request === undefined) {
     return 'the body must be JSON with the texts name, public_key, challenge and signature'
   }
-  const { name, public_key: publicKey, machine = '' } = request
+  const { name, public_key: publicKey, machine = '', platform = '' } = request
   if (!isAgentName(name)) return `name must have ${AGENT_NAME_RULE}`
   if (!PUBLIC_KEY.test(publicKey)) return 'public_key must be 32 bytes in base64url, without ='
-  return MACHINE.test(machine) ? request : 'machine must have up to 64 letters, digits, - and _'
+  if (WORD.test(machine) && WORD.test(platform)) return request
+  return 'machine and platform must have up to 64 letters, digits, - and _'
 }
 
 function isSigned(request: TokenRequest): boolean {
