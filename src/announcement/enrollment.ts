@@ -3,8 +3,9 @@
  *
  *     agent ── GET ──────────────────────────────────────────────────▶ any node
  *           ◀─ {challenge} ───────────────────────────────────────────
- *           ── POST {name, public_key, challenge, signature, join_key?, machine?} ──▶ any node
- *           ◀─ {token, expires_in} ───────────────────────────────────
+ *           ── POST {name, public_key, challenge, signature, ─────────▶ any node
+ *                    join_key?, machine?, platform?, receipt?}
+ *           ◀─ {token, expires_in, receipt?} ─────────────────────────
  *
  * The challenge carries the time of a node, so the agent needs no clock.
  */

@@ -13,16 +13,22 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isAgentName } from '../../announcement/enrollment.ts'
+import { isObject, jsonOf } from '../../std/shape.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
 /**
  * The folder of an enrolled agent, which is all that it needs:
  *
- *     agent.key     its private key
- *     agent.name    the name under which the cluster last knew that key
+ *     agent.key        its private key
+ *     agent.name       the name under which the cluster last knew that key
+ *     agent.receipt    what the cluster granted to that key, in case it forgets
  */
 const KEY_FILE = 'agent.key'
 const NAME_FILE = 'agent.name'
+const RECEIPT_FILE = 'agent.receipt'
+
+/** Nodes write less. A longer receipt is damaged, and might not fit in a request. */
+const RECEIPT_BYTES_MAX = 8_192
 
 export function hasIdentityKey(stateDir: string): boolean {
   return existsSync(join(stateDir, KEY_FILE))
@@ -61,10 +67,29 @@ export function keptName(stateDir: string): string | undefined {
 
 /** Never throws: the folder may be read-only, and nodes tell an agent the name of its key. */
 export function keepName(stateDir: string, name: string): void {
-  if (keptName(stateDir) === name) return
-  const path = join(stateDir, NAME_FILE)
+  if (keptName(stateDir) !== name) keepLine(join(stateDir, NAME_FILE), name)
+}
+
+/** Undefined if the folder has no receipt, or a damaged one. Only nodes read its members. */
+export function keptReceipt(stateDir: string): object | undefined {
   try {
-    withDraft(path, `${name}\n`, (draft) => renameSync(draft, path))
+    const bytes = readFileSync(join(stateDir, RECEIPT_FILE))
+    const receipt = bytes.length <= RECEIPT_BYTES_MAX && jsonOf(bytes.toString())
+    return isObject(receipt) ? receipt : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** Never throws, like `keepName`. */
+export function keepReceipt(stateDir: string, receipt: object): void {
+  const text = JSON.stringify(receipt)
+  if (JSON.stringify(keptReceipt(stateDir)) !== text) keepLine(join(stateDir, RECEIPT_FILE), text)
+}
+
+function keepLine(path: string, line: string): void {
+  try {
+    withDraft(path, `${line}\n`, (draft) => renameSync(draft, path))
   } catch {
     // The next token brings the next attempt.
   }
@@ -74,6 +99,8 @@ export function keepName(stateDir: string, name: string): void {
 function createKey(path: string): void {
   const { privateKey } = generateKeyPairSync('ed25519')
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
+  // A receipt that is left would say that the new key pair was enrolled before.
+  rmSync(join(dirname(path), RECEIPT_FILE), { force: true })
   withDraft(path, privateKey.export({ type: 'pkcs8', format: 'pem' }), (draft) => {
     try {
       linkSync(draft, path)

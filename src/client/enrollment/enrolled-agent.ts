@@ -10,7 +10,7 @@ import type { ConnectTarget } from '../connect/connect.ts'
 import type { Enrollment } from '../connect/connect-options.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { enrollmentUrl } from '../connect/piko-url.ts'
-import { identityKey, keepName, keptName } from './agent-folder.ts'
+import { identityKey, keepName, keepReceipt, keptName, keptReceipt } from './agent-folder.ts'
 import { askNode } from './ask-node.ts'
 import { defaultAgentName, machineId } from './machine.ts'
 
@@ -33,7 +33,7 @@ const PAUSE_MS = 1_000
 const JOIN_KEY = /^.{1,1024}$/
 
 const parseChallenge = shaped({ challenge: 'text' })
-const parseToken = shaped({ token: 'text', expires_in: 'integer' })
+const parseToken = shaped({ token: 'text', expires_in: 'integer', receipt: 'object?' })
 
 interface HeldToken {
   readonly token: string
@@ -126,7 +126,7 @@ export class EnrolledAgent {
 
   private async exchange(): Promise<HeldToken> {
     const { url, name, key, machine } = this
-    const { tls, proxyUrl, connectTimeoutMs: timeoutMs, signal } = this.options
+    const { tls, proxyUrl, connectTimeoutMs: timeoutMs, signal, stateDir } = this.options
     const target = { url, tls: tls?.(), proxyUrl, timeoutMs, signal }
     const { challenge } = await askNode({ ...target, parse: parseChallenge })
     const proof = { challenge, name, machine }
@@ -136,9 +136,13 @@ export class EnrolledAgent {
       public_key: publicKey.toString('base64url'),
       signature: sign(null, Buffer.from(signedText(proof)), key).toString('base64url'),
       join_key: this.joinKey,
+      platform: `${process.platform}-${process.arch}`,
+      receipt: keptReceipt(stateDir),
     }
     const [steadyMs, dateMs] = [performance.now(), Date.now()]
-    const { token, expires_in: lifetimeS } = await askNode({ ...target, body, parse: parseToken })
+    const issued = await askNode({ ...target, body, parse: parseToken })
+    const { token, expires_in: lifetimeS, receipt } = issued
+    if (receipt !== undefined) keepReceipt(stateDir, receipt)
     // The steady clock stops while the machine sleeps, and the date may be set back.
     const ageMs = () => Math.max(performance.now() - steadyMs, Date.now() - dateMs)
     return { token, spent: () => ageMs() / (lifetimeS * 1_000) }
