@@ -78,7 +78,7 @@ class Writer {
   async writePlainly() {
     // What changes a thing comes after all that create one, and deletions come last.
     const rank = ({ method, path }) =>
-      method === 'DELETE' ? 2 : Number(/import|}\/.*\//.test(path))
+      method === 'DELETE' ? 2 : Number(method === 'PATCH' || /import|}\/.*\//.test(path))
     for (const operation of WRITES.toSorted((a, b) => rank(a) - rank(b))) {
       let hasWritten = false
       for (let left = TRIES_MAX; left > 0 && !hasWritten; left--) {

@@ -120,7 +120,7 @@ function admitReimaged(
   return { key, agent: candidate, replaces, isCandidate: true }
 }
 
-/** Undefined if the applicant cannot be a candidate. It has proven nothing, so it learns no more. */
+/** Undefined if the applicant cannot be a candidate. A stranger is not told why. */
 function admitForgotten(applicant: Applicant, facts: AdmissionFacts) {
   const { name, publicKey, receipt } = applicant
   if (receipt === undefined || facts.isCleared(publicKey)) return undefined

@@ -58,8 +58,8 @@ class Enrollment implements FeatureParts {
   private timer: NodeJS.Timeout | undefined
 
   /**
-   * Ends the tunnels of agents that were removed or cleared, whose name has a new key pair, or whose
-   * patterns no longer cover the endpoint.
+   * Ends the tunnels of agents that were removed or cleared, whose name has a new key pair, or
+   * whose patterns no longer cover the endpoint.
    */
   private readonly endRevokedTunnels = oncePerMicrotask(() => {
     for (const tunnel of Array.from(this.node.upstream.tunnels.all())) {

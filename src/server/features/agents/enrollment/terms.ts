@@ -12,7 +12,7 @@ interface Terms {
   readonly labels?: Readonly<Record<string, string>> | undefined
 }
 
-/** What is wrong with the terms; undefined if they are valid. `{name}` counts as any name. */
+/** What is wrong with the terms; undefined if they are valid. `{name}` is a longest name. */
 export function mistakeInTerms(terms: Terms, tenantId: string): string | undefined {
   const { listen = [], labels = {} } = terms
   if (listen.length > PATTERNS_MAX) {
