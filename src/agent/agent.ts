@@ -16,7 +16,6 @@ import type { EnrolledAgent } from '../client/enrollment/enrolled-agent.ts'
 import { DialQueue } from '../client/tunnels/dial-queue.ts'
 import { listenerAnnouncement } from '../client/tunnels/listener-announcement.ts'
 import { NodeWait } from '../client/tunnels/node-wait.ts'
-import { AllowList } from '../net/limits/allow-list.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import { MuxShared } from '../mux/mux-connection.ts'
 import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
@@ -35,11 +34,13 @@ import type { OtherAgents } from './agent-document.ts'
 import { AgentPage } from './agent-page.ts'
 import { agentSummary } from './agent-summary.ts'
 import { AgentTracing } from './agent-tracing.ts'
+import type { ConnectionListenerOptions } from './connection-listener.ts'
 import { enrolledAgentOf } from './enrollment-settings.ts'
 import { HttpListener } from './http-listener.ts'
 import { ListenerSet } from './listener-set.ts'
 import type { AgentListener, AgentListenerHandler } from './listener-set.ts'
 import { NetworkResolvers } from './network/network-dialer.ts'
+import { NetworkListener } from './network/network-listener.ts'
 import { RequestHistory } from './request-history.ts'
 import { rewriteSettings } from './rewrite-settings.ts'
 import { parseServiceAddress } from './service/service-address.ts'
@@ -51,6 +52,7 @@ const SUMMARY_MAX_MS = 5_000
 /** How long the further tunnels of a listener take to open in a cluster. */
 const FURTHER_TUNNELS_MS = 300
 const UNREF = { ref: false }
+const TCP_FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 const HTTP_FEATURES = ['connection-id', 'returns-spans', 'reset-codes', 'late-trailers'] as const
 
 /** The server refused every listener, so the agent ends. */
@@ -209,7 +211,10 @@ export class Agent implements Reloadable<AgentConfig> {
 
   private createListener(config: ListenerConfig, handler: AgentListenerHandler): AgentListener {
     if (config.protocol === 'network') {
-      return this.createTcpListener(config, new AllowList(config.allow), handler)
+      const options = this.connectionOptions(config, handler, ['dials-targets', 'network-services'])
+      // Through an older node, the first bytes of a client would name the target.
+      const tunnel = { ...options.tunnel, needs: 'targets' } as const
+      return new NetworkListener({ ...options, tunnel }, config, this.resolvers)
     }
     const service = parseServiceAddress(config.addr)
     assert(service !== undefined, 'a configured address was checked')
@@ -220,26 +225,26 @@ export class Agent implements Reloadable<AgentConfig> {
 
   private createTcpListener(
     config: TcpListenerConfig,
-    service: ServiceAddress | AllowList,
+    address: ServiceAddress,
     handler: AgentListenerHandler,
   ): TcpListener {
-    const features: AgentFeature[] = ['connection-per-stream', 'confirms-connections']
+    const features: AgentFeature[] = []
     if (config.protocol === 'tls') features.push('serves-tls')
     if (config.protocol === 'tcp' && !config.servesHttp) features.push('tcp-only')
-    const isNetwork = config.protocol === 'network'
-    if (isNetwork) features.push('dials-targets')
     const readsProxyHeader = config.proxyProtocol === 'v2'
     if (readsProxyHeader) features.push('proxy-header')
-    return new TcpListener({
-      tunnel: {
-        ...this.tunnelOptions(config, handler.listenerId, features),
-        // Through an older node, the first bytes of a client would name the target.
-        needs: isNetwork ? 'targets' : undefined,
-      },
-      service,
-      resolvers: this.resolvers,
+    const options = this.connectionOptions(config, handler, features)
+    return new TcpListener(options, { address, readsProxyHeader })
+  }
+
+  private connectionOptions(
+    config: TcpListenerConfig,
+    handler: AgentListenerHandler,
+    features: readonly AgentFeature[],
+  ): ConnectionListenerOptions {
+    return {
+      tunnel: this.tunnelOptions(config, handler.listenerId, [...TCP_FEATURES, ...features]),
       timeoutMs: config.timeoutMs,
-      readsProxyHeader,
       counters: this.connections.scope(config.endpointId),
       accessLog: config.accessLog,
       accessLogger: this.logger.child('proxy.tcp.access'),
@@ -247,7 +252,7 @@ export class Agent implements Reloadable<AgentConfig> {
       logger: this.logger.child('listener'),
       connected: () => handler.connected(),
       refused: () => handler.refused(),
-    })
+    }
   }
 
   private createHttpListener(

@@ -30,14 +30,8 @@ import { Http2Pools } from './service/http2-pools.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { FailureReasons } from './service/service-failure.ts'
 import { ServiceHealth } from './service/service-health.ts'
-import { ServiceExchange } from './service/service-exchange.ts'
+import { HEAD_BYTES_MAX, ServiceExchange } from './service/service-exchange.ts'
 import { type AgentCollector, ServiceTracer } from './service/service-trace.ts'
-
-/**
- * The largest head of a request or response. Servers of the Go Piko accept 1 MiB from clients
- * and add their own fields.
- */
-const HEAD_BYTES_MAX = (1024 + 16) * 1024
 
 /** How often the log repeats the reason of a refused response. */
 const SAME_FAILURE_MS = 60_000

@@ -2,9 +2,10 @@ import { newListenerId } from '../client/tunnels/listener-announcement.ts'
 import type { TunnelGroup } from '../client/tunnels/tunnel-group.ts'
 import type { Logger } from '../log/logger.ts'
 import { sendableSettings } from '../workers/sent-settings.ts'
+import type { NetworkList } from './network/network-gate.ts'
 import type { ServiceHealth } from './service/service-health.ts'
 import type { SummaryListener } from './agent-summary.ts'
-import type { ListenerConfig } from './settings.ts'
+import type { ListenerConfig, TcpListenerConfig } from './settings.ts'
 
 /** A listener of an agent, for HTTP or TCP. */
 export interface AgentListener {
@@ -16,6 +17,8 @@ export interface AgentListener {
   >
   readonly service: Pick<ServiceHealth, 'isUp'> | undefined
   start(): void
+  /** Of a network: the list holds from now on, also for open connections. */
+  setList?(list: NetworkList): void
   /** Accepts no more requests; resolves when those in flight are done. */
   drain(): Promise<void>
   /** Cuts the requests in flight. */
@@ -49,7 +52,7 @@ export interface ListenerSetOptions {
 
 /** A listener with its configuration. */
 interface Member {
-  readonly config: ListenerConfig
+  config: ListenerConfig
   readonly listener: AgentListener
   readonly listenerId: string
   /** Resolves when the server has accepted or refused the listener. */
@@ -62,12 +65,14 @@ interface Member {
  * continues, a new one starts, a removed one drains. A changed listener is replaced: the new one
  * connects first, so that the endpoint always has a listener. It has the id of the old one if its
  * service is the same, so that the sessions of the service go on.
+ *
+ * The list of a network never waits for the cluster: each running listener gets it at once.
  */
 export class ListenerSet {
   private readonly options: ListenerSetOptions
   private members: readonly Member[] = []
-  /** Removed listeners with requests in flight. */
-  private readonly retiring = new Set<AgentListener>()
+  /** Removed listeners with requests in flight, and their endpoints. */
+  private readonly retiring = new Map<AgentListener, string>()
 
   constructor(options: ListenerSetOptions) {
     this.options = options
@@ -114,7 +119,7 @@ export class ListenerSet {
     const added: Member[] = []
     this.members = configs.map((config, i) => {
       const known = kept[i]
-      if (known !== undefined) return known
+      if (known !== undefined) return Object.assign(known, { config })
       const predecessor = predecessors.get(serviceOf(config))?.shift()
       const member = this.create(config, predecessor?.listenerId ?? newListenerId())
       added.push(member)
@@ -125,6 +130,7 @@ export class ListenerSet {
     for (const member of removed) {
       void this.retire(member, successors.get(member.config.endpointId) ?? [])
     }
+    this.setLists(configs.flatMap((config) => (config.protocol === 'network' ? config : [])))
   }
 
   async drain(): Promise<void> {
@@ -136,7 +142,21 @@ export class ListenerSet {
   }
 
   private all(): AgentListener[] {
-    return [...this.members.map(({ listener }) => listener), ...this.retiring]
+    return [...this.members.map(({ listener }) => listener), ...this.retiring.keys()]
+  }
+
+  /** A listener that retires permits what its endpoint permits now, which may be nothing. */
+  private setLists(networks: readonly TcpListenerConfig[]): void {
+    for (const { config, listener } of this.members) {
+      if (config.protocol === 'network') listener.setList?.(config)
+    }
+    for (const [listener, endpointId] of this.retiring) {
+      const lists = networks.filter((config) => config.endpointId === endpointId)
+      listener.setList?.({
+        allow: lists.flatMap(({ allow }) => allow),
+        withholdAllow: lists.some(({ withholdAllow }) => withholdAllow),
+      })
+    }
   }
 
   private create(config: ListenerConfig, listenerId: string): Member {
@@ -161,7 +181,7 @@ export class ListenerSet {
   private async retire({ config, listener }: Member, successors: readonly Member[]): Promise<void> {
     const { logger, graceMs } = this.options
     const { endpointId } = config
-    this.retiring.add(listener)
+    this.retiring.set(listener, endpointId)
     await Promise.all(successors.map(async ({ settled }) => settled))
     logger.info('listener leaving', { 'endpoint-id': endpointId })
     const cut = setTimeout(() => listener.close(), graceMs())
@@ -187,9 +207,11 @@ function grouped(
   return groups
 }
 
+/** The settings whose change needs a new listener. */
 function textOf(config: ListenerConfig): string {
+  const fixed = { ...config, allow: [], withholdAllow: false }
   // In JSON of their own, all secrets look the same.
-  return JSON.stringify(sendableSettings(config))
+  return JSON.stringify(sendableSettings(fixed))
 }
 
 function serviceOf({ endpointId, addr }: ListenerConfig): string {

@@ -170,6 +170,12 @@ const allowSetting = allowList({
     'Loopback and link-local addresses need an entry within these networks.',
 })
 
+const withholdAllow = flag({
+  help:
+    'Keeps the entries of allow from the nodes, whose API and dashboard otherwise show them. A ' +
+    'client still learns whether the target that it asks for is allowed.',
+})
+
 export const MISSING_ALLOW =
   'missing allow: a network needs the targets that it permits, such as 10.0.0.0/24:5432'
 
@@ -221,6 +227,7 @@ export const listenerSection = section(
         'network has no addr: each connection names its target, which has to be in allow.',
     }),
     allow: allowSetting,
+    withholdAllow,
     proxyProtocol,
     servesHttp,
     ...listenerFields,
@@ -232,6 +239,9 @@ export const listenerSection = section(
       const { protocol, addr, affinity, proxyProtocol: header, ...http } = listener
       if (listener.servesHttp && protocol !== 'tcp') {
         yield { at: 'servesHttp', text: 'serves_http is for tcp listeners' }
+      }
+      if (listener.withholdAllow && protocol !== 'network') {
+        yield { at: 'withholdAllow', text: 'withhold_allow is for network listeners' }
       }
       if (protocol === 'http') {
         if (header !== 'none') yield { at: 'proxyProtocol', text: HEADER_FOR_TCP }
@@ -276,6 +286,7 @@ export const tcpListenerFields = {
 /** Settings of a listener for a network. */
 export const networkListenerFields = {
   allow: allowSetting,
+  withholdAllow,
   timeoutMs: tcpListenerFields.timeoutMs,
   affinity: tcpAffinity,
   ...balancingFields,

@@ -176,7 +176,10 @@ export const agentNetworkConfig = section(
 type AgentFile = ConfigOf<typeof agentConfig>
 type FileListener = AgentFile['listeners'][number]
 
-export type HttpListenerConfig = Omit<FileListener, 'proxyProtocol' | 'servesHttp' | 'allow'> & {
+export type HttpListenerConfig = Omit<
+  FileListener,
+  'proxyProtocol' | 'servesHttp' | 'allow' | 'withholdAllow'
+> & {
   readonly protocol: 'http'
 }
 export type TcpListenerConfig = Pick<
@@ -184,6 +187,7 @@ export type TcpListenerConfig = Pick<
   | 'endpointId'
   | 'addr'
   | 'allow'
+  | 'withholdAllow'
   | 'hosts'
   | 'timeoutMs'
   | 'affinity'
@@ -236,13 +240,17 @@ export function tcpAgent(
   const { timeoutMs, accessLog, proxyProtocol: header, servesHttp, ...program } = others
   const balancing = { affinity, weight, priority, labels }
   const shared = { hosts, ...balancing, timeoutMs, accessLog, proxyProtocol: header, servesHttp }
-  return { ...program, listeners: [{ ...service, protocol, allow: [], ...shared }] }
+  return {
+    ...program,
+    listeners: [{ ...service, protocol, allow: [], withholdAllow: false, ...shared }],
+  }
 }
 
 /** The settings of `piko agent network` as those of an agent with one listener. */
 export function networkAgent(config: AgentNetworkConfig, endpointId: string): AgentConfig {
-  const { allow, timeoutMs, accessLog, affinity, weight, priority, labels, ...program } = config
-  const own = { allow, timeoutMs, accessLog, affinity, weight, priority, labels }
+  const { allow, withholdAllow, timeoutMs, accessLog, ...others } = config
+  const { affinity, weight, priority, labels, ...program } = others
+  const own = { allow, withholdAllow, timeoutMs, accessLog, affinity, weight, priority, labels }
   const unused = { addr: '', hosts: [], proxyProtocol: 'none', servesHttp: false } as const
   return { ...program, listeners: [{ endpointId, protocol: 'network', ...own, ...unused }] }
 }

@@ -53,6 +53,10 @@ export const AGENT_FEATURES = {
     'Serves a network: every stream begins with the header of target-header.ts, and is a TCP ' +
     'connection to that target. It declines a target that is down, which says nothing about the ' +
     'others, and resets one that it does not allow with the reason 3 (forbidden).',
+  'network-services':
+    'With `dials-targets`, reads the headers of network-header.ts: it takes the requests of ' +
+    'network services to their targets as a listener with `connection-id` does, and answers ' +
+    'questions about its list and these targets.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */
@@ -87,6 +91,9 @@ export const NODE_FEATURES = {
   targets:
     'Begins each stream of a listener with `dials-targets` with its header, and gives it no ' +
     'other. Reads relayed connections that begin with this header (preamble kind 7).',
+  'network-services':
+    'Serves network services with `https` or a `host`, and responds to the call ' +
+    '`service-findings`.',
   'node-calls':
     'Responds to calls of other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
     'either direction.',

@@ -22,6 +22,7 @@ export interface EndpointListeners {
   readonly affinity: string
   /** All have the same weight and priority, so that those of this node are preferred. */
   readonly isUniform: boolean
+  readonly isNetwork: boolean
 }
 
 interface Endpoint {
@@ -149,6 +150,7 @@ export class ListenerTable {
       targets,
       affinity: targets.length === 0 ? affinity : (named.find(hasAffinity)?.affinity ?? ''),
       isUniform: targets.every((target) => isLike(target, first ?? target)),
+      isNetwork: named.some(({ isNetwork }) => isNetwork === true),
     }
   }
 

@@ -6,6 +6,8 @@ export interface ListenerTraits {
   readonly priority: number
   /** The affinity that it asks for (announcement/affinity-mode.ts); '' for none. */
   readonly affinity: string
+  /** It serves a network: a target that it cannot reach is tried at another listener. */
+  readonly isNetwork?: boolean
   /** The labels by which the nodes route. */
   readonly labels: ReadonlyMap<string, string>
 }
@@ -23,22 +25,26 @@ export const PLAIN_TRAITS: ListenerTraits = {
 }
 
 /** Whether the listener asks for something that concerns its whole endpoint. */
-export function asksForMore({ weight, priority, affinity }: ListenerTraits): boolean {
+export function asksForMore({ weight, priority, affinity, isNetwork }: ListenerTraits): boolean {
+  if (isNetwork === true) return true
   return weight !== PLAIN_TRAITS.weight || priority !== PLAIN_TRAITS.priority || affinity !== ''
 }
 
 /** The limit of a value in gossip (gossip/config.ts). */
 const CHARACTERS_MAX = 256
+const NETWORK = 'network=1'
 const LABEL_PREFIX = 'label.'
 
 /**
  * The value of a listener's gossip key: `weight=10&affinity=mcp&label.version=canary`. Defaults are
  * left out, except the weight, and so are labels for which there is no room.
  */
-export function formatTraits({ weight, priority, affinity, labels }: ListenerTraits): string {
+export function formatTraits(traits: ListenerTraits): string {
+  const { weight, priority, affinity, labels } = traits
   let text = `weight=${weight}`
   if (priority !== PLAIN_TRAITS.priority) text += `&priority=${priority}`
   if (affinity !== '') text += `&affinity=${encodeURIComponent(affinity)}`
+  if (traits.isNetwork === true) text += `&${NETWORK}`
   for (const [name, value] of labels) {
     const label = `&${LABEL_PREFIX}${name}=${encodeURIComponent(value)}`
     if (text.length + label.length <= CHARACTERS_MAX) text += label
@@ -56,7 +62,8 @@ export function hasRoomFor(labels: ReadonlyMap<string, string>): boolean {
 export function parseTraits(text: string): ListenerTraits {
   let { weight, priority, affinity } = PLAIN_TRAITS
   const labels = new Map<string, string>()
-  for (const member of text.split('&')) {
+  const members = text.split('&')
+  for (const member of members) {
     const at = member.indexOf('=')
     const name = member.slice(0, at)
     const value = decoded(member.slice(at + 1))
@@ -65,7 +72,8 @@ export function parseTraits(text: string): ListenerTraits {
     else if (name === 'affinity') affinity = value
     else if (name.startsWith(LABEL_PREFIX)) labels.set(name.slice(LABEL_PREFIX.length), value)
   }
-  return { weight, priority, affinity, labels: labels.size > 0 ? labels : NO_LABELS }
+  const traits = { weight, priority, affinity, labels: labels.size > 0 ? labels : NO_LABELS }
+  return members.includes(NETWORK) ? { ...traits, isNetwork: true } : traits
 }
 
 function numberOf(text: string, most: number): number | undefined {

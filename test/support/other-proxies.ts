@@ -30,13 +30,18 @@ export async function startHaproxy(bind: string, lines: readonly string[]): Prom
   })
 }
 
-/** The same for nginx, with `lines` in a server behind `listen 127.0.0.1:<port>`. */
-export async function startNginx(listen: string, lines: readonly string[]): Promise<HostPort> {
+/** The same for nginx, with a server for each list of lines, behind `listen 127.0.0.1:<port>`. */
+export async function startNginx(
+  listen: string,
+  ...servers: readonly (readonly string[])[]
+): Promise<HostPort> {
   return startProxy('nginx', (port, folder) => {
     const temp = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
       (kind) => `${kind}_temp_path ${join(folder, kind)};`,
     )
-    const server = `server { listen 127.0.0.1:${port} ${listen}; ${lines.join(' ')} }`
+    const server = servers
+      .map((lines) => `server { listen 127.0.0.1:${port} ${listen}; ${lines.join(' ')} }`)
+      .join(' ')
     const http = `http { access_log off; ${temp.join(' ')} ${server} }`
     const main = `daemon off; master_process off; pid ${join(folder, 'pid')};`
     writeFileSync(join(folder, 'conf'), `${main} events {} ${http}\n`)

@@ -189,10 +189,19 @@ export async function startTcpAgent(
 export async function startNetworkAgent(
   upstream: HostPort,
   allow: readonly string[],
-  { endpointId = ENDPOINT, flags = [] }: Omit<AgentOptions, 'scheme'> = {},
+  options: Omit<AgentOptions, 'scheme'> = {},
 ): Promise<RunningAgent> {
+  return runAgent(networkConfig(upstream, allow, options), upstream)
+}
+
+/** The configuration of such an agent, to start or to reload one. */
+export function networkConfig(
+  upstream: HostPort,
+  allow: readonly string[],
+  { endpointId = ENDPOINT, flags = [] }: Omit<AgentOptions, 'scheme'> = {},
+): AgentConfig {
   const argv = agentArguments(upstream, ['--allow', allow.join(), ...flags])
-  return runAgent(networkAgent(loadConfig(agentNetworkConfig, { argv }), endpointId), upstream)
+  return networkAgent(loadConfig(agentNetworkConfig, { argv }), endpointId)
 }
 
 function agentArguments(upstream: HostPort, flags: readonly string[]): string[] {

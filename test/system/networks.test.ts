@@ -2,10 +2,12 @@ import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
+import { pipeline } from 'node:stream'
 import { buffer, text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { dial, forwardPort } from '../../src/client/index.ts'
+import { ApiClient } from '../support/api-client.ts'
 import {
   adminPage,
   freeAddress,
@@ -14,7 +16,13 @@ import {
   startCluster,
 } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
-import { ENDPOINT, startNetworkAgent, startServer, startTcpAgent } from '../support/piko.ts'
+import {
+  ENDPOINT,
+  networkConfig,
+  startNetworkAgent,
+  startServer,
+  startTcpAgent,
+} from '../support/piko.ts'
 import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { PLACEMENTS } from '../support/tcp.ts'
 
@@ -118,6 +126,94 @@ describe.each(PLACEMENTS)('%s', (placement) => {
     const message = expect.stringContaining('the endpoint is no network')
     await expect(open(echo.target)).rejects.toMatchObject({ status: 403, message })
     expect(echo.sockets).toEqual([])
+  })
+})
+
+const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
+
+/** Resolves when a connection has carried a text both ways. */
+async function isAlive(connection) {
+  connection.write('ping')
+  expect(String((await once(connection, 'data'))[0])).toBe('ping')
+}
+
+test.each([
+  ['alone', {}],
+  ['with another setting, while no node takes the new listener', { flags: ['--timeout=9s'] }],
+])('a list that changes %s ends only what it no longer permits', async (_, options) => {
+  const [kept, struck] = await Promise.all([startEcho(), startEcho()])
+  const node = await startServer()
+  const door = createServer((socket) =>
+    pipeline(socket, connect(node.addresses.upstream), socket, () => {}),
+  )
+  await once(door.listen(0, '127.0.0.1'), 'listening')
+  const upstream = door.address()
+  const { agent } = await startNetworkAgent(upstream, [kept.target, struck.target])
+  await expect.poll(async () => (await new ApiClient(node).get('listEndpoints')).total).toBe(1)
+  const open = async (target) => dial(ENDPOINT, { url: urlOf(node.addresses.proxy), target })
+  const [stays, ends] = await Promise.all([open(kept.target), open(struck.target)])
+  onTestFinished(() => void stays.destroy())
+  const ended = Promise.all([once(ends.resume(), 'error'), once(struck.sockets[0], 'error')])
+  door.close()
+  agent.reload(networkConfig(upstream, [kept.target], options))
+  await expect(open(struck.target)).rejects.toMatchObject({ status: 403 })
+  await ended
+  await isAlive(stays)
+  expect(struck.sockets).toHaveLength(1)
+})
+
+test('a network that leaves the file permits nothing from then on', async () => {
+  const echo = await startEcho()
+  const { owner, agent, open } = await startSite('one node', [echo.target])
+  const ended = once((await open(echo.target)).resume(), 'error')
+  const options = { endpointId: 'other', flags: ['--grace-period=1h'] }
+  agent.agent.reload(networkConfig(owner.addresses.upstream, [echo.target], options))
+  expect(await ended).toHaveLength(1)
+})
+
+describe.each([
+  ['one node', 1, []],
+  ['two nodes', 2, []],
+  ['two nodes with workers', 2, ['--workers=2']],
+])('replicas at %s', (_, count, flags) => {
+  /** The standby gets a connection only after the first replica. */
+  async function startReplicas(allow) {
+    const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
+    const { upstream } = nodes[0].addresses
+    const first = await startNetworkAgent(upstream, allow)
+    const standby = await startNetworkAgent(upstream, ['127.0.0.1:*'], { flags: ['--priority=2'] })
+    const api = new ApiClient(nodes.at(-1))
+    const detail = async () => (await api.call('getEndpoint', { params: { id: ENDPOINT } })).body
+    await expect.poll(detail).toMatchObject({ tunnels: 2, connected: [{}, {}] })
+    const url = urlOf(nodes.at(-1).addresses.proxy)
+    const open = async (target) => dial(ENDPOINT, { url, target, allowHalfOpen: true })
+    return { upstream, first, standby, api, detail, open }
+  }
+
+  test('a target that is down at one is tried at the other; a forbidden one is not', async () => {
+    const [echo, down] = await Promise.all([startEcho(), freeAddress()])
+    const { first, standby, open } = await startReplicas([`127.0.0.1:${down.port}`])
+    const failures = ({ log }) => log.count('service unreachable')
+    await expect(open(`127.0.0.1:${down.port}`)).rejects.toMatchObject({ status: 502 })
+    expect([failures(first), failures(standby)]).toEqual([1, 1])
+    await expect(open(echo.target)).rejects.toMatchObject({ status: 403 })
+    expect(echo.sockets).toEqual([])
+  })
+
+  test('the API shows the lists as they are now, unless an agent withholds its own', async () => {
+    const { upstream, first, api, detail } = await startReplicas(['db.test:1'])
+    await expect
+      .poll(async () => api.get('listEndpoints'))
+      .toMatchObject({ endpoints: [{ network: {} }] })
+    const { connected } = await detail()
+    first.agent.reload(networkConfig(upstream, ['db.test:2']))
+    expect((await detail()).network.allow.toSorted()).toEqual(['127.0.0.1:*', 'db.test:2'])
+    first.agent.reload(networkConfig(upstream, ['db.test:2'], { flags: ['--withhold-allow=true'] }))
+    const withheld = await detail()
+    expect(withheld.network).toEqual({})
+    expect(JSON.stringify(withheld)).not.toContain('db.test')
+    const tunnels = (all) => new Set(all.map(({ id, requests }) => `${id} ${requests}`))
+    expect(tunnels(withheld.connected)).toEqual(tunnels(connected))
   })
 })
 

@@ -1,21 +1,35 @@
 import { once } from 'node:events'
+import { Agent } from 'node:http'
+import { createServer as createHttps } from 'node:https'
 import { createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import { dial, listen } from '../../src/client/index.ts'
 import { ApiClient } from '../support/api-client.ts'
+import { readCertificate, TestAuthority } from '../support/certificates.ts'
 import { freeAddress, metricOf, startCluster } from '../support/cluster.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
-import { ENDPOINT, startNetworkAgent, startServer, startTcpAgent } from '../support/piko.ts'
+import { ntlmMessage, NtlmService } from '../support/ntlm-service.ts'
+import {
+  ENDPOINT,
+  networkConfig,
+  startNetworkAgent,
+  startServer,
+  startTcpAgent,
+} from '../support/piko.ts'
 import { stateFolder } from '../support/state-folder.ts'
 import { atNode, runPiko } from '../support/run-piko.ts'
 
 /** A target in the network of an agent is an endpoint like any other. */
 
 const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
+const NO_AGENT = 'offline: the agent of the network is not connected'
 const LOOPBACK = ['127.0.0.1:*']
+
+const CA = new TestAuthority()
+const SERVED = readCertificate(CA.issue({ names: ['DNS:api.test'] }))
 
 const urlOf = ({ port }) => `http://127.0.0.1:${port}`
 const targetOf = ({ port }) => `127.0.0.1:${port}`
@@ -30,28 +44,55 @@ async function startWeb(name) {
 
 async function startEcho() {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    echo.connections += 1
+    socket.on('data', ({ length }) => (echo.receivedBytes += length))
     socket.on('error', () => socket.destroy()).pipe(socket)
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   onTestFinished(() => void server.close())
-  const echo = { port: server.address().port, connections: 0 }
+  const echo = { port: server.address().port, receivedBytes: 0 }
   return echo
+}
+
+/** Responds with the Host and the client's port, which tells one connection from another. */
+async function startSecure() {
+  const open = new Set()
+  const server = createHttps(SERVED, ({ url, headers, socket }, response) => {
+    if (url === '/endless') response.write('begun')
+    else response.end(`${headers.host} ${socket.remotePort}`)
+  }).listen(0, '127.0.0.1')
+  server.keepAliveTimeout = 0
+  server.on('secureConnection', (socket) => open.add(socket.on('close', () => open.delete(socket))))
+  await once(server, 'listening')
+  onTestFinished(() => server.close().closeAllConnections())
+  return { port: server.address().port, server, open }
+}
+
+const HTTPS = { protocol: 'https', server_name: 'api.test', root_cas: CA.pem }
+
+/** One connection of a client, for all its requests. */
+function oneConnection() {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  onTestFinished(() => agent.destroy())
+  return agent
 }
 
 /** What clients and operators do at one node. */
 function clientOf(node) {
   const api = new ApiClient(node)
   const ask = async (id, { sent, ...request } = {}) => {
-    const headers = { 'x-piko-endpoint': id }
+    const headers = { 'x-piko-endpoint': id, ...request.headers }
     const { status, body } = await send(node.addresses.proxy, { ...request, headers }, sent)
     return `${status} ${body.toString().trim()}`
   }
-  const put = async (id, service, { protocol = 'http', via = ENDPOINT } = {}) =>
-    api.get('putService', { params: { id }, body: { via, target: targetOf(service), protocol } })
+  const put = async (id, service, more = {}) =>
+    api.get('putService', {
+      params: { id },
+      body: { via: ENDPOINT, target: targetOf(service), protocol: 'http', ...more },
+    })
   const stateOf = async (id) => {
     const { services } = await api.get('listServices')
-    return services.find((service) => service.id === id)?.state
+    const { state, cause } = services.find((service) => service.id === id) ?? {}
+    return cause === undefined ? state : `${state}: ${cause}`
   }
   const online = async (id) => expect.poll(async () => stateOf(id)).toBe('online')
   return { api, ask, put, stateOf, online }
@@ -91,7 +132,7 @@ describe.each([
     expect(String((await once(socket, 'message'))[0])).toBe('ping')
 
     await expect.poll(async () => ask('db')).toMatch(/^421 .*the service takes TCP only/)
-    expect(echo.connections).toBe(0)
+    expect(echo.receivedBytes).toBe(0)
     const url = urlOf(entry.addresses.proxy)
     const echoed = async () => text((await dial('db', { url, allowHalfOpen: true })).end('hello'))
     await expect.poll(echoed).toBe('hello')
@@ -108,15 +149,98 @@ describe.each([
 
   test('a target that is down or not allowed fails alone', async () => {
     const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
-    const { ask, put, online } = clientOf(nodes.at(-1))
+    const { ask, put, online, stateOf } = clientOf(nodes.at(-1))
     const [wiki, other, down] = await Promise.all([startWeb('wiki'), startWeb('x'), freeAddress()])
     await startNetworkAgent(nodes[0].addresses.upstream, [wiki, down].map(targetOf))
     for (const [id, target] of Object.entries({ wiki, other, down })) await put(id, target)
-    for (const id of ['wiki', 'other', 'down']) await online(id)
+    await online('wiki')
+    await expect.poll(async () => stateOf('other')).toMatch(/^offline: .*does not allow the target/)
+    await expect.poll(async () => stateOf('down')).toMatch(/^offline: .*connection refused/)
     await expect.poll(async () => ask('other')).toMatch(/^403 .*does not allow the target/)
     await expect.poll(async () => ask('down')).toMatch(/^502 .*upstream unreachable/)
     await expect.poll(async () => ask('wiki')).toBe('200 wiki GET /')
     expect(other.requests).toEqual([])
+  })
+
+  test('a kept connection ends with its service, its version and its entry in allow', async () => {
+    const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
+    const { api, ask, put, stateOf } = clientOf(nodes.at(-1))
+    const { upstream } = nodes[0].addresses
+    const secure = await startSecure()
+    const { agent } = await startNetworkAgent(upstream, LOOPBACK)
+    const keep = async (host) => {
+      await expect.poll(async () => ask('api')).toMatch(new RegExp(`^200 ${host} `))
+      const kept = await ask('api')
+      expect([await ask('api'), await ask('api')]).toEqual([kept, kept])
+      const socket = [...secure.open].find(({ remotePort }) => kept.endsWith(` ${remotePort}`))
+      return { closed: new Promise((resolve) => socket.once('close', resolve)) }
+    }
+    await put('api', secure, HTTPS)
+    const first = await keep(`api.test:${secure.port}`)
+    await put('api', secure, { ...HTTPS, host: 'other.test' })
+    await first.closed
+
+    const second = await keep('other.test')
+    agent.reload(networkConfig(upstream, ['127.0.0.1:1']))
+    expect(await ask('api')).toMatch(/^403 .*does not allow the target/)
+    await second.closed
+    expect(await stateOf('api')).toMatch(/^offline: .*does not allow the target/)
+    agent.reload(networkConfig(upstream, LOOPBACK))
+    expect(await stateOf('api')).toBe('online')
+
+    const endless = ask('api', { path: '/endless' }).catch(() => 'cut')
+    await once(secure.server, 'request')
+    agent.reload(networkConfig(upstream, ['127.0.0.1:1']))
+    expect(await endless).toMatch(/^cut|^502/)
+    agent.reload(networkConfig(upstream, LOOPBACK))
+
+    const third = await keep('other.test')
+    await api.get('deleteService', { params: { id: 'api' } })
+    await third.closed
+  })
+
+  test('a login by NTLM stays with its client, and ends with its service', async () => {
+    const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
+    const { api, ask, put } = clientOf(nodes.at(-1))
+    const [iis, next] = await Promise.all([NtlmService.start(), startWeb('next')])
+    await startNetworkAgent(nodes[0].addresses.upstream, LOOPBACK)
+    await Promise.all([put('iis', iis), put('twin', iis)])
+    for (const id of ['iis', 'twin']) await expect.poll(async () => ask(id)).toBe('401 ')
+    const logIn = async (user, scheme) => {
+      const agent = oneConnection()
+      const step = async (message) =>
+        ask('iis', { agent, headers: { authorization: `${scheme} ${message}` } })
+      await step(ntlmMessage(1))
+      expect(await step(ntlmMessage(3, user))).toBe(`200 user=${user}`)
+      return agent
+    }
+    const [alice, bob] = [await logIn('alice', 'NTLM'), await logIn('bob', 'Negotiate')]
+    expect(await ask('iis')).toBe('401 ')
+    expect(await ask('twin', { agent: alice })).toBe('401 ')
+    expect(await ask('iis', { agent: alice })).toBe('200 user=alice')
+    expect(await ask('iis', { agent: bob })).toBe('200 user=bob')
+    expect(iis.fields.join()).not.toMatch(/x-piko-connection/i)
+
+    await api.get('blockEndpoint', { params: { id: 'iis' }, body: {} })
+    await expect.poll(async () => ask('iis')).toMatch(/^403 /)
+    expect(await ask('iis', { agent: bob }).catch(() => '403 ')).toMatch(/^403 /)
+    await api.get('unblockEndpoint', { params: { id: 'iis' } })
+
+    await put('iis', next)
+    await expect.poll(async () => ask('iis')).toBe('200 next GET /')
+    const after = await ask('iis', { agent: alice }).catch(() => 'closed')
+    expect(after).toMatch(/^closed|^200 next/)
+    await expect.poll(() => iis.connectionOf('alice')).toBeUndefined()
+  })
+
+  test('a service whose target one replica forbids is online, and says so', async () => {
+    const nodes = await startCluster(count, { flags: [...SECRET, ...flags] })
+    const { put, stateOf } = clientOf(nodes.at(-1))
+    await put('wiki', await startWeb('wiki'))
+    for (const allow of [LOOPBACK, ['127.0.0.1:1']]) {
+      await startNetworkAgent(nodes[0].addresses.upstream, allow)
+    }
+    await expect.poll(async () => stateOf('wiki')).toMatch(/^online: .*does not allow the target/)
   })
 })
 
@@ -125,7 +249,7 @@ test('a service follows its record and its agent', async () => {
   const { api, ask, put, stateOf, online } = clientOf(node)
   const [first, second] = await Promise.all([startWeb('first'), startWeb('second')])
   await put('wiki', first)
-  expect(await stateOf('wiki')).toBe('offline')
+  expect(await stateOf('wiki')).toBe(NO_AGENT)
   const agent = await startNetworkAgent(node.addresses.upstream, LOOPBACK)
   await online('wiki')
   await put('wiki', second)
@@ -145,7 +269,40 @@ test('a service follows its record and its agent', async () => {
   await api.get('deleteService', { params: { id: 'shop' } })
   await expect.poll(async () => ask('shop')).toMatch(/^502 .*no available upstreams/)
   await agent.stop()
-  await expect.poll(async () => stateOf('wiki')).toBe('offline')
+  await expect.poll(async () => stateOf('wiki')).toBe(NO_AGENT)
+})
+
+test('the certificate of an https target is verified, unless the service waives that', async () => {
+  const node = await startServer()
+  const { ask, put, stateOf } = clientOf(node)
+  const secure = await startSecure()
+  await startNetworkAgent(node.addresses.upstream, LOOPBACK)
+  for (const [more, state, response] of [
+    [{ root_cas: undefined }, /^offline: .*authority that is not trusted/, /^502 /],
+    [{ server_name: 'a.test' }, /^offline: .*is for DNS:api.test, not for a.test/, /^502 /],
+    [{ server_name: undefined }, /^offline: .*not for 127.0.0.1/, /^502 /],
+    [{ root_cas: undefined, insecure_skip_verify: true }, /^online$/, /^200 api.test:/],
+    [{ host: 'preserve' }, /^online$/, /^200 127.0.0.1:/],
+  ]) {
+    await put('api', secure, Object.assign({}, HTTPS, more))
+    await expect.poll(async () => stateOf('api')).toMatch(state)
+    await expect.poll(async () => ask('api')).toMatch(response)
+  }
+})
+
+test('of two nodes that create one name at once, one does', async () => {
+  const apis = (await startCluster(3, { flags: SECRET })).map((node) => new ApiClient(node))
+  for (const id of ['a', 'b', 'c', 'd', 'e']) {
+    const responses = await Promise.all(
+      apis.map(async (api, i) => {
+        const body = { id, via: ENDPOINT, target: `db:${i + 1}`, protocol: 'tcp' }
+        return (await api.call('createService', { body })).status
+      }),
+    )
+    expect(responses.toSorted((a, b) => a - b)).toEqual([200, 409, 409])
+    const { services } = await apis[0].get('listServices')
+    expect(services.at(-1).target).toBe(`db:${responses.indexOf(200) + 1}`)
+  }
 })
 
 test('a service is back after a restart of its node', async () => {
@@ -166,7 +323,7 @@ test('no ordinary listener serves a service, under either name', async () => {
   await startTcpAgent(node.addresses.upstream, echo)
   await expect.poll(async () => (await api.get('listEndpoints')).total).toBe(1)
   await put('db', echo, { protocol: 'tcp' })
-  expect(await stateOf('db')).toBe('offline')
+  expect(await stateOf('db')).toBe(NO_AGENT)
   const url = urlOf(node.addresses.upstream)
   await expect(listen('db', { url })).rejects.toThrow(/409.*a service has the name/)
 })
@@ -182,6 +339,17 @@ test('a mistaken service is refused with the reason', async () => {
     [{}, 409, /the service .*db.* exists/],
     [{ id: 'b', target: '10.0.0.7' }, 400, /target must be host:port/],
     [{ id: 'b', target: '0x7f.1:22' }, 400, /target must be host:port/],
+    [{ id: 'b', host: 'a.test' }, 400, /host is for the protocols/],
+    [{ id: 'b', protocol: 'http', host: 'a\r\nb: c' }, 400, /host must be/],
+    [{ id: 'b', protocol: 'http', server_name: 'a.test' }, 400, /for the protocol https/],
+    [{ id: 'b', protocol: 'https', server_name: 'a b' }, 400, /must be a host name/],
+    [{ id: 'b', protocol: 'https', root_cas: 'text' }, 400, /certificates as PEM/],
+    [{ id: 'b', protocol: 'https', root_cas: CA.pem + SERVED.key }, 400, /and nothing else/],
+    [
+      { id: 'b', protocol: 'https', root_cas: CA.pem, insecure_skip_verify: true },
+      400,
+      /no effect/,
+    ],
     [{ id: 'b', via: 'b' }, 400, /not a service/],
     [{ id: 'b', via: 'db' }, 400, /not a service/],
     [{ id: 'site-a', via: 'site-b' }, 409, /endpoint of a listener/],

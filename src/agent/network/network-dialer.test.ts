@@ -1,7 +1,9 @@
-import { expect, test } from 'vitest'
-import { AllowList } from '../../net/limits/allow-list.ts'
+import { once } from 'node:events'
+import { createServer } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { NetworkDialer } from './network-dialer.ts'
+import { NetworkGate } from './network-gate.ts'
 
 /** A dialer whose look-ups end when the test says so. */
 function dialerOf(...entries) {
@@ -14,16 +16,16 @@ function dialerOf(...entries) {
     },
   })
   const resolvers = { listed: resolverOf('listed'), chosen: resolverOf('chosen') }
-  const allowed = new AllowList(entries)
-  const begin = (host, caller, done) =>
-    new NetworkDialer(new SocketDialer(), { allowed, resolvers, caller }).dial(
-      { host, port: 22 },
+  const gate = new NetworkGate({ allow: entries }, () => {})
+  const begin = (host, caller, done, port = 22) =>
+    new NetworkDialer(new SocketDialer(), { gate, resolvers, caller }).dial(
+      { host, port },
       {},
       done,
     )
   const dial = async (host, caller = '192.0.2.9') =>
     new Promise((done) => begin(host, caller, done))
-  return { lookups, begin, dial }
+  return { gate, lookups, begin, dial }
 }
 
 test('NetworkDialer: a name that no entry could permit is not resolved', async () => {
@@ -58,3 +60,21 @@ test('NetworkDialer: a dial that is cancelled cancels its look-up', () => {
   begin('a.test', '192.0.2.9', () => expect.unreachable())()
   expect(lookups).toMatchObject([{ isCancelled: true }])
 })
+
+test.each(['looked up', 'dialled'])(
+  'NetworkDialer: a target that is struck while it is %s is forbidden',
+  async (step) => {
+    const server = createServer().listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    onTestFinished(() => void server.close())
+    const { port } = server.address()
+    const { gate, lookups, begin } = dialerOf('127.0.0.1:*')
+    const outcome = new Promise((done) => begin('db.test', '192.0.2.9', done, port))
+    const steps = [
+      () => gate.replace({ allow: ['192.0.2.1:22'] }),
+      () => lookups[0].answer([{ address: '127.0.0.1', family: 4 }]),
+    ]
+    for (const next of step === 'dialled' ? steps.toReversed() : steps) next()
+    expect(await outcome).toMatchObject({ code: 'forbidden' })
+  },
+)

@@ -1,6 +1,5 @@
-import { isIP } from 'node:net'
+import { isIP, Socket } from 'node:net'
 import type { Logger } from '../../log/logger.ts'
-import type { AllowList } from '../../net/limits/allow-list.ts'
 import type {
   Dialled,
   ServiceDialer,
@@ -13,6 +12,7 @@ import { assert } from '../../std/assert.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { NameResolver } from './name-resolver.ts'
+import type { NetworkGate } from './network-gate.ts'
 import { type Addresses, ResolverProcess } from './resolver-process.ts'
 
 /** The resolvers of all networks of an agent. Names that callers chose cannot delay listed ones. */
@@ -32,7 +32,7 @@ export class NetworkResolvers {
 }
 
 export interface NetworkDialerOptions {
-  readonly allowed: AllowList
+  readonly gate: Pick<NetworkGate, 'allowed' | 'enter'>
   readonly resolvers: Pick<NetworkResolvers, 'listed' | 'chosen'>
   /** As in the TargetHeader: `203.0.113.9 as alice`. */
   readonly caller: string
@@ -61,7 +61,7 @@ export class NetworkDialer implements ServiceDialer {
       if (isCancelled) return
       const outcome = this.permitted(target, found)
       if (outcome instanceof Error) done(outcome)
-      else cancel = this.dialer.dialResolved(outcome, target, options, done)
+      else cancel = this.dialer.dialResolved(outcome, target, options, this.entering(target, done))
     })
     return () => {
       isCancelled = true
@@ -69,20 +69,35 @@ export class NetworkDialer implements ServiceDialer {
     }
   }
 
+  /** The list may have changed while the address was dialled. */
+  private entering(target: HostPort, done: Dialled): Dialled {
+    const { gate, caller } = this.options
+    const checked = gate.allowed
+    return (outcome) => {
+      if (!(outcome instanceof Socket)) return done(outcome)
+      const address = outcome.remoteAddress ?? ''
+      if (gate.allowed !== checked && !gate.allowed.permits(target, address)) {
+        outcome.destroy()
+        return done(refusalOf(target))
+      }
+      gate.enter(outcome, { target, address, caller })
+      done(outcome)
+    }
+  }
+
   /** The refusal is the same whatever a name resolves to: it tells nothing about the network. */
   private permitted(target: HostPort, found: Addresses | Error): Addresses | Error {
-    const { allowed } = this.options
+    const { allowed } = this.options.gate
     if (found instanceof Error && allowed.lists(target)) return found
     const addresses = found instanceof Error ? [] : found
     const permitted = addresses.filter(({ address }) => allowed.permits(target, address))
-    if (permitted.length > 0) return permitted
-    const refusal = `the agent does not allow the target ${formatHostPort(target)}`
-    return new ForbiddenDial('forbidden', refusal)
+    return permitted.length > 0 ? permitted : refusalOf(target)
   }
 
   /** Calls `found` later. Returns a function that ends the look-up, if there is one. */
   private findAddresses(target: HostPort, found: (outcome: Addresses | Error) => void): () => void {
-    const { allowed, resolvers, caller } = this.options
+    const { gate, resolvers, caller } = this.options
+    const { allowed } = gate
     const { host } = target
     const family = isIP(host)
     if (family !== 0 || !allowed.mayPermit(target)) {
@@ -93,4 +108,9 @@ export class NetworkDialer implements ServiceDialer {
     if (allowed.listsExactly(target)) return resolvers.listed.resolve(host, host, found)
     return resolvers.chosen.resolve(host, caller.replace(/^\S+/, clientNetwork), found)
   }
+}
+
+function refusalOf(target: HostPort): ForbiddenDial {
+  const refusal = `the agent does not allow the target ${formatHostPort(target)}`
+  return new ForbiddenDial('forbidden', refusal)
 }

@@ -16,6 +16,7 @@ import type { SocketPool } from '../../net/pool/socket-pool.ts'
 import type { Timed } from '../../net/loop/in-flight-set.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
 import { assert } from '../../std/assert.ts'
 import { toError } from '../../std/errors.ts'
 import { peerReason, type YamuxError } from '../../yamux/errors.ts'
@@ -28,6 +29,12 @@ import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts
 import { failureResponse, type FailureReasons } from './service-failure.ts'
 import { type ReadOptions, readServiceRequest, type ServiceRequest } from './service-request.ts'
 import { ServiceResponse } from './service-response.ts'
+
+/**
+ * The largest head of a request or response. Servers of the Go Piko accept 1 MiB from clients
+ * and add their own fields.
+ */
+export const HEAD_BYTES_MAX = (1024 + 16) * 1024
 
 export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions {
   /** The HTTP/1.1 connections to the service. */
@@ -43,6 +50,8 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   readonly check?: Pick<HealthCheck, 'failure'> | undefined
   /** The service could not be reached, or gave no whole response. */
   readonly failed: (failure: ServiceFailure) => void
+  /** The dialer of the pool does not allow the service, which is no failure. */
+  readonly forbidden?: (reason: string) => void
   /** Gets upgraded connections, until they close. */
   readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
   /** Copies the body of the request while it passes. */
@@ -349,6 +358,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   lost(error: Error | undefined, resetCode?: number): void {
+    if (error instanceof ForbiddenDial) return this.forbid(error.message)
     const { state } = this
     const mayBeProcessed = state.kind === 'forwarding' && state.mayBeProcessed
     const isUntrue = mayBeProcessed && resetCode === ErrorCode.refusedStream
@@ -390,6 +400,13 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     if (failure.cause !== 'service_unreachable') return this.respond(reply)
     this.note(reply)
     stream.decline(failure.reason)
+    this.finish()
+  }
+
+  private forbid(reason: string): void {
+    this.reason = reason
+    this.options.forbidden?.(reason)
+    this.stream.decline(reason, 'forbidden')
     this.finish()
   }
 

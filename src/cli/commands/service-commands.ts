@@ -1,9 +1,13 @@
 import { TARGET_FORMS } from '../../announcement/target.ts'
+import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { choice, text } from '../../config/schema/text-fields.ts'
+import { readAuthorities } from '../../net/tls/pem-files.ts'
 import type { ServiceDocument } from '../../server/features/services/service-operations.ts'
+import { describeError } from '../../std/errors.ts'
 import type { Command } from '../command.ts'
+import { UsageError } from '../usage.ts'
 import { adminCommand } from './admin-commands.ts'
 import { listCommand } from './list-commands.ts'
 
@@ -12,21 +16,22 @@ const tenant = text({ ifEmpty: 'refused', help: 'Tenant of the network service a
 const list = listCommand({
   word: 'services',
   summary: 'Show the network services',
-  description: 'A network service is online while an agent of its network is connected.',
+  description: 'A network service is online while an agent of its network reaches its target.',
   examples: ['piko status services --via site-a --output table'],
   own: section({
     via: text({ ifEmpty: 'harmless', help: 'Show only those of this network.' }),
     tenant: text({ ifEmpty: 'harmless', help: 'Show only those of this tenant.' }),
   }),
   query: (own) => ({ limit: '1000', ...own }),
-  headings: ['SERVICE', 'TENANT', 'STATE', 'VIA', 'TARGET', 'PROTOCOL'],
-  row: ({ id, tenant_id: tenantId, state, via, target, protocol }: ServiceDocument) => [
+  headings: ['SERVICE', 'TENANT', 'STATE', 'VIA', 'TARGET', 'PROTOCOL', 'CAUSE'],
+  row: ({ id, tenant_id: tenantId, state, via, target, protocol, cause }: ServiceDocument) => [
     id,
     tenantId,
     state,
     via,
     target,
     protocol,
+    cause ?? '',
   ],
 })
 
@@ -40,24 +45,56 @@ const create = adminCommand({
   examples: [
     'piko admin service create acme-db --via site-a --target 10.0.0.7:5432 --protocol tcp',
     'piko admin service create acme-wiki --via site-a --target wiki.corp.example:80',
+    'piko admin service create acme-api --via site-a --target api.corp:443 --protocol https',
   ],
   own: section({
     via: text({ help: 'Endpoint of the network agent.', required: true }),
     target: text({ help: `Where the agent connects to: ${TARGET_FORMS}.`, required: true }),
-    protocol: choice(['http', 'tcp'], {
+    protocol: choice(['http', 'https', 'tcp'], {
       help: 'Protocol of the target. With tcp, it takes no HTTP requests.',
       default: 'http',
+    }),
+    host: text({
+      ifEmpty: 'refused',
+      allowed: 'preserve, rewrite, or a host such as app.internal:8080',
+      help:
+        'The Host that the target gets. preserve: that of the client, the default for http. ' +
+        'rewrite: the server name or the target, the default for https.',
+    }),
+    serverName: text({
+      ifEmpty: 'refused',
+      help: 'For https: name that the certificate must have, if it is not that of the target.',
+    }),
+    rootCas: path({
+      ifEmpty: 'refused',
+      help: 'For https: PEM file with the authorities, in place of those that the agent trusts.',
+    }),
+    insecureSkipVerify: flag({
+      help: 'For https: accept any certificate. A machine in the middle can then read everything.',
     }),
     tenant,
     replace: flag({ help: 'Replace a network service of that name.' }),
   }),
-  call: ({ positionals: [id = ''], own: { tenant: tenantId, replace, ...settings } }) => ({
-    what: `create service ${JSON.stringify(id)}`,
-    query: { tenant: tenantId },
-    ...(replace
-      ? { method: 'PUT', path: pathOf(id), body: settings }
-      : { method: 'POST', path: 'services', body: { id, ...settings } }),
-  }),
+  call: ({ positionals: [id = ''], own }) => {
+    const { via, target, protocol, host, serverName, rootCas } = own
+    // Older nodes refuse members that they do not know.
+    const settings = {
+      via,
+      target,
+      protocol,
+      ...(host !== '' && { host }),
+      ...(serverName !== '' && { server_name: serverName }),
+      ...(rootCas !== '' && { root_cas: authoritiesOf(rootCas) }),
+      ...(own.insecureSkipVerify && { insecure_skip_verify: true }),
+    }
+    return {
+      what: `create service ${JSON.stringify(id)}`,
+      query: { tenant: own.tenant },
+      ...(own.replace
+        ? { method: 'PUT', path: pathOf(id), body: settings }
+        : { method: 'POST', path: 'services', body: { id, ...settings } }),
+    }
+  },
 })
 
 const remove = adminCommand({
@@ -76,6 +113,14 @@ const remove = adminCommand({
 })
 
 export const COMMANDS: readonly Command[] = [list, create, remove]
+
+function authoritiesOf(file: string): string {
+  try {
+    return readAuthorities(file, 'root_cas').toString()
+  } catch (error) {
+    throw new UsageError(describeError(error))
+  }
+}
 
 function pathOf(id: string): string {
   return `services/${encodeURIComponent(id)}`

@@ -28,6 +28,8 @@ export interface Endpoint {
   readonly nodes: readonly string[]
   /** The labels of its agents, as `region=eu`; at most 32. Missing in 0.2.0. */
   readonly labels?: readonly string[]
+  /** Marks a network, whose agents dial targets. */
+  readonly network?: Network
   /** When the cluster first had a tunnel for it, as far as it remembers. */
   readonly first_seen: string
   /** Since when it has tunnels, or had them last. Gaps of less than 10 s do not count. */
@@ -50,6 +52,8 @@ export interface EndpointDetail {
   readonly nodes: readonly string[]
   /** The labels of its agents, as `region=eu`; at most 32. Missing in 0.2.0. */
   readonly labels?: readonly string[]
+  /** Marks a network, whose agents dial targets. */
+  readonly network?: Network
   /** When the cluster first had a tunnel for it, as far as it remembers. */
   readonly first_seen: string
   /** Since when it has tunnels, or had them last. Gaps of less than 10 s do not count. */
@@ -68,6 +72,15 @@ export interface MissingNode {
   readonly id: string
   /** Why it did not respond. */
   readonly error: string
+}
+
+/** Marks a network, whose agents dial targets. */
+export interface Network {
+  /**
+   * The entries of the allow-list, only in the detail of an endpoint. Missing if an agent withholds
+   * them, does not respond, or is of 0.3.0.
+   */
+  readonly allow?: readonly string[]
 }
 
 /** A change in the cluster. */
@@ -125,6 +138,8 @@ export interface Tunnel {
   readonly remote_addr: string
   /** What an agent or SDK program tells of itself. */
   readonly agent?: Agent
+  /** Marks a network, whose agents dial targets. */
+  readonly network?: Network
   /** Since when it is connected. */
   readonly connected_at: string
   /** When it got its last request; missing before the first one. */

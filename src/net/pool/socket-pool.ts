@@ -8,12 +8,21 @@ import type { Http1Offer } from './http1-offer.ts'
 import { PooledSocket } from './pooled-socket.ts'
 import type { PooledSocketHandler } from './pooled-socket.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
-import { type Dialled, SocketDialer, type SocketOptions } from '../socket/socket-dialer.ts'
+import {
+  type Dialled,
+  type ServiceDialer,
+  SocketDialer,
+  type SocketOptions,
+} from '../socket/socket-dialer.ts'
 import type { TurnFlush } from '../loop/turn-flush.ts'
 import { TurnShare } from '../loop/turn-share.ts'
 
 export interface SocketPoolOptions {
   readonly address: HostPort
+  /** Opens the TCP connections. By default any address is dialled. */
+  readonly dialer?: ServiceDialer
+  /** By default DIAL_TIMEOUT_MS. */
+  readonly dialTimeoutMs?: number
   /** For a TLS service. Called for every dial. */
   readonly tls: (() => ClientTls) | undefined
   /** Idle sockets kept at once. */
@@ -44,7 +53,7 @@ export interface SocketPoolOptions {
  */
 export class SocketPool {
   private readonly options: SocketPoolOptions
-  private readonly dialer = new SocketDialer()
+  private readonly dialer: ServiceDialer
   private readonly share = new TurnShare(LONG_RESPONSES_TURN_MS)
   private readonly idle: PooledSocket[] = []
   /** Idle sockets that serve one client connection only, by its id, the oldest first. */
@@ -69,6 +78,7 @@ export class SocketPool {
 
   constructor(options: SocketPoolOptions) {
     this.options = options
+    this.dialer = options.dialer ?? new SocketDialer()
   }
 
   /** An idle socket that was used less than `idleMaxMs` ago; undefined if there is none. */
@@ -257,16 +267,16 @@ export class SocketPool {
     }
   }
 
-  /** Dials within DIAL_TIMEOUT_MS. Returns a function that cancels the dial. */
+  /** Dials within the timeout. Returns a function that cancels the dial. */
   private open(options: SocketOptions, done: Dialled): () => void {
-    const { address, tls } = this.options
+    const { address, tls, dialTimeoutMs = DIAL_TIMEOUT_MS } = this.options
     const host = address.host === '' ? 'localhost' : address.host
     let secured: Socket | undefined
     const timer = setTimeout(() => {
       cancel()
       if (secured === undefined) done(DIAL_TIMED_OUT)
       else secured.destroy(DIAL_TIMED_OUT)
-    }, DIAL_TIMEOUT_MS).unref()
+    }, dialTimeoutMs).unref()
     const stopTimer = (): void => clearTimeout(timer)
     let cancel = this.dialer.dial({ ...address, host }, options, (outcome) => {
       cancel = () => {}

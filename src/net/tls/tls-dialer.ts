@@ -2,6 +2,7 @@ import { Socket } from 'node:net'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import {
   type Dialled,
+  type ServiceDialer,
   type SocketAddress,
   SocketDialer,
   type SocketOptions,
@@ -13,10 +14,11 @@ import { explainTlsFailure } from './explain-failure.ts'
 export class TlsDialer {
   private readonly tls: ClientTls
   private readonly alpn: { ALPNProtocols?: string[] }
-  private readonly dialer = new SocketDialer()
+  private readonly dialer: ServiceDialer
 
   /** `protocol` is named in the handshake (RFC 7301). */
-  constructor(tls: ClientTls, protocol?: string) {
+  constructor(tls: ClientTls, protocol?: string, dialer: ServiceDialer = new SocketDialer()) {
+    this.dialer = dialer
     this.tls = tls
     this.alpn = protocol === undefined ? {} : { ALPNProtocols: [protocol] }
   }

@@ -32,6 +32,8 @@ export class ListenerChoice {
   private readonly facts: ChoiceFacts
   /** The listener that got the request last; '' if its node does not tell listeners apart. */
   pickedId = ''
+  /** The listeners of a network that could not reach the target of this connection. */
+  passedOver: readonly string[] | undefined
 
   constructor(facts: ChoiceFacts) {
     this.mode = facts.mode

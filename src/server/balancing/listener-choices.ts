@@ -43,7 +43,7 @@ export class ListenerChoices {
     const listeners = table.of(routeKey)
     const mode = rule ?? this.modeOf(listeners)
     const isUniform = listeners?.isUniform !== false && routes.length === 0
-    if (mode.kind === 'none' && isUniform) return undefined
+    if (mode.kind === 'none' && isUniform && listeners?.isNetwork !== true) return undefined
     const key = keyOf(mode, fields, namedAddress)
     const keyHash = key === undefined ? undefined : hashText(key)
     const sessionTag = sessionTagOf(mode, fields)

@@ -89,10 +89,18 @@ export class ListenerNotices {
     )
   }
 
-  private traitsOf({ agent, listenerId }: LocalUpstream): ListenerTraits {
+  private traitsOf({ agent, listenerId, dialsTargets }: LocalUpstream): ListenerTraits {
     const { affinity, weight, priority } = agent
     const mode = affinity.kind === 'none' ? '' : formatAffinityMode(affinity)
-    return { ...PLAIN_TRAITS, affinity: mode, weight, priority, ...this.shares.get(listenerId) }
+    const isNetwork = dialsTargets === true
+    return {
+      ...PLAIN_TRAITS,
+      affinity: mode,
+      weight,
+      priority,
+      isNetwork,
+      ...this.shares.get(listenerId),
+    }
   }
 }
 

@@ -4,7 +4,7 @@ import type { ClientConnection, DisappearedClients } from '../../net/socket/disa
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { DISREGARD } from '../upstreams/connection-pin.ts'
-import type { CarriedKind } from '../upstreams/upstream.ts'
+import type { CarriedKind, LocalUpstream } from '../upstreams/upstream.ts'
 import { PlainRequest } from './plain-request.ts'
 import { RelayVerdict } from './preamble.ts'
 import type { RelaySpan } from './relay-span.ts'
@@ -14,6 +14,8 @@ interface Joined {
   /** The handlers of the streams of the relay (`fromA`) and of the tunnel. */
   spliced: SplicedHandlers
 }
+
+type JoinedUpstream = Pick<LocalUpstream, 'confirms' | 'declined'>
 
 interface FirstResponseOptions {
   readonly kind: CarriedKind
@@ -53,7 +55,7 @@ export class FirstResponse implements StreamHandler {
   private readonly connections: DisappearedClients<ClientConnection>
   private readonly span: RelaySpan | undefined
   private connection: RelayedConnection | undefined
-  private confirms = false
+  private upstream: JoinedUpstream | undefined
   private joined: Joined | undefined
 
   constructor(relay: Stream, options: FirstResponseOptions) {
@@ -65,17 +67,14 @@ export class FirstResponse implements StreamHandler {
     this.span = options.span
   }
 
-  /**
-   * `confirms`: the listener reports when a connection has reached its service. `makesPlain`: the
-   * request is written for `late-trailers`, which the listener lacks.
-   */
+  /** `makesPlain`: the request is written for `late-trailers`, which the listener lacks. */
   join(
     tunnel: Stream,
     request: Uint8Array,
-    { confirms, makesPlain }: { confirms: boolean; makesPlain: boolean },
+    { upstream, makesPlain }: { upstream: JoinedUpstream; makesPlain: boolean },
   ): void {
     const { relay, kind } = this
-    this.confirms = confirms
+    this.upstream = upstream
     const spliced = this.traced(spliceStreams(relay, tunnel))
     this.joined = { tunnel, spliced }
     if (kind === 'connection') this.watchConnection(this.joined)
@@ -87,7 +86,7 @@ export class FirstResponse implements StreamHandler {
   }
 
   opened(): void {
-    if (this.kind === 'connection' && !this.confirms) this.taken()
+    if (this.kind === 'connection' && this.upstream?.confirms !== true) this.taken()
   }
 
   confirmed(): void {
@@ -127,6 +126,7 @@ export class FirstResponse implements StreamHandler {
     this.span?.ended(error.message)
     const { refused, sibling, declined, forbidden } = RelayVerdict
     const { code, message, resetCode } = error
+    if (code === 'declined') this.upstream?.declined?.()
     if (code === 'refused') refuse(this.relay, refused)
     else if (code === 'forbidden') refuse(this.relay, forbidden, message)
     else if (code === 'declined')

@@ -150,7 +150,7 @@ export class RelayedRequest implements StreamHandler {
       span,
     })
     const upstreams = { pick: () => this.pick(preamble) }
-    const request = { namedAddress: preamble.clientAddress, proxyHeader, hasTarget }
+    const request = { kind, namedAddress: preamble.clientAddress, proxyHeader, hasTarget }
     const opened = openStream(upstreams.pick(), upstreams, request, response)
     if (opened === undefined) {
       span?.ended('no upstream takes the request')
@@ -163,7 +163,7 @@ export class RelayedRequest implements StreamHandler {
     const { stream, upstream } = opened
     const cause = kind === 'request' ? (span?.context ?? trace) : undefined
     response.join(stream, this.requestFor(upstream, stream, { pinning, cause }), {
-      confirms: upstream.confirms === true,
+      upstream,
       makesPlain: preamble.hasLateTrailers === true && upstream.readsLateTrailers !== true,
     })
   }

@@ -362,8 +362,7 @@ export class Attempts implements Timed {
     if (code === 'declined') {
       // The service is out of reach for the one agent that the client has logged in through.
       if (pinning?.pin !== undefined) return false
-      // No agent is left out for one target, so the same one would be asked again.
-      if (route.targetHeader !== undefined) return false
+      if (route.targetHeader !== undefined) return this.tryOtherReplica(route)
       route.healthyOnly = true
       return this.attempt(route)
     }
@@ -377,6 +376,15 @@ export class Attempts implements Timed {
     if (pinning === undefined || !isServed) return this.hold(route)
     this.giveUp(route)
     return true
+  }
+
+  /** A target that is down ejects no listener: only this connection leaves it out. */
+  private tryOtherReplica(route: Route): boolean {
+    const { choice } = route
+    // Older nodes do not tell the listeners of a network apart.
+    if (choice === undefined) return false
+    choice.passedOver = [...(choice.passedOver ?? []), choice.pickedId]
+    return this.attempt(route)
   }
 
   private attempt(route: Route): boolean {

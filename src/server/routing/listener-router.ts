@@ -142,6 +142,7 @@ export class ListenerRouter {
     { search, choice }: Pick<Choosing, 'search' | 'choice'>,
     target: ListenerTarget,
   ): Upstream | undefined {
+    if (choice.passedOver?.includes(target.id) === true) return undefined
     const upstream = this.tunnelOf(search, target) ?? this.relayTo(search, target)
     if (upstream !== undefined) choice.pickedId = target.id
     return upstream

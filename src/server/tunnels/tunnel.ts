@@ -12,7 +12,7 @@ import type { Counter } from '../../metrics/counter.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { LocalUpstream } from '../upstreams/upstream.ts'
+import type { LocalUpstream, StreamKind } from '../upstreams/upstream.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 
 /** How long a listener may take to open a tunnel to another node: many may do so at once. */
@@ -187,9 +187,9 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.conn.session.streamCount
   }
 
-  open(handler: StreamHandler): Stream | undefined {
+  open(handler: StreamHandler, kind?: StreamKind): Stream | undefined {
     const stream = this.conn.open(handler)
-    if (stream !== undefined) {
+    if (stream !== undefined && kind !== 'message') {
       this.requests.inc()
       this.requestCount += 1
       this.lastRequestMs = performance.now()

@@ -10,7 +10,7 @@ const PICKS_MAX = 8
 /** What a stream is opened for. */
 interface StreamRequest extends Pick<
   UpstreamSearch,
-  'namedAddress' | 'proxyHeader' | 'targetHeader'
+  'kind' | 'namedAddress' | 'proxyHeader' | 'targetHeader'
 > {
   /** Of a relayed connection, whose bytes begin with its target already. */
   readonly hasTarget?: boolean | undefined
@@ -43,7 +43,8 @@ export function openStream<Request extends StreamRequest, Target extends Upstrea
     if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
       return { forbidden: targetMismatch(hasTarget) }
     }
-    const stream = (rate === undefined ? upstream : new PacedUpstream(upstream, rate)).open(handler)
+    const paced = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
+    const stream = paced.open(handler, request.kind)
     if (stream === undefined) continue
     stream.client = request.namedAddress
     if (upstream.readsProxyHeader === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT)

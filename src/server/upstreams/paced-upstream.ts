@@ -1,7 +1,7 @@
 import { assert } from '../../std/assert.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { ByteRate } from './rate-limiter.ts'
-import type { Upstream } from './upstream.ts'
+import type { StreamKind, Upstream } from './upstream.ts'
 
 /** Bytes that a stream may write after it has waited, until the rate is checked again. */
 const TURN_BYTES = 64 * 1024
@@ -24,9 +24,9 @@ export class PacedUpstream implements Upstream {
     return this.upstream.confirms === true
   }
 
-  open(handler: StreamHandler): Stream | undefined {
+  open(handler: StreamHandler, kind?: StreamKind): Stream | undefined {
     const paced = new PacedStream(handler, this.rate)
-    return paced.open(this.upstream) ? paced : undefined
+    return paced.open(this.upstream, kind) ? paced : undefined
   }
 }
 
@@ -56,8 +56,8 @@ class PacedStream implements Stream {
     this.outgoing = new Prepaid(rate)
   }
 
-  open(upstream: Upstream): boolean {
-    this.inner = upstream.open(this.fromPeer)
+  open(upstream: Upstream, kind: StreamKind | undefined): boolean {
+    this.inner = upstream.open(this.fromPeer, kind)
     return this.inner !== undefined
   }
 

@@ -28,7 +28,7 @@ export interface Upstream {
   /** Whether its service ends each direction of a connection by itself; by default it does. */
   readonly halfCloses?: boolean | undefined
   /** Opens a stream for one request or connection; undefined when it takes no more. */
-  open(handler: StreamHandler): Stream | undefined
+  open(handler: StreamHandler, kind?: StreamKind): Stream | undefined
 }
 
 /** An upstream that is connected to this node. */
@@ -44,10 +44,16 @@ export interface LocalUpstream extends Upstream, PinnableTunnel {
   readonly listenerId: string
   /** Requests and connections in flight on it. */
   readonly streamCount: number
+  open(handler: StreamHandler, kind?: StreamKind): Stream | undefined
+  /** Its agent has declined a relayed stream, whose events it no longer sees. */
+  declined?(): void
 }
 
 /** A request ends with its response. A TCP connection may be silent for hours. */
 export type CarriedKind = 'request' | 'connection'
+
+/** What a stream carries; by default a request. A message is the node's own, and is not counted. */
+export type StreamKind = CarriedKind | 'message'
 
 /** The properties of a request that decide which upstreams can have it. */
 export interface UpstreamSearch {

@@ -12,7 +12,7 @@ import {
   type ValueOf,
   word,
 } from '../../admin/api/schema.ts'
-import { tunnel } from './tunnel-operations.ts'
+import { network, tunnel } from './tunnel-operations.ts'
 
 const summary = {
   id: text('The name that requests ask for.'),
@@ -23,6 +23,7 @@ const summary = {
   labels: optional(
     list('The labels of its agents, as `region=eu`; at most 32. Missing in 0.2.0.', text('')),
   ),
+  network: optional(network),
   first_seen: time('When the cluster first had a tunnel for it, as far as it remembers.'),
   online_since: time(
     'Since when it has tunnels, or had them last. Gaps of less than 10 s do not count.',

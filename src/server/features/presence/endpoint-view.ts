@@ -99,7 +99,12 @@ class EndpointView implements EndpointSource {
       this.documentsOf([record]),
       gather(this.node.calls, nodeIds, ENDPOINT_CALL, routeKey),
     ])
-    return summary && { ...summary, connected: results.flat(), missing_nodes: missing }
+    if (summary === undefined) return undefined
+    const connected = results.flat()
+    const lists = connected.map(({ network }) => network?.allow)
+    const isTold = lists.length > 0 && lists.every((allow) => allow !== undefined)
+    const told = isTold && { network: { allow: [...new Set(lists.flat())] } }
+    return { ...summary, ...told, connected, missing_nodes: missing }
   }
 
   async online({ id, tenant }: EndpointName, signal: AbortSignal): Promise<boolean> {
@@ -157,6 +162,7 @@ class EndpointView implements EndpointSource {
       state: goneSinceMs === undefined ? 'online' : 'gone',
       tunnels,
       nodes: nodes.map(({ id }) => id),
+      ...(this.node.table.listeners.of(routeKey)?.isNetwork === true && { network: {} }),
       first_seen: timeText(firstSeenMs),
       online_since: timeText(onlineSinceMs),
       ...(goneSinceMs !== undefined && { gone_since: timeText(goneSinceMs) }),

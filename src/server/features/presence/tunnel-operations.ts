@@ -22,6 +22,16 @@ const agent = object('Agent', 'What an agent or SDK program tells of itself.', {
   labels: table('Labels from its configuration.', text('')),
 })
 
+export const network = object('Network', 'Marks a network, whose agents dial targets.', {
+  allow: optional(
+    list(
+      'The entries of the allow-list, only in the detail of an endpoint. Missing if an agent ' +
+        'withholds them, does not respond, or is of 0.3.0.',
+      text(''),
+    ),
+  ),
+})
+
 export const tunnel = object('Tunnel', 'A connection of a listener to a node.', {
   id: text('Names the tunnel in requests to the API, on every node.'),
   node_id: text('The node that it leads to.'),
@@ -31,6 +41,7 @@ export const tunnel = object('Tunnel', 'A connection of a listener to a node.', 
     'The address that the agent connected from; behind a trusted proxy, with port 0.',
   ),
   agent: optional(agent),
+  network: optional(network),
   connected_at: time('Since when it is connected.'),
   last_request_at: optional(time('When it got its last request; missing before the first one.')),
   rtt_ms: optional(

@@ -15,6 +15,7 @@ import {
 } from './tunnel-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
+import { askNetwork } from '../../upstreams/ask-network.ts'
 import { gather, reachableIds } from '../../calls/gather.ts'
 import { pageOf, type SortKey } from '../../calls/page.ts'
 
@@ -72,7 +73,7 @@ interface LocalSearch {
 class TunnelView implements TunnelSource {
   readonly handlers = [
     handler(SEARCH_CALL, (search) => this.searchHere(search)),
-    handler(ENDPOINT_CALL, (routeKey) => this.endpointHere(routeKey)),
+    handler(ENDPOINT_CALL, async (routeKey) => this.endpointHere(routeKey)),
     handler(GET_CALL, (id) => this.documentHere(id)),
     handler(DISCONNECT_CALL, (id) => this.disconnectHere(id)),
   ]
@@ -132,11 +133,18 @@ class TunnelView implements TunnelSource {
     return { tunnels: items.map((tunnel) => this.documentOf(tunnel)), total: matching.length }
   }
 
-  private endpointHere(routeKey: string): readonly TunnelDocument[] {
+  private async endpointHere(routeKey: string): Promise<readonly TunnelDocument[]> {
     const carrier = this.node.table.networkOf.get(asRouteKey(routeKey))
-    return Array.from(this.node.upstream.tunnels.all())
+    const documents = Array.from(this.node.upstream.tunnels.all())
       .filter((tunnel) => tunnel.routeKey === routeKey || tunnel.routeKey === carrier)
-      .map((tunnel) => this.documentOf(tunnel))
+      .map(async (tunnel) => {
+        const document = this.documentOf(tunnel)
+        if (tunnel.routeKey !== routeKey) return document
+        // The agent is asked each time, so its list is never stale here.
+        const { allow } = (await askNetwork(tunnel, { wantsList: true, services: [] })) ?? {}
+        return allow === undefined ? document : Object.assign(document, { network: { allow } })
+      })
+    return Promise.all(documents)
   }
 
   private documentHere(id: string): TunnelDocument | undefined {
@@ -172,6 +180,7 @@ class TunnelView implements TunnelSource {
       tenant_id: tunnel.tenantId,
       remote_addr: tunnel.remoteAddress,
       ...(agent !== UNANNOUNCED && { agent: agentOf(tunnel) }),
+      ...(tunnel.dialsTargets && { network: {} }),
       connected_at: timeText(record.connectedAtMs),
       ...(lastRequestAtMs !== undefined && { last_request_at: timeText(lastRequestAtMs) }),
       ...(rttMs !== undefined && { rtt_ms: Math.round(rttMs * 10) / 10 }),

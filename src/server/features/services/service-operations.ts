@@ -1,5 +1,8 @@
-import { parseTarget, TARGET_FORMS } from '../../../announcement/target.ts'
+import { X509Certificate } from 'node:crypto'
+import { ROOT_CAS_CHARACTERS_MAX } from '../../../announcement/network-header.ts'
+import { parseTarget, parseTargetName, TARGET_FORMS } from '../../../announcement/target.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
+import { isHostHeader } from '../../../net/http/head-rewrite.ts'
 import { formatHostPort } from '../../../std/host-port.ts'
 import {
   ENDPOINT_PARAMETERS,
@@ -11,6 +14,7 @@ import {
 } from '../../admin/api/members.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
+  flag,
   list,
   mayBeEmpty,
   type MembersOf,
@@ -27,28 +31,60 @@ import { pageOf } from '../../calls/page.ts'
 import type { LiveRecord } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
-import { SERVICE, type Service } from './service-record.ts'
+import { hostOf, needsHttp, protocolOf, SERVICE, type Service } from './service-record.ts'
+import type { ServiceState, ServiceStates } from './service-states.ts'
 import type { ServiceUpstreams } from './service-upstreams.ts'
 
 /** Each is a key in the gossip of every node that has a tunnel of the network. */
 const PER_NETWORK_MAX = 1_000
 
+/** How often a creation starts over after a conflict in which no service was made. */
+const CREATE_TRIES = 3
+
 export interface ServiceSource {
   readonly node: Pick<NodeServices, 'records' | 'tenants' | 'table'>
   readonly upstreams: ServiceUpstreams
+  readonly states: ServiceStates
 }
 
 const SETTINGS = {
   via: nonEmpty(text('The endpoint of a network agent, in the same tenant.', { maxLength: 255 })),
   target: nonEmpty(text('The host and port that the agent connects to.', { maxLength: 300 })),
-  protocol: word('`tcp` takes no HTTP requests.', ['http', 'tcp']),
+  protocol: word('That of the target. `tcp` takes no HTTP requests.', ['http', 'https', 'tcp']),
+  host: optional(
+    nonEmpty(
+      text(
+        'The Host that the target gets: `preserve` (that of the client; the default for `http`), ' +
+          '`rewrite` (`server_name` or the target; the default for `https`), or a host.',
+        { maxLength: 300 },
+      ),
+    ),
+  ),
+  server_name: optional(
+    nonEmpty(
+      text('For `https`: the name that the certificate must have; by default that of the target.', {
+        maxLength: 254,
+      }),
+    ),
+  ),
+  root_cas: optional(
+    nonEmpty(
+      text('For `https`: the authorities as PEM, in place of those that the agent trusts.', {
+        maxLength: ROOT_CAS_CHARACTERS_MAX,
+      }),
+    ),
+  ),
+  insecure_skip_verify: optional(flag('For `https`: accept any certificate.')),
 }
+
+type Settings = MembersOf<typeof SETTINGS>
 
 const service = object('Service', 'An endpoint that leads to a target in a network.', {
   id: text('The endpoint.'),
   tenant_id: text('Its tenant; empty outside of tenants.'),
   ...SETTINGS,
-  state: word('Whether an agent of its network is connected.', ['online', 'offline']),
+  state: word('Whether an agent of its network reaches the target.', ['online', 'offline']),
+  cause: optional(text('Why it is offline, or why one of several agents fails. Else missing.')),
   since: time('When it was made or changed.'),
 })
 
@@ -65,6 +101,7 @@ const listServices = operation({
   path: '/services',
   scope: 'read',
   summary: 'The network services, by name.',
+  description: 'Agents dial the targets whose state they do not know from recent use.',
   query: {
     via: optional(mayBeEmpty(text('Only those of this network.'))),
     tenant: optional(mayBeEmpty(text('Only those of this tenant.'))),
@@ -75,13 +112,15 @@ const listServices = operation({
     services: list('The network services.', service),
     next: optional(text('The `cursor` of the next page; missing at the end.')),
   }),
-  respond: (source: ServiceSource, { query: { via, tenant, ...page } }) => {
+  respond: async (source: ServiceSource, { query: { via, tenant, ...page } }) => {
     const matching = source.node.records.list(SERVICE).filter(({ key, value }) => {
       if (via !== undefined && value.via !== via) return false
       return tenant === undefined || splitRouteKey(asRouteKey(key)).tenantId === tenant
     })
     const { items, next } = pageOf(matching, { ...page, keyOf: ({ key }) => [0, key] })
-    return { services: items.map((record) => documentOf(source, record)), next }
+    const stateOf = await source.states.of(items.map(({ key }) => asRouteKey(key)))
+    const services = items.map((record) => documentOf(record, stateOf(asRouteKey(record.key))))
+    return { services, next }
   },
 })
 
@@ -105,10 +144,17 @@ const createService = operation({
   respond: async (source: ServiceSource, { query: { tenant }, body: { id, ...settings } }) => {
     const { records, tenants } = source.node
     const routeKey = tenants.routeKeyOf(tenant, id)
-    if (records.get(SERVICE, routeKey) !== undefined) {
-      return new ApiError(409, `the service ${JSON.stringify(id)} exists`)
+    const exists = new ApiError(409, `the service ${JSON.stringify(id)} exists`)
+    if (records.get(SERVICE, routeKey) !== undefined) return exists
+    const value = checked(source, { id, tenant }, settings)
+    if (value instanceof ApiError) return value
+    for (let tries = 0; tries < CREATE_TRIES; tries++) {
+      const held = await records.readForSwap(SERVICE, routeKey)
+      if (held.value !== undefined) return exists
+      const result = await held.swap({ value })
+      if (result !== undefined) return { id, ...result }
     }
-    return put(source, { id, tenant }, settings)
+    return new ApiError(409, `another request is writing the service ${JSON.stringify(id)}`)
   },
 })
 
@@ -123,8 +169,12 @@ const putService = operation({
   body: object('ServiceSettings', 'Where a network service leads.', SETTINGS),
   auditFields: ({ via, target }) => ({ via, target }),
   response: written,
-  respond: async (source: ServiceSource, { params: { id }, query: { tenant }, body }) =>
-    put(source, { id, tenant }, body),
+  respond: async (source: ServiceSource, { params: { id }, query: { tenant }, body }) => {
+    const { records, tenants } = source.node
+    const value = checked(source, { id, tenant }, body)
+    if (value instanceof ApiError) return value
+    return { id, ...(await records.put(SERVICE, tenants.routeKeyOf(tenant, id), value)) }
+  },
 })
 
 const deleteService = operation({
@@ -149,15 +199,17 @@ const deleteService = operation({
 
 export const SERVICE_OPERATIONS = [listServices, createService, putService, deleteService]
 
-async function put(
+/** The record for these settings, or why there may be none. */
+function checked(
   { node: { records, tenants, table }, upstreams }: ServiceSource,
   { id, tenant }: EndpointName,
-  { via, protocol, target: targetText }: MembersOf<typeof SETTINGS>,
-): Promise<ValueOf<typeof written> | ApiError> {
+  settings: Settings,
+): Service | ApiError {
+  const { via } = settings
   const error = endpointError(tenants, tenant, id) ?? endpointError(tenants, tenant, via)
   if (error !== undefined) return error
-  const target = parseTarget(targetText)
-  if (target === undefined) return new ApiError(400, `target must be ${TARGET_FORMS}`)
+  const value = serviceOf(settings)
+  if (typeof value === 'string') return new ApiError(400, value)
   const [routeKey, network] = [tenants.routeKeyOf(tenant, id), tenants.routeKeyOf(tenant, via)]
   if (via === id || records.get(SERVICE, network) !== undefined) {
     return new ApiError(400, 'via must be the endpoint of a network agent, not a service')
@@ -169,11 +221,57 @@ async function put(
   if (table.networkOf.get(routeKey) !== network && upstreams.countOf(network) >= PER_NETWORK_MAX) {
     return new ApiError(409, `a network has at most ${PER_NETWORK_MAX} services`)
   }
-  const value = { via, target: formatHostPort(target), protocol, sinceMs: Date.now() }
-  return { id, ...(await records.put(SERVICE, routeKey, value)) }
+  // An older node would send the requests for an https target without TLS.
+  const older = [...table.nodes()].find(
+    ({ status, features }) => status === 'reachable' && !features.has('network-services'),
+  )
+  if (older === undefined || !needsHttp(value)) return value
+  return new ApiError(409, `the node ${older.id} is too old for https and host: upgrade it first`)
 }
 
-function documentOf({ node }: ServiceSource, { key, value }: LiveRecord<Service>): ServiceDocument {
+/** A text says what is wrong with the settings. */
+function serviceOf(settings: Settings): Service | string {
+  const { via, protocol, host, server_name: name, root_cas: pem } = settings
+  const skips = settings.insecure_skip_verify === true
+  const target = parseTarget(settings.target)
+  if (target === undefined) return `target must be ${TARGET_FORMS}`
+  if (protocol !== 'https' && (name !== undefined || pem !== undefined || skips)) {
+    return 'server_name, root_cas and insecure_skip_verify are for the protocol https'
+  }
+  if (host !== undefined && protocol === 'tcp') return 'host is for the protocols http and https'
+  if (host !== undefined && !isHostHeader(host)) {
+    return 'host must be preserve, rewrite, or a host such as app.internal:8080'
+  }
+  if (skips && pem !== undefined) return 'root_cas have no effect with insecure_skip_verify'
+  const serverName = name && parseTargetName(name)
+  if (name !== undefined && serverName === undefined) return 'server_name must be a host name'
+  const rootCas = pem && certificatesOf(pem)
+  if (pem !== undefined && rootCas === undefined) {
+    return 'root_cas must be certificates as PEM, and nothing else'
+  }
+  return {
+    via,
+    target: formatHostPort(target),
+    protocol,
+    ...(host !== undefined && { host }),
+    ...(serverName !== undefined && { serverName }),
+    ...(rootCas !== undefined && { rootCas }),
+    ...(skips && { insecureSkipVerify: true }),
+    sinceMs: Date.now(),
+  }
+}
+
+/** Undefined if a block is no certificate: every reader of the API would see a private key. */
+function certificatesOf(pem: string): string | undefined {
+  const blocks = pem.split(/(?=-----BEGIN )/).filter((part) => part.startsWith('-----BEGIN '))
+  try {
+    return blocks.map((block) => new X509Certificate(block).toString()).join('') || undefined
+  } catch {
+    return undefined
+  }
+}
+
+function documentOf({ key, value }: LiveRecord<Service>, state: ServiceState): ServiceDocument {
   const routeKey = asRouteKey(key)
   const { endpointId, tenantId } = splitRouteKey(routeKey)
   return {
@@ -181,8 +279,12 @@ function documentOf({ node }: ServiceSource, { key, value }: LiveRecord<Service>
     tenant_id: tenantId,
     via: value.via,
     target: value.target,
-    protocol: value.protocol === 'http' ? 'http' : 'tcp',
-    state: node.table.servedBy(routeKey).length > 0 ? 'online' : 'offline',
+    protocol: protocolOf(value),
+    host: protocolOf(value) === 'tcp' ? undefined : hostOf(value),
+    server_name: value.serverName,
+    root_cas: value.rootCas,
+    insecure_skip_verify: value.insecureSkipVerify,
+    ...state,
     since: timeText(value.sinceMs),
   }
 }

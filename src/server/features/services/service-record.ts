@@ -10,12 +10,41 @@ export interface Service {
   readonly via: string
   /** `host:port`. */
   readonly target: string
-  /** `http` or `tcp`. Any word of a later release is treated as `tcp`. */
+  /** `http`, `https` or `tcp`. Any word of a later release is treated as `tcp`. */
   readonly protocol: string
+  /** `preserve`, `rewrite`, or the Host that the target gets. See `hostOf`. */
+  readonly host?: string | undefined
+  readonly serverName?: string | undefined
+  /** PEM. */
+  readonly rootCas?: string | undefined
+  readonly insecureSkipVerify?: boolean | undefined
   readonly sinceMs: number
 }
 
-const shape = shaped({ via: 'text', target: 'text', protocol: 'text', sinceMs: 'integer' })
+export function protocolOf({ protocol }: Service): 'http' | 'https' | 'tcp' {
+  return protocol === 'http' || protocol === 'https' ? protocol : 'tcp'
+}
+
+/** A server with TLS knows the name of its certificate, and hardly that of the endpoint. */
+export function hostOf({ protocol, host }: Service): string {
+  return host ?? (protocol === 'https' ? 'rewrite' : 'preserve')
+}
+
+/** Whether agents and nodes need the feature `network-services`, because bytes do not just pass. */
+export function needsHttp(service: Service): boolean {
+  return service.protocol === 'https' || hostOf(service) !== 'preserve'
+}
+
+const shape = shaped({
+  via: 'text',
+  target: 'text',
+  protocol: 'text',
+  host: 'text?',
+  serverName: 'text?',
+  rootCas: 'text?',
+  insecureSkipVerify: 'boolean?',
+  sinceMs: 'integer',
+})
 
 /** A service, under its route key. */
 export const SERVICE = defineRecordKind<Service>({

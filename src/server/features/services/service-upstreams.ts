@@ -1,23 +1,34 @@
 import { createHash } from 'node:crypto'
 import type { AgentAnnouncement } from '../../../announcement/agent-announcement.ts'
 import type { AgentFeature } from '../../../announcement/features.ts'
+import {
+  DEFINITION_RENEW_MS,
+  encodeNetworkHeader,
+  type ServiceDefinition,
+} from '../../../announcement/network-header.ts'
 import { encodeTargetHeader } from '../../../announcement/target-header.ts'
 import { parseTarget } from '../../../announcement/target.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import type { HostPort } from '../../../std/host-port.ts'
 import type { Stream, StreamHandler } from '../../../yamux/session.ts'
 import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
+import { DISREGARD } from '../../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../../upstreams/registry.ts'
-import type { LocalUpstream } from '../../upstreams/upstream.ts'
+import type { LocalUpstream, StreamKind } from '../../upstreams/upstream.ts'
 import type { NodeServices } from '../feature.ts'
-import type { Service } from './service-record.ts'
+import { hostOf, needsHttp, protocolOf, type Service } from './service-record.ts'
 
-/** A service in this process. */
-interface Entry {
+/** One version of a service in this process. */
+export interface ServiceEntry {
   readonly routeKey: RouteKey
   readonly network: RouteKey
-  readonly target: string
-  readonly isHttp: boolean
+  readonly definition: ServiceDefinition
+  /** Only agents with `network-services` can serve it. */
+  readonly needsHttp: boolean
+  /** The beginnings of its streams (announcement/network-header.ts), made at their first use. */
+  headers?: Readonly<Record<'target' | 'connection' | 'defining' | 'request', Uint8Array>>
+  /** It was changed or deleted. A login that is bound to one of its upstreams gets no further. */
+  isOver: boolean
   /** For each tunnel of the network, the call that unregisters the upstream of the service. */
   readonly upstreams: Map<LocalUpstream, () => void>
 }
@@ -31,14 +42,18 @@ interface Entry {
  */
 export class ServiceUpstreams {
   private readonly node: Pick<NodeServices, 'registry' | 'table'>
-  private readonly entries = new Map<RouteKey, Entry>()
-  private readonly byNetwork = new Map<RouteKey, Set<Entry>>()
+  private readonly entries = new Map<RouteKey, ServiceEntry>()
+  private readonly byNetwork = new Map<RouteKey, Set<ServiceEntry>>()
 
   constructor(node: Pick<NodeServices, 'registry' | 'table'>) {
     this.node = node
     node.registry.watch((network) => {
       for (const entry of this.byNetwork.get(network) ?? []) this.follow(entry)
     })
+  }
+
+  entryOf(routeKey: RouteKey): ServiceEntry | undefined {
+    return this.entries.get(routeKey)
   }
 
   countOf(network: RouteKey): number {
@@ -55,13 +70,25 @@ export class ServiceUpstreams {
     const siblings = this.byNetwork.get(old.network)
     siblings?.delete(old)
     if (siblings?.size === 0) this.byNetwork.delete(old.network)
-    for (const unregister of old.upstreams.values()) unregister()
+    old.isOver = true
+    for (const [tunnel, unregister] of old.upstreams) {
+      unregister()
+      if (!readsHttp(tunnel) || old.headers === undefined) continue
+      const release = encodeNetworkHeader({ kind: 'release', key: old.definition.key })
+      tunnel.open(DISREGARD, 'message')?.write(release)
+    }
   }
 
-  private add(routeKey: RouteKey, { via, target, protocol }: Service): void {
-    const network = routeKeyOf(splitRouteKey(routeKey).tenantId, via)
-    const isHttp = protocol === 'http'
-    const entry: Entry = { routeKey, network, target, isHttp, upstreams: new Map() }
+  private add(routeKey: RouteKey, service: Service): void {
+    const network = routeKeyOf(splitRouteKey(routeKey).tenantId, service.via)
+    const entry: ServiceEntry = {
+      routeKey,
+      network,
+      definition: definitionOf(routeKey, service),
+      needsHttp: needsHttp(service),
+      isOver: false,
+      upstreams: new Map(),
+    }
     this.entries.set(routeKey, entry)
     this.byNetwork.set(network, (this.byNetwork.get(network) ?? new Set()).add(entry))
     this.node.table.networkOf.set(routeKey, network)
@@ -69,15 +96,17 @@ export class ServiceUpstreams {
   }
 
   /** Other listeners of the network's endpoint would pass the header on to their service. */
-  private follow(entry: Entry): void {
+  private follow(entry: ServiceEntry): void {
     const { registry } = this.node
     const { routeKey, network, upstreams } = entry
-    const tunnels = new Set(registry.upstreamsOf(network).filter((one) => one.dialsTargets))
+    const isAble = (tunnel: LocalUpstream): boolean =>
+      tunnel.dialsTargets === true && (!entry.needsHttp || readsHttp(tunnel))
+    const tunnels = new Set(registry.upstreamsOf(network).filter(isAble))
     for (const tunnel of tunnels) {
       if (upstreams.has(tunnel)) continue
       // Noted first: the registry calls its watchers, which come back here if services form a ring.
       upstreams.set(tunnel, () => {})
-      upstreams.set(tunnel, registry.add(routeKey, this.upstreamOf(entry, tunnel)))
+      upstreams.set(tunnel, registry.add(routeKey, new ServiceUpstream(tunnel, entry, registry)))
     }
     for (const [tunnel, unregister] of upstreams) {
       if (tunnels.has(tunnel)) continue
@@ -85,29 +114,43 @@ export class ServiceUpstreams {
       unregister()
     }
   }
+}
 
-  private upstreamOf({ routeKey, target, isHttp }: Entry, tunnel: LocalUpstream): ServiceUpstream {
-    const { endpointId: id } = splitRouteKey(routeKey)
-    const caller = `service ${id}`
-    const header = encodeTargetHeader({ target: parseTarget(target) as HostPort, caller })
-    return new ServiceUpstream(tunnel, { id, header, isHttp, registry: this.node.registry })
+/** All nodes make the same key of a record, so that their requests share the kept connections. */
+function definitionOf(routeKey: RouteKey, service: Service): ServiceDefinition {
+  const { target, serverName, rootCas, insecureSkipVerify, sinceMs } = service
+  const protocol = protocolOf(service)
+  const way = { target, protocol, host: hostOf(service), serverName, rootCas, insecureSkipVerify }
+  const hash = createHash('sha256').update(JSON.stringify([routeKey, way, sinceMs]))
+  const key = hash.digest('base64url').slice(0, KEY_CHARACTERS)
+  return { key, id: splitRouteKey(routeKey).endpointId, ...way }
+}
+
+function headersOf(definition: ServiceDefinition): NonNullable<ServiceEntry['headers']> {
+  const { key, id } = definition
+  const target = parseTarget(definition.target) as HostPort
+  return {
+    target: encodeTargetHeader({ target, caller: `service ${id}` }),
+    connection: encodeNetworkHeader({ kind: 'connection', key, definition }),
+    defining: encodeNetworkHeader({ kind: 'request', key, definition }),
+    request: encodeNetworkHeader({ kind: 'request', key }),
   }
 }
 
-/** The agent joins each stream to a connection of its own, and reads none of its bytes. */
-const FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-per-stream'])
-const TCP_FEATURES = new Set<AgentFeature>([...FEATURES, 'tcp-only'])
-
-interface ServiceUpstreamOptions {
-  /** The endpoint of the service. */
-  readonly id: string
-  /** Names the target to the agent (announcement/target-header.ts). */
-  readonly header: Uint8Array
-  readonly isHttp: boolean
-  readonly registry: Pick<EndpointRegistry, 'serviceUnreachable'>
+function readsHttp({ agent }: LocalUpstream): boolean {
+  return agent.features.has('network-services')
 }
 
-/** A tunnel of a network as an upstream of one service: each stream begins with its target. */
+/** 132 bits. */
+const KEY_CHARACTERS = 22
+
+/** The agent keeps connections to the target, and binds a login to its client's connection. */
+const HTTP_FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-id'])
+/** The agent joins each stream to a connection of its own, and reads none of its bytes. */
+const PLAIN_FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-per-stream'])
+const TCP_FEATURES = new Set<AgentFeature>([...PLAIN_FEATURES, 'tcp-only'])
+
+/** A tunnel of a network as an upstream of one service: each stream begins by naming it. */
 class ServiceUpstream implements LocalUpstream {
   readonly confirms = true
   readonly agent: AgentAnnouncement
@@ -115,27 +158,35 @@ class ServiceUpstream implements LocalUpstream {
   readonly listenerId: string
   readonly remoteAddress: string
   private readonly tunnel: LocalUpstream
-  private readonly options: ServiceUpstreamOptions
+  private readonly entry: ServiceEntry
+  private readonly registry: EndpointRegistry
+  /** A request with the definition. The first byte of its response shows that the agent has it. */
+  private defining: { readonly stream: Stream; readonly sentMs: number } | undefined
+  private knownUntilMs = 0
 
-  constructor(tunnel: LocalUpstream, options: ServiceUpstreamOptions) {
-    const hash = createHash('sha256').update(tunnel.listenerId).update(options.id)
+  constructor(tunnel: LocalUpstream, entry: ServiceEntry, registry: EndpointRegistry) {
+    const { id, protocol } = entry.definition
+    const hash = createHash('sha256').update(tunnel.listenerId).update(id)
     this.listenerId = hash.digest('hex').slice(0, tunnel.listenerId.length)
-    const features = options.isHttp ? FEATURES : TCP_FEATURES
+    const forHttp = readsHttp(tunnel) ? HTTP_FEATURES : PLAIN_FEATURES
+    const features = protocol === 'tcp' ? TCP_FEATURES : forHttp
     this.agent = { ...tunnel.agent, listenerId: this.listenerId, features }
     this.remoteAddress = tunnel.remoteAddress
     this.tunnel = tunnel
-    this.options = options
+    this.entry = entry
+    this.registry = registry
   }
 
   get canOpen(): boolean {
-    return this.tunnel.canOpen
+    return !this.entry.isOver && this.tunnel.canOpen
   }
 
   get streamCount(): number {
     return this.tunnel.streamCount
   }
 
-  open(handler: StreamHandler): Stream | undefined {
+  open(handler: StreamHandler, kind?: StreamKind): Stream | undefined {
+    if (this.entry.isOver) return undefined
     const stream = this.tunnel.open({
       opened: () => handler.opened?.(),
       confirmed: () => handler.confirmed?.(),
@@ -144,15 +195,36 @@ class ServiceUpstream implements LocalUpstream {
       end: () => handler.end(),
       drain: () => handler.drain(),
       reset: (error) => {
-        if (error.code === 'declined') this.options.registry.serviceUnreachable(this)
+        if (error.code === 'declined') this.declined()
         handler.reset(error)
       },
     } satisfies Required<StreamHandler>)
-    stream?.write(this.options.header)
+    stream?.write(this.headerOf(stream, kind))
     return stream
+  }
+
+  declined(): void {
+    // The agent may have dropped the definition.
+    this.knownUntilMs = 0
+    if (!this.entry.isOver) this.registry.serviceUnreachable(this)
   }
 
   watchGone(gone: () => void): () => void {
     return this.tunnel.watchGone(gone)
+  }
+
+  private headerOf(stream: Stream, kind: StreamKind | undefined): Uint8Array {
+    const { entry, defining } = this
+    const headers = (entry.headers ??= headersOf(entry.definition))
+    if (!readsHttp(this.tunnel)) return headers.target
+    if (kind === 'connection' || entry.definition.protocol === 'tcp') return headers.connection
+    if (defining !== undefined && defining.stream.receivedBytes > 0) {
+      this.knownUntilMs = defining.sentMs + DEFINITION_RENEW_MS
+      this.defining = undefined
+    }
+    const nowMs = performance.now()
+    if (nowMs < this.knownUntilMs) return headers.request
+    if (this.defining?.stream.isClosed !== false) this.defining = { stream, sentMs: nowMs }
+    return headers.defining
   }
 }

@@ -4,7 +4,8 @@ import type { RequestFilter } from '../../access/request-filter.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import { defineFeature } from '../feature.ts'
 import { SERVICE_OPERATIONS } from './service-operations.ts'
-import { SERVICE, type Service } from './service-record.ts'
+import { protocolOf, SERVICE, type Service } from './service-record.ts'
+import { ServiceStates } from './service-states.ts'
 import { ServiceUpstreams } from './service-upstreams.ts'
 
 const NO_HTTP = { status: 421, error: 'the service takes TCP only', kind: 'request' } as const
@@ -18,9 +19,12 @@ export const services = defineFeature({
   operations: SERVICE_OPERATIONS,
   build: (node) => {
     const upstreams = new ServiceUpstreams(node)
+    const states = new ServiceStates(node, upstreams)
     return {
       node,
       upstreams,
+      states,
+      handlers: [states.handler],
       recordHandlers: [
         recordHandler(SERVICE, (key, record) => {
           node.policies.changed(asRouteKey(key))
@@ -36,10 +40,9 @@ export const services = defineFeature({
   },
 })
 
-function filterOf(
-  { via, target, protocol }: Service,
-  current: () => Service | undefined,
-): RequestFilter {
+function filterOf(service: Service, current: () => Service | undefined): RequestFilter {
+  const { via, target } = service
+  const takesRequests = protocolOf(service) !== 'tcp'
   return {
     // A listener of the same name would get a share of the connections.
     listener: () => TAKEN,
@@ -47,7 +50,7 @@ function filterOf(
       const now = current()
       if (now?.via !== via || now.target !== target) return MOVED
       // Servers such as Redis run lines of a request as commands, and any web page can send one.
-      return request.isTcp || protocol === 'http' ? undefined : NO_HTTP
+      return request.isTcp || takesRequests ? undefined : NO_HTTP
     },
   }
 }

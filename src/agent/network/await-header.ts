@@ -1,0 +1,30 @@
+import { decodeNetworkHeader, type NetworkHeader } from '../../announcement/network-header.ts'
+import { decodeLatin1 } from '../../net/http/latin1.ts'
+import type { Stream, StreamHandler } from '../../yamux/session.ts'
+
+/**
+ * Reads the header that begins each stream of a network listener. `begin` either ends the stream,
+ * or attaches its handler and returns it; that then gets the bytes that came after the header.
+ */
+export function awaitHeader(
+  stream: Stream,
+  begin: (header: NetworkHeader) => StreamHandler | undefined,
+): void {
+  let held: Uint8Array | undefined
+  const refuse = (): void => stream.reset('the stream names no target')
+  stream.attach({
+    data: (bytes) => {
+      held = held === undefined ? bytes : Buffer.concat([held, bytes])
+      const progress = decodeNetworkHeader(held, decodeLatin1)
+      if (progress.kind === 'violation') refuse()
+      if (progress.kind !== 'header') return
+      const { header, byteLength } = progress
+      stream.consumed(byteLength)
+      const handler = begin(header)
+      if (held.length > byteLength) handler?.data(held.subarray(byteLength))
+    },
+    end: refuse,
+    drain: () => {},
+    reset: () => {},
+  })
+}

@@ -1,0 +1,147 @@
+import { Socket } from 'node:net'
+import type { NetworkHeader, ServiceDefinition } from '../../announcement/network-header.ts'
+import type { TargetHeader } from '../../announcement/target-header.ts'
+import { type ServiceDialer, SocketDialer } from '../../net/socket/socket-dialer.ts'
+import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
+import { formatHostPort } from '../../std/host-port.ts'
+import type { Stream, StreamHandler } from '../../yamux/session.ts'
+import { ConnectionListener, type ConnectionListenerOptions } from '../connection-listener.ts'
+import { awaitHeader } from './await-header.ts'
+import { NetworkDialer, type NetworkResolvers } from './network-dialer.ts'
+import { NetworkGate, type NetworkList } from './network-gate.ts'
+import type { NetworkService } from './network-service.ts'
+import { NetworkServices } from './network-services.ts'
+
+/** Registers one endpoint, and takes connections and requests to the targets of its list. */
+export class NetworkListener extends ConnectionListener {
+  /** A network is not down when a target is. */
+  readonly service = undefined
+  private readonly resolvers: NetworkResolvers
+  private readonly dialer = new SocketDialer()
+  private readonly gate: NetworkGate
+  private readonly services: NetworkServices
+
+  constructor(options: ConnectionListenerOptions, list: NetworkList, resolvers: NetworkResolvers) {
+    super(options)
+    this.resolvers = resolvers
+    this.gate = new NetworkGate(list, (passage) =>
+      this.warn('connection ended: its target is no longer allowed', aboutOf(passage)),
+    )
+    const { timeoutMs, tunnel } = options
+    this.services = new NetworkServices({
+      gate: this.gate,
+      optionsFor: (definition) => {
+        return { dialer: this.dialerOfService(definition), timeoutMs, turn: tunnel.runtime.turn }
+      },
+      failed: (service, failure) => this.logFailure(failure, service.target, aboutOf(service)),
+      closed: () => this.exchangeEnded(),
+    })
+  }
+
+  override get exchangeCount(): number {
+    return super.exchangeCount + this.services.exchangeCount
+  }
+
+  /** The list holds from now on, also for open connections. */
+  setList(list: NetworkList): void {
+    if (this.gate.replace(list)) this.services.listChanged()
+  }
+
+  override async drain(): Promise<void> {
+    this.services.drain()
+    return super.drain()
+  }
+
+  override close(): void {
+    this.services.close()
+    super.close()
+  }
+
+  accepted(stream: Stream, halfCloses: boolean): void {
+    awaitHeader(stream, (header) => this.begin(stream, header, halfCloses))
+  }
+
+  private begin(
+    stream: Stream,
+    header: NetworkHeader,
+    halfCloses: boolean,
+  ): StreamHandler | undefined {
+    const { services } = this
+    if (header.kind === 'target') return this.connect(stream, header, halfCloses)
+    if (header.kind === 'question') return services.question(stream)
+    if (header.kind === 'release') {
+      services.release(header.key)
+      stream.reset()
+      return undefined
+    }
+    const service = services.find(header.key, header.definition)
+    if (typeof service === 'string') {
+      stream.decline(service)
+      return undefined
+    }
+    if (header.kind === 'request') return services.request(stream, service, halfCloses)
+    return this.connect(stream, service, halfCloses, service)
+  }
+
+  private connect(
+    stream: Stream,
+    asked: TargetHeader,
+    halfCloses: boolean,
+    service?: NetworkService,
+  ): StreamHandler {
+    const about = aboutOf(asked)
+    return this.carry(stream, {
+      service: asked.target,
+      dialer: this.dialerOf(asked.caller),
+      halfCloses,
+      about,
+      connected: ({ remoteAddress }) => {
+        // A TCP connection says nothing about the target's certificate.
+        if (service?.isTls === false) service.note('')
+        this.logAccess('connection opened', { ...about, address: remoteAddress })
+      },
+      forbidden: () => {
+        service?.forget()
+        this.warn('target not allowed', about)
+      },
+      unreachable: (reason) => service?.note(reason),
+    })
+  }
+
+  private dialerOf(caller: string): NetworkDialer {
+    return new NetworkDialer(this.dialer, { gate: this.gate, resolvers: this.resolvers, caller })
+  }
+
+  /** The connections that the agent opens for a service are logged and counted like all others. */
+  private dialerOfService({ id, target }: ServiceDefinition): ServiceDialer {
+    const about = { target, caller: `service ${id}` }
+    const dialer = this.dialerOf(about.caller)
+    return {
+      dial: (address, options, done) =>
+        dialer.dial(address, options, (outcome) => {
+          if (outcome instanceof Socket) this.count(outcome, about)
+          else if (outcome instanceof ForbiddenDial) this.warn('target not allowed', about)
+          done(outcome)
+        }),
+    }
+  }
+
+  private count(socket: Socket, about: ReturnType<typeof aboutOf>): void {
+    const startedMs = performance.now()
+    const counted = {
+      get fromClientBytes(): number {
+        return socket.bytesWritten
+      },
+      get toClientBytes(): number {
+        return socket.bytesRead
+      },
+    }
+    this.options.counters.opened(counted)
+    this.logAccess('connection opened', { ...about, address: socket.remoteAddress })
+    socket.once('close', () => this.countClosed(counted, startedMs, about))
+  }
+}
+
+function aboutOf({ target, caller }: TargetHeader): { target: string; caller: string } {
+  return { target: formatHostPort(target), caller }
+}

@@ -1,0 +1,154 @@
+import {
+  ANSWER_BYTES_MAX,
+  asciiJson,
+  DEFINITION_KEEP_MS,
+  parseNetworkQuestion,
+  QUESTION_BYTES_MAX,
+  type ServiceDefinition,
+} from '../../announcement/network-header.ts'
+import { plainReason, type ServiceFailure } from '../../announcement/service-failure.ts'
+import { ShortMessage } from '../../mux/short-message.ts'
+import { SlotSet } from '../../net/loop/slot-set.ts'
+import { type ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import { describeError } from '../../std/errors.ts'
+import type { Stream, StreamHandler } from '../../yamux/session.ts'
+import { HEAD_BYTES_MAX, ServiceExchange } from '../service/service-exchange.ts'
+import type { NetworkGate } from './network-gate.ts'
+import { NetworkService, type NetworkServiceOptions } from './network-service.ts'
+
+export interface NetworkServicesOptions {
+  readonly gate: Pick<NetworkGate, 'list'>
+  readonly optionsFor: (definition: ServiceDefinition) => NetworkServiceOptions
+  /** A request got no whole response from its target. */
+  readonly failed: (service: NetworkService, failure: ServiceFailure) => void
+  /** A request is over. */
+  readonly closed: () => void
+}
+
+/** Four times the services that a network may have: a changed one leaves its definition behind. */
+const DEFINITIONS_MAX = 4_000
+
+/** Nodes send no spans for the requests of a network. */
+const NO_TRACER = { begin: () => undefined }
+
+/** The services that nodes have described to a network listener, and their HTTP requests. */
+export class NetworkServices {
+  private readonly options: NetworkServicesOptions
+  private readonly services = new Map<string, NetworkService>()
+  private readonly exchanges = new SlotSet<ServiceExchange>()
+  private readonly upgraded = new DisappearedClients<ClientConnection>()
+
+  constructor(options: NetworkServicesOptions) {
+    this.options = options
+  }
+
+  /** Requests in flight. */
+  get exchangeCount(): number {
+    return this.exchanges.size
+  }
+
+  /** The service of a key, or the reason why there is none. */
+  find(key: string, definition: ServiceDefinition | undefined): NetworkService | string {
+    const known = this.services.get(key)
+    if (known === undefined) {
+      return definition === undefined ? 'the agent does not know the service' : this.add(definition)
+    }
+    known.usedMs = performance.now()
+    return known
+  }
+
+  /** The definition stays, for nodes that have not heard of the change yet. */
+  release(key: string): void {
+    this.services.get(key)?.release()
+  }
+
+  listChanged(): void {
+    for (const service of this.services.values()) service.forget()
+  }
+
+  /** Takes the request of the stream to the service's target. */
+  request(stream: Stream, service: NetworkService, halfCloses: boolean): StreamHandler {
+    const exchange = new ServiceExchange(stream, {
+      pool: service.pool,
+      http2: undefined,
+      halfCloses,
+      basePath: '',
+      // The node's `proxy.timeout` limits the wait for a response.
+      timeoutMs: 0,
+      headBytesMax: HEAD_BYTES_MAX,
+      reasons: service.reasons,
+      rewrite: service.rewrite,
+      tracer: NO_TRACER,
+      connections: this.upgraded,
+      failed: (failure) => {
+        if (failure.cause === 'service_unreachable') service.note(failure.reason)
+        this.options.failed(service, failure)
+      },
+      forbidden: (reason) => service.note(reason),
+      closed: (closed) => {
+        this.exchanges.remove(closed)
+        if (closed.response.status !== 0 && closed.reason === undefined) service.note('')
+        this.options.closed()
+      },
+    })
+    this.exchanges.add(exchange)
+    return exchange
+  }
+
+  /** Reads a node's question from the stream, and answers it. */
+  question(stream: Stream): StreamHandler {
+    const message = new ShortMessage(stream, QUESTION_BYTES_MAX, (text) => {
+      void this.answer(stream, text ?? '')
+    })
+    stream.attach(message)
+    return message
+  }
+
+  /** The listener leaves: upgraded connections whose client is gone end. */
+  drain(): void {
+    this.upgraded.start()
+  }
+
+  close(): void {
+    this.upgraded.stop()
+    for (const exchange of this.exchanges.members()) exchange.abort()
+    for (const [key, service] of this.services) this.remove(key, service)
+  }
+
+  private async answer(stream: Stream, text: string): Promise<void> {
+    const question = parseNetworkQuestion(text)
+    if (question === undefined) return stream.reset('the question is malformed')
+    const causes = await Promise.all(
+      question.services.map(async (definition) => {
+        const service = this.find(definition.key, definition)
+        return plainReason(typeof service === 'string' ? service : await service.state())
+      }),
+    )
+    const { allow, withholdAllow } = this.options.gate.list
+    const whole = question.wantsList && !withholdAllow ? asciiJson({ allow, causes }) : undefined
+    const fits = whole !== undefined && whole.length <= ANSWER_BYTES_MAX
+    stream.write(Buffer.from(fits ? whole : asciiJson({ causes })))
+    stream.end()
+  }
+
+  private add(definition: ServiceDefinition): NetworkService | string {
+    const oldestMs = performance.now() - DEFINITION_KEEP_MS
+    for (const [key, service] of this.services) {
+      const isFull = this.services.size >= DEFINITIONS_MAX
+      if (isFull || service.usedMs < oldestMs) this.remove(key, service)
+    }
+    try {
+      const service = new NetworkService(definition, this.options.optionsFor(definition))
+      this.services.set(definition.key, service)
+      return service
+    } catch (error) {
+      return plainReason(describeError(error))
+    }
+  }
+
+  private remove(key: string, service: NetworkService): void {
+    this.services.delete(key)
+    service.release()
+    service.forget()
+  }
+}

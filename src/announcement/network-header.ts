@@ -1,0 +1,166 @@
+import { isObject, jsonOf, shaped } from '../std/shape.ts'
+import { decodeTargetHeader, type TargetHeader } from './target-header.ts'
+import { parseTarget } from './target.ts'
+
+/** A network service, as a node describes it to the agent of its network. */
+export interface ServiceDefinition {
+  /** Differs for each service and for each change of one. Kept connections belong to one key. */
+  readonly key: string
+  /** The endpoint of the service, for the agent's log. */
+  readonly id: string
+  /** `host:port`. */
+  readonly target: string
+  /** `tcp`, `http` or `https`. */
+  readonly protocol: string
+  /** `preserve`, `rewrite`, or the Host that the target gets. */
+  readonly host: string
+  readonly serverName?: string | undefined
+  /** PEM. */
+  readonly rootCas?: string | undefined
+  readonly insecureSkipVerify?: boolean | undefined
+}
+
+/** What a node asks the agent of a network: its list, and whether it reaches these services. */
+export interface NetworkQuestion {
+  readonly wantsList: boolean
+  readonly services: readonly ServiceDefinition[]
+}
+
+export interface NetworkAnswer {
+  /** Missing if the agent withholds it, or was not asked for it. */
+  readonly allow?: readonly string[] | undefined
+  /** For each service of the question, why its target is out of reach; '' if it is not. */
+  readonly causes: readonly string[]
+}
+
+/**
+ * The line that begins a stream to a network. Listeners with `network-services` read these beside
+ * the header of a target (target-header.ts):
+ *
+ *     =request <key> <definition>\n       one HTTP request follows; its connection is kept
+ *     =request <key>\n                    the same, if the agent has the definition
+ *     =connection <key> <definition>\n    the bytes of a TCP connection follow
+ *     =release <key>\n                    the service is gone: close its kept connections
+ *     =question\n                         a NetworkQuestion and FIN follow; a NetworkAnswer returns
+ *
+ * Definitions, questions and answers are JSON in ASCII. A definition may hold certificates, so the
+ * node sends it only once in DEFINITION_RENEW_MS. The agent declines a key that it does not know.
+ */
+export type NetworkHeader =
+  | ({ readonly kind: 'target' } & TargetHeader)
+  | {
+      readonly kind: 'request' | 'connection' | 'release'
+      readonly key: string
+      readonly definition?: ServiceDefinition | undefined
+    }
+  | { readonly kind: 'question' }
+
+export const DEFINITION_RENEW_MS = 60_000
+/** How long the agent keeps a definition that no stream names. */
+export const DEFINITION_KEEP_MS = 10 * DEFINITION_RENEW_MS
+
+export const ROOT_CAS_CHARACTERS_MAX = 16_384
+/** Leaves room for the escapes of JSON. */
+const LINE_BYTES_MAX = 2 * ROOT_CAS_CHARACTERS_MAX
+export const QUESTION_SERVICES_MAX = 50
+export const QUESTION_BYTES_MAX = (QUESTION_SERVICES_MAX + 1) * LINE_BYTES_MAX
+export const ANSWER_BYTES_MAX = 128 * 1024
+/** The agent answers after this time, also if a target has not responded by then. */
+export const ANSWER_MS = 700
+
+const MARK = 0x3d
+const LINE_FEED = 10
+const LINE = /^=(request|connection|release) ([\w-]{1,64})(?: (.+))?$/
+
+export function asciiJson(value: object): string {
+  return JSON.stringify(value).replaceAll(
+    /[^ -~]/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+}
+
+export function encodeNetworkHeader(
+  header: Exclude<NetworkHeader, { readonly kind: 'target' }>,
+): Uint8Array {
+  const words: string[] = [header.kind]
+  if (header.kind !== 'question') {
+    words.push(header.key)
+    if (header.definition !== undefined) words.push(asciiJson(header.definition))
+  }
+  return Uint8Array.from(`=${words.join(' ')}\n`, (character) => character.charCodeAt(0))
+}
+
+export type NetworkHeaderProgress =
+  | { readonly kind: 'more' }
+  | { readonly kind: 'header'; readonly header: NetworkHeader; readonly byteLength: number }
+  | { readonly kind: 'violation' }
+
+/** Reads the header at the start of `bytes`. */
+export function decodeNetworkHeader(
+  bytes: Uint8Array,
+  decodeLatin1: (bytes: Uint8Array, start: number, end: number) => string,
+): NetworkHeaderProgress {
+  if (bytes[0] !== MARK) {
+    const read = decodeTargetHeader(bytes)
+    return read.kind === 'header' ? { ...read, header: { kind: 'target', ...read.header } } : read
+  }
+  const end = bytes.indexOf(LINE_FEED)
+  if ((end < 0 ? bytes.length : end) >= LINE_BYTES_MAX) return { kind: 'violation' }
+  if (end < 0) return { kind: 'more' }
+  const header = parseLine(decodeLatin1(bytes, 0, end))
+  if (header === undefined) return { kind: 'violation' }
+  return { kind: 'header', header, byteLength: end + 1 }
+}
+
+function parseLine(line: string): NetworkHeader | undefined {
+  if (line === '=question') return { kind: 'question' }
+  const [, word, key, json] = LINE.exec(line) ?? []
+  if (key === undefined) return undefined
+  const kind = word as 'request' | 'connection' | 'release'
+  if (json === undefined) return { kind, key }
+  const definition = definitionOf(jsonOf(json))
+  return definition?.key === key ? { kind, key, definition } : undefined
+}
+
+const definitionShape = shaped({
+  key: 'text',
+  id: 'text',
+  target: 'text',
+  protocol: 'text',
+  host: 'text',
+  serverName: 'text?',
+  rootCas: 'text?',
+  insecureSkipVerify: 'boolean?',
+})
+
+/** The host is written into the heads of requests. */
+const HOST = /^[!-~]{1,300}$/
+
+function definitionOf(value: unknown): ServiceDefinition | undefined {
+  const definition = definitionShape(value)
+  if (definition === undefined || parseTarget(definition.target) === undefined) return undefined
+  const { host, serverName = host } = definition
+  return HOST.test(host) && HOST.test(serverName) ? definition : undefined
+}
+
+const questionShape = shaped({ wantsList: 'boolean', services: 'list' })
+
+/** Undefined for a malformed question. */
+export function parseNetworkQuestion(text: string): NetworkQuestion | undefined {
+  const question = questionShape(jsonOf(text))
+  if (question === undefined || question.services.length > QUESTION_SERVICES_MAX) return undefined
+  const services = question.services.map(definitionOf)
+  return services.every((one) => one !== undefined) ? { ...question, services } : undefined
+}
+
+/** Undefined for a malformed answer. */
+export function parseNetworkAnswer(text: string): NetworkAnswer | undefined {
+  const answer = jsonOf(text)
+  if (!isObject(answer)) return undefined
+  const { allow, causes } = answer
+  return isTexts(causes) && (allow === undefined || isTexts(allow)) ? { allow, causes } : undefined
+}
+
+function isTexts(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && value.every((one) => typeof one === 'string')
+}
