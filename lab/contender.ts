@@ -6,11 +6,18 @@ import { CORE } from './cores.ts'
 import { freePorts } from './free-ports.ts'
 import { startHop } from './nginx.ts'
 import type { BenchOptions, ContenderName } from './options.ts'
-import { commandsOf, ourCommands, peerCommands, serverPorts, withTls } from './piko-pair.ts'
+import {
+  commandsOf,
+  ENDPOINT_ID,
+  ourCommands,
+  peerCommands,
+  serverPorts,
+  withTls,
+} from './piko-pair.ts'
 import type { PairCommands } from './piko-pair.ts'
 import type { ProcessGroup, Running } from './process-group.ts'
 import { withDescendants } from './process-usage.ts'
-import { answering } from './readiness.ts'
+import { answering, listening } from './readiness.ts'
 import { isInstalled } from './requirements.ts'
 
 /** One path from the load to the origin, ready for requests. */
@@ -80,6 +87,8 @@ export class ContenderStarter {
         return this.pair(name, ourCommands(this.options))
       case 'relayed':
         return this.relayed(name, ourCommands(this.options))
+      case 'service':
+        return this.service(name, ourCommands(this.options))
       case 'previous':
         return this.pair(name, commandsOf([process.execPath, this.pathOf(name)]))
       case 'deployed':
@@ -128,6 +137,28 @@ export class ContenderStarter {
       this.launch(`${name}-agent`, commands.agent(owner, this.originPort)),
     ]
     return this.ready({ name, port: edge.proxy, header, processes })
+  }
+
+  /** The endpoint is a network service, whose target is the origin. */
+  private async service(name: ContenderName, plain: PairCommands): Promise<Contender> {
+    const commands = withTls(plain, this.tls)
+    const ports = await serverPorts()
+    const { header } = commands
+    const target = `127.0.0.1:${this.originPort}`
+    const agent = commands.agent(ports, this.originPort)
+    const network = agent.toSpliced(agent.indexOf('http'), 3, 'network', 'site', '--allow', target)
+    const processes = [
+      this.launch(`${name}-server`, commands.server(ports)),
+      this.launch(`${name}-agent`, network),
+    ]
+    await listening({ name, port: ports.admin, processes })
+    const response = await fetch(`http://127.0.0.1:${ports.admin}/api/v1/services/${ENDPOINT_ID}`, {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ via: 'site', target, protocol: 'http' }),
+    })
+    if (!response.ok) throw new BenchError(`the service was refused: ${await response.text()}`)
+    return this.ready({ name, port: ports.proxy, header, processes })
   }
 
   private async ready(started: Omit<Contender, 'pids'>): Promise<Contender> {

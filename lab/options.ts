@@ -10,6 +10,7 @@ export const CONTENDER_NAMES = [
   'piko',
   'relayed',
   'http2',
+  'service',
   'previous',
   'deployed',
   'peer',

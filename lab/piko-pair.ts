@@ -14,7 +14,7 @@ export interface PairCommands {
   readonly header: string
 }
 
-const ENDPOINT_ID = 'bench'
+export const ENDPOINT_ID = 'bench'
 
 export async function serverPorts(): Promise<ServerPorts> {
   return freePorts('proxy', 'upstream', 'admin', 'gossip')

@@ -9,6 +9,7 @@ const LABELS: Readonly<Record<ContenderName, string>> = {
   piko: 'piko',
   relayed: 'piko, relayed',
   http2: 'piko, HTTP/2',
+  service: 'piko, network service',
   previous: 'previous release',
   deployed: 'Go Piko',
   peer: 'peer',
