@@ -18,7 +18,7 @@ export const ENROLLMENT_BYTES_MAX = 16_384
 export interface EnrollmentProof {
   readonly challenge: string
   readonly name: string
-  /** Differs between machines that run at the same time, and never returns once it has changed. */
+  /** Differs between machines that run at the same time. Nodes notice copies by it. */
   readonly machine?: string | undefined
 }
 

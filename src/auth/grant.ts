@@ -24,6 +24,8 @@ export interface Grant {
   readonly isMapped?: true
   /** Set in the tokens that nodes give to an enrolled agent, whose name is `subject`. */
   readonly agentPublicKey?: string
+  /** The id of its machine that this agent sent for the token; '' if it sent none. */
+  readonly agentMachine?: string | undefined
   /** The claims `sub` and `jti`, by which logs name the caller. */
   readonly subject?: string | undefined
   readonly tokenId?: string | undefined

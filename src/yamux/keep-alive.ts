@@ -32,7 +32,8 @@ export class KeepAlive {
   private readonly intervalMs: number
   private readonly timeoutMs: number
   private readonly strain: Strain | undefined
-  private heardMs: number
+  /** When the last byte of the peer came; at first, when the session began. */
+  heardMs: number
   private tickedMs: number
   private spokeMs: number
   private hasNewPayload = false

@@ -117,6 +117,11 @@ export class Session {
     return this.streams.flight.pings.smoothedRttMs
   }
 
+  /** When the last byte of the peer came. */
+  get heardMs(): number {
+    return this.keepAlive.heardMs
+  }
+
   /** Streams with something in flight, of both sides. Finished streams do not count. */
   get streamCount(): number {
     return this.streams.busyCount

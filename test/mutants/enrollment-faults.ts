@@ -19,6 +19,22 @@ export const ENROLLMENT_FAULTS: readonly Fault[] = [
     tests: ['test/system/enrollment.test.ts'],
   },
   {
+    name: 'copy-hides-without-machine',
+    file: 'src/server/features/agents/directory/machines.ts',
+    search: "claimed === '' ? `at ${address}` : claimed",
+    replace: 'claimed || undefined',
+    why: 'A copy that leaves out its machine takes requests unnoticed.',
+    tests: ['src/server/features/agents/directory/duplicate-detector.test.ts'],
+  },
+  {
+    name: 'dead-tunnel-is-a-copy',
+    file: 'src/server/features/agents/directory/duplicate-detector.ts',
+    search: 'Math.max(quietForMs, older.quietForMs)',
+    replace: '0',
+    why: 'Each reboot of a device raises an alarm.',
+    tests: ['src/server/features/agents/directory/duplicate-detector.test.ts'],
+  },
+  {
     name: 'old-challenge-accepted',
     file: 'src/server/features/agents/enrollment/token-exchange.ts',
     search: 'return isFresh && ',

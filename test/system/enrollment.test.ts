@@ -225,20 +225,6 @@ test('a listener gets past a node of an older release, which refuses all it send
   expect(turns).toEqual([])
 })
 
-test('one identity on two machines raises an event, and both get tokens', async () => {
-  const nodes = await startEnrollingCluster(2)
-  const ask = foreignAgent(nodes[1].url, await makeJoinKey(nodes[1]))
-  const events = []
-  nodes[0].server.parts.events.subscribe(({ type, subject }) => {
-    if (type.startsWith('agent.')) events.push(`${type} ${subject}`)
-  })
-  await eventually(async () => expect(await ask({ machine: 'a' })).toMatchObject({ status: 200 }))
-  await eventually(async () => {
-    for (const machine of ['a', 'b']) expect(await ask({ machine })).toHaveProperty('token')
-    expect(events).toEqual(['agent.enrolled pump-1', 'agent.duplicated pump-1'])
-  })
-})
-
 test('wrong requests are refused, and many of them slow down only new agents', async () => {
   const node = await startEnrollingNode()
   const ask = foreignAgent(node.url, await makeJoinKey(node))

@@ -51,7 +51,7 @@ export class EnrolledAgent {
   private readonly url: URL
   private name: string
   private readonly key: KeyObject
-  private readonly machine = machineId()
+  private readonly machine: string
   private held: HeldToken | undefined
   private asking: Promise<string> | undefined
 
@@ -65,6 +65,7 @@ export class EnrolledAgent {
       throw new PikoError('invalid-option', text)
     }
     this.key = identityKey(options.stateDir, this.joinKey !== undefined)
+    this.machine = machineId(options.stateDir)
   }
 
   /** The token that listeners got last; '' without one. */

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { readFileSync, realpathSync } from 'node:fs'
 import { hostname } from 'node:os'
 
 /** The name of an agent that was given none: the first label of the host's name. */
@@ -9,10 +9,15 @@ export function defaultAgentName(): string {
 
 /**
  * Tells machines apart that run at the same time. Copies of one image have the same name and the
- * same machine id, but on Linux each boot has an id of its own.
+ * same machine id, but on Linux each boot has an id of its own. The second part tells a copy of the
+ * folder on this machine from another program that uses the same folder.
  */
-export function machineId(): string {
-  return createHash('sha256').update(`${hostname()} ${bootId()}`).digest('base64url').slice(0, 16)
+export function machineId(stateDir: string): string {
+  return `${digest(`${hostname()} ${bootId()}`)}--${digest(realpathSync(stateDir))}`
+}
+
+function digest(text: string): string {
+  return createHash('sha256').update(text).digest('base64url').slice(0, 16)
 }
 
 function bootId(): string {

@@ -227,6 +227,11 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.conn.session.isSilent
   }
 
+  /** When its listener last sent a byte, on the clock of `performance.now()`. */
+  get heardMs(): number {
+    return this.conn.session.heardMs
+  }
+
   /** Whether it is an upstream, and was not asked to go to another node. */
   get isStaying(): boolean {
     return !this.wasAskedToLeave && !this.hasLeft && !this.isSilent

@@ -32,6 +32,7 @@ import {
 } from './agent-operations.ts'
 import { type AgentRow, AgentTable, type ListedState } from './agent-table.ts'
 import { agentLabels } from './agent-labels.ts'
+import { DuplicateDetector, MACHINES_CALL } from './duplicate-detector.ts'
 import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
 import { OwnAgents } from './own-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
@@ -75,6 +76,7 @@ class AgentDirectory implements AgentSource {
       this.own.read(cursors, PAGE_BYTES / this.node.processCount),
     ]),
     handler(ROUND_TRIPS_CALL, (ids) => this.own.roundTrips(ids)),
+    handler(MACHINES_CALL, (ids) => this.own.machines(ids, performance.now())),
   ]
   readonly recordHandlers = [
     recordHandler(AGENT, (key) => this.recordChanged(key)),
@@ -89,6 +91,7 @@ class AgentDirectory implements AgentSource {
   private readonly agents: AgentTable
   private readonly feeds: FeedReader
   private readonly saver: LastSeenSaver
+  private readonly duplicates: DuplicateDetector
   /** Whether a record of an enrolled agent was ever seen. Until then there is nothing to save. */
   private hasEnrolled = false
   private isRunning = false
@@ -102,6 +105,7 @@ class AgentDirectory implements AgentSource {
     this.agents = new AgentTable(node.config.admin.rememberGoneMs)
     this.feeds = new FeedReader(node.table, node.calls, this.agents)
     this.saver = new LastSeenSaver(this.agents, node.records)
+    this.duplicates = new DuplicateDetector(node, this.agents)
     const { table, tenants } = node
     const refresh = async (): Promise<void> => {
       if (performance.now() - this.readMs > LABELS_AGE_MS) await this.read(LABELS_WAIT_MS)
@@ -162,10 +166,21 @@ class AgentDirectory implements AgentSource {
       await SYSTEM_TIMERS.wait(ROUND_MS)
       if (!this.isRunning) return
       await this.read()
+      await this.findDuplicates()
       if (this.hasEnrolled && this.primary?.order.firstWith('takes-records') === nodeId) {
         await this.save()
       }
     }
+  }
+
+  private async findDuplicates(): Promise<void> {
+    if (this.agents.onSeveralMachines.size === 0) return
+    const { nodeId, table } = this.node
+    const silent = new Set(this.feeds.missing.map(({ id }) => id))
+    const nodeIds = Array.from(table.nodes())
+      .filter(({ status, features }) => status === 'reachable' && features.has('notices-copies'))
+      .flatMap(({ id }) => (silent.has(id) ? [] : id))
+    await this.duplicates.check(nodeIds, this.primary?.order.firstWith('notices-copies') === nodeId)
   }
 
   private async read(waitMs = WAIT_MS): Promise<void> {

@@ -108,7 +108,7 @@ const listAgents = operation({
       mayBeEmpty(
         text(
           'Words, in any case. Each is part of the name, tenant, state, version, platform or ' +
-            'address, of a label (`region=eu`) or of an endpoint.',
+            'address, of a label (`region=eu`) or of an endpoint. `duplicated` finds copies.',
           { maxLength: 256 },
         ),
       ),

@@ -10,6 +10,7 @@ import {
   listedId,
   splitListedId,
 } from './last-seen.ts'
+import { SEVERAL_MACHINES, soleMachine } from './machines.ts'
 
 /** One process of the cluster, as the source of a feed of changes (own-agents.ts). */
 export interface Feed {
@@ -23,6 +24,7 @@ interface Presence {
   readonly feed: Feed
   readonly tunnels: number
   readonly lastSeen: LastSeen
+  readonly machine: string | undefined
 }
 
 export const LISTED_STATES = ['online', 'gone', 'pending', 'removed'] as const
@@ -107,6 +109,7 @@ export class AgentRow {
     const { version = '', platform = '', address = '', listeners = [] } = this.lastSeen ?? {}
     const { name } = splitListedId(this.id)
     const facts = [name, this.tenantId, this.state, version, platform, address]
+    if (this.isDuplicated) facts.push('duplicated')
     this.listeners = listeners
     this.labelText = this.labelsOf(listeners).join('\n').toLowerCase()
     this.text = [...facts, ...listeners.map(endpointOf), this.labelText].join('\n').toLowerCase()
@@ -124,6 +127,8 @@ export class AgentRow {
  */
 export class AgentTable {
   readonly byEndpoint = new EndpointIndex()
+  /** The enrolled agents that may be copied; the DuplicateDetector decides. */
+  readonly onSeveralMachines = new Set<AgentRow>()
   private readonly rememberMs: number
   private readonly rows = new Map<string, AgentRow>()
   /** The offline agents with ordinary tokens, in the order in which they went offline. */
@@ -173,13 +178,23 @@ export class AgentTable {
   }
 
   /** Applies one change of a feed. */
-  changed(feed: Feed, { id, tunnels, sighting: lastSeen }: Omit<AgentChange, 'serial'>): void {
+  changed(feed: Feed, change: Omit<AgentChange, 'serial'>): void {
+    const { id, tunnels, sighting: lastSeen, machine } = change
     const row = this.rowOf(id)
     const elsewhere = row.present.filter((presence) => presence.feed !== feed)
     // `concat` allocates the exact length. A spread leaves spare capacity, which adds up over all
     // rows.
-    row.present = tunnels > 0 ? elsewhere.concat({ feed, tunnels, lastSeen }) : elsewhere
+    row.present = tunnels > 0 ? elsewhere.concat({ feed, tunnels, lastSeen, machine }) : elsewhere
     if (tunnels === 0) row.addPast(lastSeen)
+    if (soleMachine(row.present.map((presence) => presence.machine)) === SEVERAL_MACHINES) {
+      this.onSeveralMachines.add(row)
+    } else if (this.onSeveralMachines.delete(row)) row.isDuplicated = false
+    this.reindex(row)
+  }
+
+  markDuplicated(row: AgentRow, isDuplicated: boolean): void {
+    if (row.isDuplicated === isDuplicated || !this.onSeveralMachines.has(row)) return
+    row.isDuplicated = isDuplicated
     this.reindex(row)
   }
 

@@ -12,6 +12,7 @@ import {
   listenerList,
   listenerText,
 } from './last-seen.ts'
+import { machineOf, type MachineSpan, soleMachine } from './machines.ts'
 
 /** One entry of a feed: the current state of an agent at one process. It is sent between nodes. */
 export interface AgentChange {
@@ -22,6 +23,8 @@ export interface AgentChange {
   readonly tunnels: number
   /** The member has this name because nodes of 0.3.0 read it. */
   readonly sighting: LastSeen
+  /** The `soleMachine` of its tunnels. */
+  readonly machine?: string | undefined
 }
 
 /** The changes of one process after the reader's cursor. */
@@ -44,6 +47,9 @@ interface Entry {
 /** How many disconnected agents a feed keeps, so that its readers learn that they have left. */
 const LEFT_MAX = 20_000
 
+/** How many machines of one agent a process names. Two are enough to show a copy. */
+const MACHINES_MAX = 8
+
 /**
  * The agents of this process, as a feed of changes that every node reads. Each change gets the next
  * serial, and a reader asks for the changes after the last serial that it has. The feed keeps only
@@ -56,6 +62,8 @@ export class OwnAgents {
   private feedId = randomUUID()
   /** By `listedId`, in the order of their serials. */
   private readonly entries = new Map<string, Entry>()
+  /** Tunnels of enrolled agents whose token names no machine. A renewed one may. */
+  private readonly unplaced = new Set<Tunnel>()
   private serial = 0
   private leftCount = 0
 
@@ -66,9 +74,12 @@ export class OwnAgents {
     if (known?.tunnels.size === 0) this.leftCount -= 1
     const entry = known ?? { tunnels: new Set(), serial: 0, ended: undefined }
     entry.tunnels.add(tunnel)
+    const { agentPublicKey, agentMachine } = tunnel.grant ?? {}
+    if (agentPublicKey !== undefined && agentMachine === undefined) this.unplaced.add(tunnel)
     this.changed(id, entry)
     return () => {
       entry.tunnels.delete(tunnel)
+      this.unplaced.delete(tunnel)
       entry.ended = mergeLastSeen(
         entry.ended,
         lastSeenOf(tunnel, Date.now(), [tunnel]),
@@ -80,6 +91,7 @@ export class OwnAgents {
   }
 
   read(cursors: FeedCursors, bytesMax: number): FeedPage {
+    this.publishRenewed()
     const { feedId } = this
     const after = Number(cursors[feedId] ?? 0)
     const changes = after === this.serial ? [] : takeFitting(this.changesAfter(after), bytesMax)
@@ -97,13 +109,42 @@ export class OwnAgents {
     })
   }
 
+  /** The machines from which these agents have tunnels that take requests. */
+  machines(ids: readonly unknown[], nowMs: number): MachineSpan[] {
+    return ids.map(String).flatMap((id) => {
+      const spans = new Map<string, MachineSpan>()
+      // The oldest tunnel comes first.
+      for (const tunnel of this.entries.get(id)?.tunnels ?? []) {
+        const machine = placeOf(tunnel)
+        if (machine === undefined || !tunnel.isStaying) continue
+        const quietForMs = nowMs - tunnel.heardMs
+        const known = spans.get(machine)
+        if (known !== undefined && known.quietForMs <= quietForMs) continue
+        const openForMs = known?.openForMs ?? nowMs - tunnel.openedMs
+        spans.set(machine, { id, machine, address: addressOf(tunnel), openForMs, quietForMs })
+      }
+      return [...spans.values()].slice(0, MACHINES_MAX)
+    })
+  }
+
+  private publishRenewed(): void {
+    for (const tunnel of this.unplaced) {
+      if (tunnel.grant?.agentMachine === undefined) continue
+      this.unplaced.delete(tunnel)
+      const id = idOf(tunnel)
+      const entry = this.entries.get(id)
+      if (entry !== undefined) this.changed(id, entry)
+    }
+  }
+
   private *changesAfter(after: number): Generator<AgentChange> {
     for (const [id, { serial, tunnels, ended }] of this.entries) {
       if (serial <= after) continue
       const open = [...tunnels]
       const newest = open.at(-1)
       const current = newest && lastSeenOf(newest, newest.record().connectedAtMs, open)
-      yield { id, serial, tunnels: open.length, sighting: current ?? (ended as LastSeen) }
+      const machine = soleMachine(open.map(placeOf))
+      yield { id, serial, tunnels: open.length, sighting: current ?? (ended as LastSeen), machine }
     }
   }
 
@@ -145,6 +186,10 @@ function lastSeenOf(tunnel: Tunnel, atMs: number, all: readonly Tunnel[]): LastS
       ),
     ),
   }
+}
+
+function placeOf(tunnel: Tunnel): string | undefined {
+  return machineOf(tunnel.grant?.agentMachine, addressOf(tunnel))
 }
 
 function addressOf({ remoteAddress }: Tunnel): string {

@@ -20,14 +20,23 @@ interface AgentClaims extends Readonly<Record<string, unknown>> {
     readonly listen: readonly string[]
     readonly tenant_id?: string
     readonly public_key: string
+    /** Nodes of 0.3.0 leave it out. */
+    readonly machine?: string
   }
+}
+
+interface TokenTerms {
+  readonly nowMs: number
+  readonly lifetimeMs: number
+  /** '' if the agent sent none. */
+  readonly machine: string
 }
 
 /** Signs a JSON Web Token (RFC 7519) for an enrolled agent. Only upstream ports accept it. */
 export function makeAgentToken(
   { key, agent }: Enrolled,
   signer: Signer,
-  { nowMs, lifetimeMs }: { readonly nowMs: number; readonly lifetimeMs: number },
+  { nowMs, lifetimeMs, machine }: TokenTerms,
 ): string {
   const { tenantId, name } = splitAgentKey(key)
   const tenant = tenantId !== '' && { tenant_id: tenantId }
@@ -35,7 +44,7 @@ export function makeAgentToken(
     sub: name,
     iat: Math.floor(nowMs / 1_000),
     exp: Math.ceil((nowMs + lifetimeMs) / 1_000),
-    piko: { listen: agent.listen, ...tenant, public_key: agent.publicKey },
+    piko: { listen: agent.listen, ...tenant, public_key: agent.publicKey, machine },
   }
   const parts = [`${HEADER_START}"alg":"HS256","kid":"${signer.id}"}`, JSON.stringify(claims)]
   const text = parts.map((part) => Buffer.from(part).toString('base64url')).join('.')
@@ -72,6 +81,7 @@ export function verifyAgentToken(
     hosts: [],
     admin: undefined,
     agentPublicKey: agent.publicKey,
+    agentMachine: piko.machine,
     subject: sub,
     issuedAtMs: iat * 1_000,
     tenantId: piko.tenant_id,

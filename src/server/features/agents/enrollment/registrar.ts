@@ -1,13 +1,12 @@
 import { describeError } from '../../../../std/errors.ts'
 import { shaped } from '../../../../std/shape.ts'
-import { type CallHandler, defineCall, handler } from '../../../calls/call.ts'
+import { type CallHandler, defineCall, handler, noBody } from '../../../calls/call.ts'
 import { RecordError } from '../../../records/record-set.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import { type Applicant, temporaryRefusal, type Refusal } from './admission.ts'
 import { EnrollmentLedger } from './enrollment-ledger.ts'
 import type { Enrolled, Roster } from './roster.ts'
-import { type TokenIssue, DuplicateDetector } from './duplicate-detector.ts'
 
 /**
  * A call goes to the primary process of the caller's own node, which forwards it to the registrar
@@ -42,10 +41,10 @@ export const ENROLL = defineCall<Applicant & Forwarded, Enrolled | Refusal | Wro
   merge: 'primary',
 })
 
-/** Tells the registrar that an agent got a token. */
-export const TOKEN_ISSUED = defineCall<TokenIssue & Forwarded, null>({
+/** Nodes of 0.3.0 report each token to a registrar, which has no use for that any more. */
+const TOKEN_ISSUED = defineCall<null, null>({
   name: 'agents.sighted',
-  parse: shaped({ key: 'text', machine: 'text', address: 'text', hops: 'integer?' }),
+  parse: noBody,
   needsSecret: true,
   merge: 'primary',
 })
@@ -86,8 +85,6 @@ interface Waiting {
  * Choosing one node keeps nodes from competing for the ledger; it is the ledger that prevents
  * conflicts. Whenever a decision is not possible, the agent gets a 503 with Retry-After and asks
  * again. If the clock of the registrar is wrong, each node decides for the agents that ask it.
- *
- * The same node is told of each token that is issued, for its DuplicateDetector.
  */
 export class Registrar {
   readonly handlers: readonly CallHandler[]
@@ -102,7 +99,6 @@ export class Registrar {
     this.primary = primary
     this.roster = roster
     this.ledger = new EnrollmentLedger(node, primary, roster)
-    const duplicates = new DuplicateDetector(node)
     this.handlers = [
       handler(ENROLL, async ({ hops = 0, ...applicant }) => {
         const waiting = this.ledger.recall(applicant)
@@ -113,12 +109,7 @@ export class Registrar {
         const outcome = await node.calls.call(this.nodeId, ENROLL, forwarded, ENROLL_TIMEOUT_MS)
         return 'hasWrongClock' in outcome ? this.enroll(applicant) : outcome
       }),
-      handler(TOKEN_ISSUED, async ({ hops = 0, ...issued }) => {
-        if (this.isThisNode) duplicates.note(issued, performance.now())
-        else if (hops === 0)
-          await node.calls.call(this.nodeId, TOKEN_ISSUED, { ...issued, hops: 1 })
-        return null
-      }),
+      handler(TOKEN_ISSUED, () => null),
     ]
   }
 

@@ -25,7 +25,7 @@ import {
 } from './admission.ts'
 import { joinKeyHash } from './join-key.ts'
 import { parseReceipt, receiptOf } from './receipt.ts'
-import { ENROLL, TOKEN_ISSUED } from './registrar.ts'
+import { ENROLL } from './registrar.ts'
 import type { Enrolled, Roster } from './roster.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'
 
@@ -95,7 +95,7 @@ export class TokenExchange {
     const found = await this.identify(request, address)
     if ('error' in found) return found
     if (this.roster.isRevoked(found)) return REMOVED
-    return refusalOf(found, request.name) ?? this.issue(found, request, address)
+    return refusalOf(found, request.name) ?? this.issue(found, request)
   }
 
   /** Checks the challenge and the signature, and enrolls the key pair if it is new. */
@@ -119,16 +119,12 @@ export class TokenExchange {
     })
   }
 
-  private issue(enrolled: Enrolled, { machine = '' }: TokenRequest, address: string) {
-    const { calls, nodeId } = this.node
+  private issue(enrolled: Enrolled, { machine = '' }: TokenRequest) {
     const [nowMs, lifetimeMs] = [Date.now(), this.tokenLifetimeMs]
     const signer = this.keys.signer(nowMs)
     if (signer === undefined) return NO_KEYS
     this.results.with('issued').inc()
-    // The report may be lost. A duplicate is then noticed at a later token.
-    const issued = { key: enrolled.key, machine, address }
-    if (machine !== '') calls.call(nodeId, TOKEN_ISSUED, issued).catch(() => {})
-    const token = makeAgentToken(enrolled, signer, { nowMs, lifetimeMs })
+    const token = makeAgentToken(enrolled, signer, { nowMs, lifetimeMs, machine })
     return { token, expires_in: Math.floor(lifetimeMs / 1_000), receipt: receiptOf(enrolled) }
   }
 
