@@ -101,8 +101,7 @@ export const NODE_FEATURES = {
   'changes-agents':
     'Applies changed labels and patterns of agents, and `shared` and `reenroll` of join keys. ' +
     'Responds to the call `agents.is-online`.',
-  'notices-copies':
-    'Responds to the call `agents.machines`. The oldest such node emits `agent.duplicated`.',
+  copies: 'Responds to the call `agents.machines`. The oldest such node emits `agent.duplicated`.',
   'takes-records':
     'Responds to the calls `records.push` and `records.hand-over`, and divides buckets among the ' +
     'pages of `records.pull`.',

@@ -178,9 +178,9 @@ class AgentDirectory implements AgentSource {
     const { nodeId, table } = this.node
     const silent = new Set(this.feeds.missing.map(({ id }) => id))
     const nodeIds = Array.from(table.nodes())
-      .filter(({ status, features }) => status === 'reachable' && features.has('notices-copies'))
+      .filter(({ status, features }) => status === 'reachable' && features.has('copies'))
       .flatMap(({ id }) => (silent.has(id) ? [] : id))
-    await this.duplicates.check(nodeIds, this.primary?.order.firstWith('notices-copies') === nodeId)
+    await this.duplicates.check(nodeIds, this.primary?.order.firstWith('copies') === nodeId)
   }
 
   private async read(waitMs = WAIT_MS): Promise<void> {
