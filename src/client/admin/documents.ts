@@ -30,6 +30,8 @@ export interface Endpoint {
   readonly labels?: readonly string[]
   /** Marks a network, whose agents dial targets. */
   readonly network?: Network
+  /** For a network service: the endpoint of its network. */
+  readonly via?: string
   /** When the cluster first had a tunnel for it, as far as it remembers. */
   readonly first_seen: string
   /** Since when it has tunnels, or had them last. Gaps of less than 10 s do not count. */
@@ -54,6 +56,8 @@ export interface EndpointDetail {
   readonly labels?: readonly string[]
   /** Marks a network, whose agents dial targets. */
   readonly network?: Network
+  /** For a network service: the endpoint of its network. */
+  readonly via?: string
   /** When the cluster first had a tunnel for it, as far as it remembers. */
   readonly first_seen: string
   /** Since when it has tunnels, or had them last. Gaps of less than 10 s do not count. */
@@ -140,6 +144,8 @@ export interface Tunnel {
   readonly agent?: Agent
   /** Marks a network, whose agents dial targets. */
   readonly network?: Network
+  /** Its service is no web server. Else missing. */
+  readonly tcp_only?: boolean
   /** Since when it is connected. */
   readonly connected_at: string
   /** When it got its last request; missing before the first one. */

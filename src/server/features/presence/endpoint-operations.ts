@@ -24,6 +24,7 @@ const summary = {
     list('The labels of its agents, as `region=eu`; at most 32. Missing in 0.2.0.', text('')),
   ),
   network: optional(network),
+  via: optional(text('For a network service: the endpoint of its network.')),
   first_seen: time('When the cluster first had a tunnel for it, as far as it remembers.'),
   online_since: time(
     'Since when it has tunnels, or had them last. Gaps of less than 10 s do not count.',

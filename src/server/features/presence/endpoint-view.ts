@@ -156,6 +156,7 @@ class EndpointView implements EndpointSource {
     const { nodes, tunnels } = this.presenceOf(routeKey)
     const { endpointId, tenantId } = splitRouteKey(routeKey)
     const { firstSeenMs, onlineSinceMs, goneSinceMs } = times
+    const network = this.node.table.networkOf.get(routeKey)
     return {
       id: endpointId,
       tenant_id: tenantId,
@@ -163,6 +164,7 @@ class EndpointView implements EndpointSource {
       tunnels,
       nodes: nodes.map(({ id }) => id),
       ...(this.node.table.listeners.of(routeKey)?.isNetwork === true && { network: {} }),
+      ...(network !== undefined && { via: splitRouteKey(network).endpointId }),
       first_seen: timeText(firstSeenMs),
       online_since: timeText(onlineSinceMs),
       ...(goneSinceMs !== undefined && { gone_since: timeText(goneSinceMs) }),

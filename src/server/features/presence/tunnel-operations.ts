@@ -42,6 +42,7 @@ export const tunnel = object('Tunnel', 'A connection of a listener to a node.', 
   ),
   agent: optional(agent),
   network: optional(network),
+  tcp_only: optional(flag('Its service is no web server. Else missing.')),
   connected_at: time('Since when it is connected.'),
   last_request_at: optional(time('When it got its last request; missing before the first one.')),
   rtt_ms: optional(

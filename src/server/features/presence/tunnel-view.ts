@@ -181,6 +181,7 @@ class TunnelView implements TunnelSource {
       remote_addr: tunnel.remoteAddress,
       ...(agent !== UNANNOUNCED && { agent: agentOf(tunnel) }),
       ...(tunnel.dialsTargets && { network: {} }),
+      ...(agent.features.has('tcp-only') && { tcp_only: true }),
       connected_at: timeText(record.connectedAtMs),
       ...(lastRequestAtMs !== undefined && { last_request_at: timeText(lastRequestAtMs) }),
       ...(rttMs !== undefined && { rtt_ms: Math.round(rttMs * 10) / 10 }),

@@ -103,6 +103,7 @@ const listServices = operation({
   summary: 'The network services, by name.',
   description: 'Agents dial the targets whose state they do not know from recent use.',
   query: {
+    id: optional(nonEmpty(text('Only those of this name.'))),
     via: optional(mayBeEmpty(text('Only those of this network.'))),
     tenant: optional(mayBeEmpty(text('Only those of this tenant.'))),
     limit: pageLimit,
@@ -112,10 +113,11 @@ const listServices = operation({
     services: list('The network services.', service),
     next: optional(text('The `cursor` of the next page; missing at the end.')),
   }),
-  respond: async (source: ServiceSource, { query: { via, tenant, ...page } }) => {
+  respond: async (source: ServiceSource, { query: { id, via, tenant, ...page } }) => {
     const matching = source.node.records.list(SERVICE).filter(({ key, value }) => {
       if (via !== undefined && value.via !== via) return false
-      return tenant === undefined || splitRouteKey(asRouteKey(key)).tenantId === tenant
+      const { tenantId, endpointId } = splitRouteKey(asRouteKey(key))
+      return (tenant ?? tenantId) === tenantId && (id ?? endpointId) === endpointId
     })
     const { items, next } = pageOf(matching, { ...page, keyOf: ({ key }) => [0, key] })
     const stateOf = await source.states.of(items.map(({ key }) => asRouteKey(key)))

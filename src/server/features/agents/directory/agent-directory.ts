@@ -233,6 +233,7 @@ class AgentDirectory implements AgentSource {
         join_key_id: record.joinKeyId,
         listen: record.listen,
         shared: sharedOf(record),
+        labels: record.labels,
         key_fingerprint: keyFingerprint(record.publicKey),
         cause: record.state === 'pending' ? (waiting?.cause ?? 'new') : undefined,
         contested: waiting?.contested,

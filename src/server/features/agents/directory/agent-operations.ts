@@ -23,6 +23,7 @@ const enrollment = object('Enrollment', 'How an agent enrolled; missing with an 
   join_key_id: text('The join key that it used.'),
   listen: list('The endpoints that it may listen on; `*` ends a beginning.', text('')),
   shared: list('Those of `listen` that it shares with the agents of its join key.', text('')),
+  labels: table('The labels that its join key or an operator gave it.', text('')),
   key_fingerprint: text('Names its key pair. An agent that waits shows it too.'),
   cause: optional(
     word(
