@@ -12,6 +12,7 @@ import { NodesPage } from './pages/nodes-page.tsx'
 import { OverviewPage } from './pages/overview-page.tsx'
 import { RequestsPage } from './pages/requests-page.tsx'
 import { SecurityPage } from './pages/security-page.tsx'
+import { ServicesPage } from './pages/services-page.tsx'
 import { UsagePage } from './pages/usage-page.tsx'
 import { Empty } from './parts/state.tsx'
 import { spanText } from './parts/quantities.ts'
@@ -34,6 +35,7 @@ const PAGES: Readonly<Record<string, Page>> = {
   agents: { title: 'Agents', page: AgentsPage, item: AgentDetail },
   'join-keys': { title: 'Join keys', page: JoinKeysPage, parent: 'agents' },
   endpoints: { title: 'Endpoints', page: EndpointsPage, item: EndpointPage },
+  services: { title: 'Network services', page: ServicesPage, parent: 'endpoints' },
   requests: { title: 'Requests', page: RequestsPage },
   usage: { title: 'Usage', page: UsagePage },
   security: { title: 'Security', page: SecurityPage },

@@ -6,7 +6,7 @@ const TOKEN_KEY = 'piko-token'
 /** Longer than the two seconds that a node gives the others. */
 const TIMEOUT_MS = 10_000
 
-export type Method = 'GET' | 'POST' | 'DELETE'
+export type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE'
 
 /** Why a request to the API gave no document. */
 export class ApiFailure extends Error {

@@ -41,11 +41,14 @@ export function AddAgent({ made }: { readonly made?: () => void }): JSX.Element 
 function Steps({ made, close }: { made: (() => void) | undefined; close: () => void }) {
   const { api } = useApp()
   const key = useSignal<CreatedJoinKeyDocument | undefined>(undefined)
+  const isNetwork = useSignal(false)
   const send = async (form: FormData): Promise<void> => {
+    isNetwork.value = form.get('serves') === 'network'
     key.value = await api.call<CreatedJoinKeyDocument>('POST', '/join-keys', requestOf(form))
     made?.()
   }
-  if (key.value !== undefined) return <NewKey joinKey={key.value} done={close} />
+  if (key.value !== undefined)
+    return <NewKey joinKey={key.value} isNetwork={isNetwork.value} done={close} />
   return (
     <DialogForm verb="Make a join key" send={send} cancel={close}>
       <p>A machine enrolls once with a join key. From then on it renews its own tokens.</p>
@@ -71,6 +74,15 @@ function KeyFields(): JSX.Element {
         <Field title="Machines" hint="How many may enroll with the key">
           <input name="uses" type="number" required min={1} defaultValue="1" />
         </Field>
+        <Field title="It serves" hint="Decides which command you get">
+          <select name="serves">
+            <option value="http">a web service on its machine</option>
+            <option value="network">a network of hosts and ports</option>
+          </select>
+        </Field>
+        <Field title="Shared endpoints" hint="Optional; its machines serve them as replicas">
+          <input name="shared" placeholder="acme" spellcheck={false} autocapitalize="off" />
+        </Field>
         <Field title="Labels" hint="Optional; commas separate them">
           <input name="labels" placeholder="fleet=pumps, site=north" spellcheck={false} />
         </Field>
@@ -81,6 +93,13 @@ function KeyFields(): JSX.Element {
                 {text}
               </option>
             ))}
+          </select>
+        </Field>
+        <Field title="A re-imaged machine" hint="It has a new key pair, and asks for its old name">
+          <select name="reenroll">
+            <option value="never">is refused</option>
+            <option value="approve">waits for approval</option>
+            <option value="allow">gets the name at once</option>
           </select>
         </Field>
         {tenants.length > 0 && (
@@ -112,6 +131,7 @@ function requestOf(form: FormData): JoinKeyRequestDocument {
     if (key === undefined) throw new Error(`write labels as name=value, not “${text}”`)
     return [key, value ?? ''] as const
   })
+  const [shared, reenroll] = [itemsOf(field('shared')), field('reenroll')]
   return {
     names,
     uses,
@@ -119,24 +139,36 @@ function requestOf(form: FormData): JoinKeyRequestDocument {
     expires_in: field('expires_in'),
     tenant: field('tenant'),
     approve: form.has('approve'),
+    // A node of 0.3.0 refuses these members, so they are sent only when they matter.
+    ...(shared.length > 0 && { shared }),
+    ...((reenroll === 'approve' || reenroll === 'allow') && { reenroll }),
   }
 }
 
-function NewKey(props: { joinKey: CreatedJoinKeyDocument; done: () => void }): JSX.Element {
-  const { id, key, names, uses, expires_at: end } = props.joinKey
+/** An address for documentation (RFC 5737): the command opens nothing if it is run unchanged. */
+const EXAMPLE_ENTRY = '192.0.2.7:5432'
+
+function NewKey(props: { joinKey: CreatedJoinKeyDocument; isNetwork: boolean; done: () => void }) {
+  // oxlint-disable-next-line typescript/no-useless-default-assignment -- 0.3.0 sends none
+  const { id, key, names, uses, shared = [], expires_at: end } = props.joinKey
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)
   const name = names.replace('*', '1')
+  const endpointId = shared[0]?.replace('*', '1') ?? name
+  const serves = props.isNetwork ? { allow: EXAMPLE_ENTRY } : { port: 3000 }
   const commands = addresses && new ClientCommands(addresses, location.hostname)
   const done = useRef<HTMLButtonElement>(null)
   useEffect(() => done.current?.focus(), [])
   return (
     <div class="steps">
       <p>
-        Run this on the machine, with the port of its service in place of 3000.
+        Run this on the machine, with{' '}
+        {props.isNetwork
+          ? `the targets that it may reach in place of ${EXAMPLE_ENTRY}.`
+          : 'the port of its service in place of 3000.'}
         {name !== names && ` Give each machine a name of its own in place of ${name}.`}
       </p>
       <Failure failure={failure} />
-      <Command text={commands?.enrollingAgent(name, 3000, key) ?? key} />
+      <Command text={commands?.enrollingAgent({ name, endpointId, joinKey: key, serves }) ?? key} />
       <p class="label">
         The key is shown only now. It admits {countOf(uses, 'machine')}, and ends{' '}
         <Until time={end} />. Its id is <code>{id}</code>.

@@ -32,6 +32,18 @@ export function agentPath({ name, tenant_id: tenant }: ListedAgentDocument, acti
   return `/agents/${encodeURIComponent(name)}${action}?${new URLSearchParams({ tenant })}`
 }
 
+/** Approves the key pair that the page shows, and no other that has asked for the name since. */
+export function approvalPath(agent: ListedAgentDocument): string {
+  const fingerprint = agent.enrollment?.key_fingerprint
+  const path = agentPath(agent, '/approve')
+  return fingerprint === undefined ? path : `${path}&key_fingerprint=${fingerprint}`
+}
+
+/** A row is no longer chosen when another key pair has its name. */
+function choiceKeyOf(agent: ListedAgentDocument): string {
+  return `${agentKeyOf(agent)} ${agent.enrollment?.key_fingerprint}`
+}
+
 /**
  * The rows that an operator has chosen, and what became of the last change to them. The API changes
  * one agent at a time, so a change can fail for some. These stay chosen, for another attempt.
@@ -47,12 +59,12 @@ export class AgentBatch {
   }
 
   has(agent: ListedAgentDocument): boolean {
-    return agent.enrollment !== undefined && this.chosen.value.has(agentKeyOf(agent))
+    return agent.enrollment !== undefined && this.chosen.value.has(choiceKeyOf(agent))
   }
 
   choose(agents: readonly ListedAgentDocument[], isChosen: boolean): void {
     const chosen = new Set(this.chosen.peek())
-    for (const key of agents.map(agentKeyOf)) {
+    for (const key of agents.map(choiceKeyOf)) {
       if (isChosen) chosen.add(key)
       else chosen.delete(key)
     }
@@ -94,7 +106,7 @@ export class AgentBatch {
     tell()
     await Promise.all(Array.from({ length: AT_ONCE }, work))
     this.isRunning.value = false
-    this.chosen.value = new Set([...reasons.keys(), ...untried].map(agentKeyOf))
+    this.chosen.value = new Set([...reasons.keys(), ...untried].map(choiceKeyOf))
     if (writes.length > 0) this.api.written.value = weakestOf(writes)
   }
 }

@@ -6,7 +6,17 @@ import { namesText } from '../parts/names-text.ts'
 import { countText, latencyText } from '../parts/quantities.ts'
 import { Empty, Failure, MissingNodes } from '../parts/state.tsx'
 import { hrefOf } from '../router.ts'
-import { AgentActions, AgentEndpoints, AgentLabels, AgentState, LastSeen } from './agent-parts.tsx'
+import {
+  AgentActions,
+  AgentEndpoints,
+  AgentLabels,
+  AgentState,
+  Duplicated,
+  Fingerprint,
+  LastSeen,
+  WAITING_CAUSES,
+} from './agent-parts.tsx'
+import { LabelEditor, takesLabels } from './label-editor.tsx'
 
 /** One agent: its machine, its tunnels, and how it enrolled. */
 export function AgentDetail(): JSX.Element {
@@ -32,12 +42,25 @@ export function AgentDetail(): JSX.Element {
           {tenant !== '' && <span class="label"> of {tenant}</span>}
         </h1>
         {agent !== undefined && <AgentState agent={agent} />}
-        {agent !== undefined && <AgentActions key={name} agent={agent} done={refresh} />}
+        {agent !== undefined && <Duplicated agent={agent} />}
+        {agent !== undefined && (
+          <span key={name} class="actions">
+            {takesLabels(agent) && (
+              <LabelEditor
+                label="Edit labels"
+                agents={[agent]}
+                save={async (apply) => apply(agent).then(refresh)}
+              />
+            )}
+            <AgentActions agent={agent} done={refresh} />
+          </span>
+        )}
       </header>
       {isUnknown ? <Empty title="No agent has this name." /> : <Failure failure={failure} />}
       {agent !== undefined && <MissingNodes nodes={agent.missing_nodes} />}
+      {agent !== undefined && <Attention agent={agent} />}
       {agent !== undefined && (
-        <div class="cards">
+        <div class="cards filled">
           {Object.entries(factsOf(agent)).map(([title, facts]) => (
             <section key={title} class="card">
               <h2>{title}</h2>
@@ -50,8 +73,31 @@ export function AgentDetail(): JSX.Element {
   )
 }
 
+/** What an operator has to decide about the agent, if anything. */
+function Attention({ agent }: { readonly agent: AgentDetailDocument }): JSX.Element | null {
+  const { cause, contested } = agent.enrollment ?? {}
+  if (agent.duplicated) {
+    return (
+      <p class="notice">
+        <strong>Several machines use the key pair of this agent.</strong> Remove it, and enroll each
+        machine anew with a folder and a name of its own.
+      </p>
+    )
+  }
+  if (cause === undefined) return null
+  return (
+    <p class="notice">
+      <strong>{WAITING_CAUSES[cause].long}</strong>{' '}
+      {contested !== undefined && `It asks for ${contested}, which somebody else served. `}
+      Compare the key fingerprint with the one in the agent’s log.
+    </p>
+  )
+}
+
 function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
   const { enrollment, rtt_ms: rtt, endpoints, labels } = agent
+  const isWaiting = agent.state === 'pending'
+  const keyId = enrollment?.join_key_id
   return {
     Machine: [
       ['Last seen', <LastSeen key="seen" agent={agent} />],
@@ -73,9 +119,18 @@ function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
       enrollment === undefined
         ? [['Enrolled', 'no: it chose this name itself']]
         : [
-            ['Enrolled', new Date(enrollment.enrolled_at).toLocaleString()],
-            ['Id of its join key', enrollment.join_key_id],
-            ['May listen on', enrollment.listen.join(', ')],
+            [isWaiting ? 'Asked' : 'Enrolled', new Date(enrollment.enrolled_at).toLocaleString()],
+            ['Key fingerprint', <Fingerprint key="key" agent={agent} />],
+            [
+              'Join key',
+              keyId && (
+                <a key="id" href={hrefOf(['join-keys'], { q: keyId })}>
+                  {keyId}
+                </a>
+              ),
+            ],
+            [isWaiting ? 'Asks for' : 'May listen on', enrollment.listen.join(', ')],
+            ['Shares with replicas', enrollment.shared?.join(', ')],
           ],
   }
 }

@@ -7,7 +7,7 @@ import { Labels, labelTexts } from '../parts/labels.tsx'
 import { State, type Tone } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { hrefOf } from '../router.ts'
-import { agentPath } from './agent-batch.ts'
+import { agentPath, approvalPath } from './agent-batch.ts'
 
 interface AgentProps {
   readonly agent: ListedAgentDocument
@@ -29,6 +29,43 @@ const TONES = {
 
 export function AgentState({ agent: { state } }: AgentProps): JSX.Element {
   return <State tone={TONES[state]}>{AGENT_STATES[state]}</State>
+}
+
+/** Marks an agent whose key pair is in use on several machines. */
+export function Duplicated({ agent }: AgentProps): JSX.Element | null {
+  return agent.duplicated ? <span class="tag warning">Duplicated</span> : null
+}
+
+/** In groups of four, which are easier to compare. A copy of the text has no gaps. */
+export function Fingerprint({ agent }: AgentProps): JSX.Element {
+  const groups = agent.enrollment?.key_fingerprint?.match(/.{1,4}/g) ?? []
+  return (
+    <code class="fingerprint" title="Key fingerprint">
+      {groups.map((group, at) => (
+        <span key={at}>{group}</span>
+      ))}
+    </code>
+  )
+}
+
+/** Why an agent waits: in a few words, and what an approval means. */
+export const WAITING_CAUSES = {
+  new: { short: 'New', long: 'Its join key asks for an approval.' },
+  reimaged: {
+    short: 'Re-imaged',
+    long: 'A new key pair asks for this name. An approval shuts out the old one.',
+  },
+  forgotten: {
+    short: 'Forgotten',
+    long: 'It says that it was enrolled before, as after a restore. Nothing proves that.',
+  },
+} as const
+
+/** Undefined for a new agent that takes nothing from another: one press approves it. */
+function approvalQuestion({ enrollment }: ListedAgentDocument): string | undefined {
+  const { cause = 'new', contested } = enrollment ?? {}
+  if (contested !== undefined) return `Somebody else served ${contested}. Approve all the same?`
+  return cause === 'new' ? undefined : `${WAITING_CAUSES[cause].long} Is the fingerprint right?`
 }
 
 export function LastSeen({ agent: { tunnels, last_seen: seen } }: AgentProps): JSX.Element {
@@ -70,27 +107,37 @@ export function AgentActions(
   const { api } = useApp()
   const { name, state, enrollment } = props.agent
   if (enrollment === undefined) return null
-  const run = (method: 'POST' | 'DELETE', verb: string) => async (): Promise<string> => {
-    await api.call(method, agentPath(props.agent, verb))
+  const ending =
+    enrollment.cause === 'reimaged'
+      ? 'Neither its old key pair nor the new one can connect again.'
+      : 'Its tunnels end, and it cannot connect again.'
+  const run = (method: 'POST' | 'DELETE', path: string) => async (): Promise<string> => {
+    await api.call(method, path)
     props.done()
     return ''
   }
   return (
     <span class="actions">
-      {state === 'pending' && <Action label="Approve" run={run('POST', '/approve')} />}
+      {state === 'pending' && (
+        <Action
+          label="Approve"
+          question={approvalQuestion(props.agent)}
+          run={run('POST', approvalPath(props.agent))}
+        />
+      )}
       {state === 'removed' ? (
         <Action
           key="clear"
           label="Clear"
           question={`Forget ${name}? A join key can then enroll this name again.`}
-          run={run('DELETE', '')}
+          run={run('DELETE', agentPath(props.agent))}
         />
       ) : (
         <Action
           key="remove"
           label="Remove"
-          question={`Remove ${name}? Its tunnels end, and it cannot connect again.`}
-          run={run('POST', '/remove')}
+          question={`Remove ${name}? ${ending}`}
+          run={run('POST', agentPath(props.agent, '/remove'))}
         />
       )}
     </span>

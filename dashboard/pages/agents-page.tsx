@@ -20,7 +20,10 @@ import {
   AgentEndpoints,
   AgentLabels,
   AgentState,
+  Duplicated,
+  Fingerprint,
   LastSeen,
+  WAITING_CAUSES,
 } from './agent-parts.tsx'
 import { BatchOutcome, ChooseBox, ChosenAgents } from './chosen-agents.tsx'
 
@@ -179,7 +182,8 @@ const NAME: Column<ListedAgentDocument> = {
       <a class="name" href={hrefOfAgent(agent)}>
         {agent.name}
       </a>
-      {agent.enrollment === undefined && <span class="label"> not enrolled</span>}
+      {agent.enrollment === undefined && <span class="label"> not enrolled</span>}{' '}
+      <Duplicated agent={agent} />
       <AgentLabels agent={agent} />
     </>
   ),
@@ -188,9 +192,31 @@ const NAME: Column<ListedAgentDocument> = {
 const TENANT: Column<ListedAgentDocument> = { title: 'Tenant', cell: (row) => row.tenant_id }
 
 const COLUMNS: readonly Column<ListedAgentDocument>[] = [
-  { title: 'State', cell: (agent) => <AgentState agent={agent} /> },
+  {
+    title: 'State',
+    cell: (agent) => (
+      <>
+        <AgentState agent={agent} />
+        {agent.enrollment?.cause !== undefined && (
+          <span class="detail">{WAITING_CAUSES[agent.enrollment.cause].short}</span>
+        )}
+      </>
+    ),
+  },
   { title: 'Last seen', cell: (agent) => <LastSeen agent={agent} /> },
-  { title: 'Address', cell: ({ address }) => address || '–' },
+  {
+    title: 'Address',
+    cell: (agent) => (
+      <>
+        {agent.address || '–'}
+        {agent.state === 'pending' && (
+          <span class="detail">
+            <Fingerprint agent={agent} />
+          </span>
+        )}
+      </>
+    ),
+  },
   {
     title: 'Version',
     cell: ({ version, platform }) => (

@@ -3,7 +3,14 @@ import type { ListedAgentDocument } from '../../src/server/features/agents/direc
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { countOf, countText } from '../parts/quantities.ts'
-import { type AgentBatch, type AgentChange, agentKeyOf, agentPath } from './agent-batch.ts'
+import {
+  type AgentBatch,
+  type AgentChange,
+  agentKeyOf,
+  agentPath,
+  approvalPath,
+} from './agent-batch.ts'
+import { LabelEditor, takesLabels } from './label-editor.tsx'
 
 interface BatchProps {
   readonly batch: AgentBatch
@@ -33,14 +40,15 @@ export function ChosenAgents(props: BatchProps & { readonly changed: () => void 
   const chosen = agents.filter((agent) => batch.has(agent))
   const waiting = chosen.filter(({ state }) => state === 'pending')
   const admitted = chosen.filter(({ state }) => state !== 'removed')
+  const labelled = chosen.filter(takesLabels)
   const run = async (some: readonly ListedAgentDocument[], change: AgentChange) => {
     await batch.run(some, change)
     changed()
     return ''
   }
-  const post = (done: string, action: string): AgentChange => ({
+  const post = (done: string, pathOf: (agent: ListedAgentDocument) => string): AgentChange => ({
     done,
-    apply: async (agent) => api.call('POST', agentPath(agent, action)),
+    apply: async (agent) => api.call('POST', pathOf(agent)),
   })
   return (
     <div class="tools chosen" role="group" aria-label="Chosen agents">
@@ -58,21 +66,41 @@ export function ChosenAgents(props: BatchProps & { readonly changed: () => void 
           {waiting.length > 0 && (
             <Action
               label={`Approve ${countText(waiting.length)}`}
-              question={`Let ${namesOf(waiting)} connect?`}
-              run={async () => run(waiting, post('Approved', '/approve'))}
+              question={`Let ${namesOf(waiting)} connect?${doubtAbout(waiting)}`}
+              run={async () => run(waiting, post('Approved', approvalPath))}
+            />
+          )}
+          {labelled.length > 0 && (
+            <LabelEditor
+              label={`Label ${countText(labelled.length)}`}
+              agents={labelled}
+              save={(apply) => void run(labelled, { done: 'Labelled', apply })}
             />
           )}
           {admitted.length > 0 && (
             <Action
               label={`Remove ${countText(admitted.length)}`}
               question={`End the tunnels of ${namesOf(admitted)}, and refuse new ones?`}
-              run={async () => run(admitted, post('Removed', '/remove'))}
+              run={async () =>
+                run(
+                  admitted,
+                  post('Removed', (one) => agentPath(one, '/remove')),
+                )
+              }
             />
           )}
         </span>
       )}
     </div>
   )
+}
+
+/** Anybody can claim to be forgotten, so such an agent must not slip in among many new ones. */
+function doubtAbout(waiting: readonly ListedAgentDocument[]): string {
+  const doubtful = waiting.filter(({ enrollment }) => {
+    return (enrollment?.cause ?? 'new') !== 'new' || enrollment?.contested !== undefined
+  })
+  return doubtful.length === 0 ? '' : ` First compare the key fingerprint of ${namesOf(doubtful)}.`
 }
 
 const NAMES_MAX = 3

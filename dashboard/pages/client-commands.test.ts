@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ClientCommands } from './client-commands.ts'
+import { ClientCommands, localPortOf } from './client-commands.ts'
 
 const PORT = { port: 8000, tls: false, needs_token: false }
 
@@ -36,4 +36,25 @@ test('ClientCommands: an agent gets a token where the port asks for one', () => 
   expect(commands({}, { needs_token: true }).agent({ id: 'a' }, 3000)).toBe(
     'piko agent http a 3000 --connect.url http://ops.example:8001 --connect.token "$TOKEN"',
   )
+})
+
+test.each([
+  [{ id: 'db' }, undefined, '5432 db --connect.url https://piko.example'],
+  [
+    { id: 'a; b', tenantId: 'acme' },
+    '[fd00::7]:5432',
+    "5432 'a; b' --target '[fd00::7]:5432' " +
+      '--connect.url https://piko.example --connect.tenant-id acme',
+  ],
+  [
+    { id: '--connect.url=http://a' },
+    undefined,
+    "--connect.url https://piko.example -- 5432 '--connect.url=http://a'",
+  ],
+])('ClientCommands: a local port for %j and the target %s', (endpoint, target, rest) => {
+  expect(commands(WILDCARD).forward(endpoint, 5432, target)).toBe(`piko forward tcp ${rest}`)
+})
+
+test('localPortOf: no port needs root', () => {
+  expect(['db:5432', '[fd00::7]:22'].map(localPortOf)).toEqual([5432, 10_022])
 })

@@ -10,6 +10,14 @@ export interface CommandEndpoint {
   readonly tenantId?: string
 }
 
+interface EnrollingAgent {
+  readonly name: string
+  readonly endpointId: string
+  readonly joinKey: string
+  /** A web service at a port of its machine, or a network with this entry in its allow-list. */
+  readonly serves: { readonly port: number } | { readonly allow: string }
+}
+
 /** Commands for clients and agents of this cluster, ready to be copied to a POSIX shell. */
 export class ClientCommands {
   private readonly addresses: AddressesDocument
@@ -38,31 +46,68 @@ export class ClientCommands {
     return `curl ${url.replace('*.', '')}${name}${tenant}${token}`
   }
 
+  /** Makes a TCP endpoint a port of this machine; with `target`, one target of a network. */
+  forward({ id, tenantId }: CommandEndpoint, port: number, target?: string): string {
+    const flags = target === undefined ? [] : [`--target ${shellWord(target)}`]
+    const all = [...flags, ...this.connectFlags('proxy', tenantId)]
+    return commandParts('piko forward tcp', [String(port), id], all).join(' ')
+  }
+
+  /** A proxy on this machine that leads to every target of a network. */
+  socks({ id, tenantId }: CommandEndpoint): string {
+    const flags = this.connectFlags('proxy', tenantId)
+    return commandParts('piko forward socks', ['1080', id], flags).join(' ')
+  }
+
   /** An agent for a service at this port of its machine. */
-  agent(endpoint: CommandEndpoint, port: number): string {
-    const token = this.addresses.upstream.needs_token ? ['--connect.token "$TOKEN"'] : []
-    return [...this.agentParts(endpoint, port), ...token].join(' ')
+  agent({ id, tenantId }: CommandEndpoint, port: number): string {
+    const flags = this.connectFlags('upstream', tenantId)
+    return commandParts('piko agent http', [id, String(port)], flags).join(' ')
   }
 
-  /** Such an agent that enrolls under the name `id`. The join key decides its tenant. */
-  enrollingAgent(id: string, port: number, joinKey: string): string {
-    return [
-      ...this.agentParts({ id }, port),
-      `--connect.join-key ${shellWord(joinKey)}`,
-      `--connect.name ${shellWord(id)}`,
-      `--state-dir ~/.local/state/piko/${shellWord(id)}`,
-    ].join(' \\\n  ')
-  }
-
-  private agentParts({ id, tenantId = '' }: CommandEndpoint, port: number): string[] {
-    return [
-      `piko agent http ${shellWord(id)} ${port}`,
+  /** An agent that enrolls. The join key decides its tenant. */
+  enrollingAgent({ name, endpointId, joinKey, serves }: EnrollingAgent): string {
+    const flags = [
       `--connect.url ${shellWord(this.urlOf(this.addresses.upstream))}`,
+      `--connect.join-key ${shellWord(joinKey)}`,
+      `--connect.name ${shellWord(name)}`,
+      `--state-dir ~/.local/state/piko/${shellWord(name)}`,
+    ]
+    const parts =
+      'port' in serves
+        ? commandParts('piko agent http', [endpointId, String(serves.port)], flags)
+        : commandParts(
+            'piko agent network',
+            [endpointId],
+            [`--allow ${shellWord(serves.allow)}`, ...flags],
+          )
+    return parts.join(' \\\n  ')
+  }
+
+  private connectFlags(name: keyof AddressesDocument, tenantId = ''): string[] {
+    const port = this.addresses[name]
+    return [
+      `--connect.url ${shellWord(this.urlOf(port).replace('*.', ''))}`,
       ...(tenantId === '' ? [] : [`--connect.tenant-id ${shellWord(tenantId)}`]),
+      ...(port.needs_token ? ['--connect.token "$TOKEN"'] : []),
     ]
   }
 
   private urlOf({ url, port, tls }: PortAddressDocument): string {
     return url ?? `${tls ? 'https' : 'http'}://${this.hostname}:${port}`
   }
+}
+
+/** An agent chooses the name of its endpoint. After `--`, no name can pass for a flag. */
+function commandParts(start: string, operands: readonly string[], flags: readonly string[]) {
+  const words = operands.map(shellWord).join(' ')
+  return operands.some((operand) => operand.startsWith('-'))
+    ? [start, ...flags, `-- ${words}`]
+    : [`${start} ${words}`, ...flags]
+}
+
+/** The port of a target such as `db:5432` on this machine, moved if it would need root. */
+export function localPortOf(target: string): number {
+  const port = Number(target.slice(target.lastIndexOf(':') + 1))
+  return port < 1_024 ? port + 10_000 : port
 }

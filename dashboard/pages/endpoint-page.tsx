@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import type { EndpointDetailDocument } from '../../src/server/features/presence/endpoint-operations.ts'
+import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
@@ -11,10 +12,18 @@ import { TrafficCharts } from '../parts/traffic-charts.tsx'
 import { hrefOf } from '../router.ts'
 import { CaptureLink } from './captures.tsx'
 import { CapturePage } from './capture-page.tsx'
-import { ClientCommands, type CommandEndpoint } from './client-commands.ts'
+import { ClientCommands, type CommandEndpoint, localPortOf } from './client-commands.ts'
 import { recentFailures } from './health.ts'
 import { EndpointAccess } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'
+import { AllowList, Replicas, ServiceTarget } from './endpoint-network.tsx'
+import {
+  type ServicesDocument,
+  ServiceState,
+  ServiceTable,
+  useService,
+  useServices,
+} from './services-page.tsx'
 import { TunnelTable } from './tunnel-table.tsx'
 
 /** One endpoint: its tunnels, its traffic, and how to reach it. */
@@ -42,9 +51,19 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
     `/traffic?endpoint=${name}${tenant}`,
     5_000,
   )
+  const { service, isKnown } = useService(endpoint)
+  const { value: services } = useServices({ via: id, tenant: tenantId })
   const block = useBlock(endpoint)
   const isUnknown = failure?.status === 404
+  const found = isUnknown ? undefined : value
+  // The cluster knows a network by its agents, and without them by the services that lead to it.
+  const isNetwork =
+    found?.network !== undefined ||
+    (found?.state !== 'online' && services?.services[0] !== undefined)
   const hasTraffic = traffic?.points.some(({ requests }) => requests > 0) === true
+  const isPlain = isKnown && !service && !isNetwork
+  const isShown = hasTraffic || (isPlain && !isUnknown)
+  const isNothing = isUnknown && isPlain && block.value === undefined
   return (
     <>
       <header class="title">
@@ -53,41 +72,133 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
             Endpoints
           </a>{' '}
           / {id}
-          {tenantId !== '' && <span class="label"> of {tenantId}</span>}
+          {tenantId !== '' && <span class="label"> of {tenantId}</span>}{' '}
+          {(isNetwork || service) && <span class="tag">{service ? 'Service' : 'Network'}</span>}
         </h1>
-        {value !== undefined && !isUnknown && <Presence endpoint={value} traffic={traffic} />}
-        <CaptureLink endpoint={endpoint} />
+        {service && <ServiceState service={service} />}
+        {!service && isKnown && found && <Presence endpoint={found} traffic={traffic} />}
+        {isNetwork && isUnknown && <State tone="bad">Offline</State>}
+        {!isNetwork && service?.protocol !== 'tcp' && <CaptureLink endpoint={endpoint} />}
         <EndpointBlock endpoint={endpoint} block={block} />
       </header>
       {!isUnknown && <Failure failure={failure} />}
-      {isUnknown && block.value === undefined && <Unknown endpoint={endpoint} />}
-      {traffic !== undefined && (hasTraffic || !isUnknown) && <TrafficCharts traffic={traffic} />}
-      {value !== undefined && !isUnknown && (
+      {isNothing && <Unknown endpoint={endpoint} />}
+      {service && <Service endpoint={endpoint} service={service} />}
+      {isNetwork && <Network endpoint={endpoint} found={found} services={services} />}
+      {traffic !== undefined && isShown && <TrafficCharts traffic={traffic} />}
+      {found !== undefined && (
         <section>
-          <h2>Tunnels</h2>
-          <MissingNodes nodes={value.missing_nodes} />
-          <TunnelTable tunnels={value.connected} changed={refresh} />
+          <h2>{service ? 'Tunnels of its network' : 'Tunnels'}</h2>
+          <MissingNodes nodes={found.missing_nodes} />
+          <TunnelTable tunnels={found.connected} changed={refresh} />
         </section>
       )}
       <EndpointAccess endpoint={endpoint} />
-      {(hasTraffic || !isUnknown) && (
+      {isShown && (
         <div class="columns">
-          <section>
-            <h2>Why requests failed in 15 min</h2>
-            {traffic !== undefined && <FailureCauses of={traffic} />}
-            <p>
-              <a href={hrefOf(['requests'], { endpoint: id, tenant: tenantId })}>
-                Watch its requests
-              </a>
-            </p>
-          </section>
-          <section>
-            <h2>Send a request</h2>
-            <ClientCommand endpoint={endpoint} />
-          </section>
+          <Failures endpoint={endpoint} traffic={traffic} />
+          {isPlain && (
+            <section>
+              <WayIn endpoint={endpoint} port={found?.connected[0]?.tcp_only ? 7000 : undefined} />
+            </section>
+          )}
         </div>
       )}
     </>
+  )
+}
+
+function Failures({ endpoint, traffic }: ViewProps & { traffic: TrafficDocument | undefined }) {
+  const { id, tenantId } = endpoint
+  return (
+    <section>
+      <h2>Why requests failed in 15 min</h2>
+      {traffic !== undefined && <FailureCauses of={traffic} />}
+      <p>
+        <a href={hrefOf(['requests'], { endpoint: id, tenant: tenantId })}>Watch its requests</a>
+      </p>
+    </section>
+  )
+}
+
+function Service({ endpoint, service }: ViewProps & { service: ServiceDocument }): JSX.Element {
+  const port = service.protocol === 'tcp' ? localPortOf(service.target) : undefined
+  return (
+    <div class="kind">
+      {service.cause !== undefined && (
+        <p class="notice">
+          <strong>
+            {service.state === 'online' ? 'One replica fails' : 'Its target is out of reach'}:
+          </strong>{' '}
+          {service.cause}
+        </p>
+      )}
+      <div class="cards filled">
+        <ServiceTarget service={service} />
+        <section class="card">
+          <WayIn endpoint={endpoint} port={port} />
+        </section>
+      </div>
+    </div>
+  )
+}
+
+/** The command for clients: with a local port for TCP, and without one for HTTP. */
+function WayIn({ endpoint, port }: ViewProps & { port: number | undefined }): JSX.Element {
+  return port === undefined ? (
+    <>
+      <h2>Send a request</h2>
+      <ClientCommand of={(commands) => commands.curl(endpoint)} />
+    </>
+  ) : (
+    <>
+      <h2>Connect to it</h2>
+      <ClientCommand of={(commands) => commands.forward(endpoint, port)} />
+      <p class="label">Your programs then reach it at localhost:{port}.</p>
+    </>
+  )
+}
+
+interface NetworkProps extends ViewProps {
+  readonly found: EndpointDetailDocument | undefined
+  readonly services: ServicesDocument | undefined
+}
+
+/** An entry of an allow-list that is one host and one port. */
+const ONE_TARGET = /^[\w[][\w.:\]-]*:\d+$/
+
+function Network({ endpoint, found, services }: NetworkProps): JSX.Element {
+  const tunnels = found?.connected ?? []
+  const target = found?.network?.allow
+    ?.filter((entry) => ONE_TARGET.test(entry))
+    .find((entry) => tunnels.every(({ network }) => network?.allow?.includes(entry)))
+  return (
+    <div class="kind">
+      <div class="cards filled">
+        <Replicas tunnels={tunnels} />
+        <AllowList tunnels={tunnels} />
+        <section class="card">
+          <h2>Reach its targets</h2>
+          <p class="label">All of them, through a SOCKS proxy at localhost:1080:</p>
+          <ClientCommand of={(commands) => commands.socks(endpoint)} />
+          {target !== undefined && (
+            <>
+              <p class="label">One of them, at localhost:{localPortOf(target)}:</p>
+              <ClientCommand of={(all) => all.forward(endpoint, localPortOf(target), target)} />
+            </>
+          )}
+        </section>
+      </div>
+      <section>
+        <h2>Services</h2>
+        {services?.services.length === 0 && (
+          <p class="label">
+            None. <code>piko admin service create</code> gives one target its own endpoint.
+          </p>
+        )}
+        {services?.services[0] !== undefined && <ServiceTable of={services} />}
+      </section>
+    </div>
   )
 }
 
@@ -117,19 +228,16 @@ function Presence({ endpoint, traffic }: PresenceProps): JSX.Element {
 }
 
 function Unknown({ endpoint }: ViewProps): JSX.Element {
-  const { value: addresses } = useDocument<AddressesDocument>('/addresses', 60_000)
   return (
     <Empty title="No agent has registered this endpoint lately.">
       <p>Requests for it get 502. This command connects a service at port 3000:</p>
-      {addresses !== undefined && (
-        <Command text={new ClientCommands(addresses, location.hostname).agent(endpoint, 3000)} />
-      )}
+      <ClientCommand of={(commands) => commands.agent(endpoint, 3000)} />
     </Empty>
   )
 }
 
-function ClientCommand({ endpoint }: ViewProps): JSX.Element | null {
+function ClientCommand({ of }: { of: (commands: ClientCommands) => string }): JSX.Element | null {
   const { value: addresses } = useDocument<AddressesDocument>('/addresses', 60_000)
   if (addresses === undefined) return null
-  return <Command text={new ClientCommands(addresses, location.hostname).curl(endpoint)} />
+  return <Command text={of(new ClientCommands(addresses, location.hostname))} />
 }

@@ -63,6 +63,9 @@ export function EndpointsPage(): JSX.Element {
           </button>
         )}
         <span class="label count">{shown && countOf(shown.total, 'endpoint')}</span>
+        <a class="button" href={hrefOf(['services'])}>
+          Network services
+        </a>
       </header>
       <Failure failure={failure} />
       {shown !== undefined && (
@@ -124,11 +127,13 @@ interface Row extends EndpointDocument {
 
 const NAME: Column<Row> = {
   title: 'Endpoint',
-  cell: ({ id, tenant_id: tenant, labels = [] }) => (
+  cell: ({ id, tenant_id: tenant, labels = [], network, via }) => (
     <>
       <a class="name" href={hrefOf(['endpoints', id], { tenant })}>
         {id}
-      </a>
+      </a>{' '}
+      {network !== undefined && <span class="tag">Network</span>}
+      {via !== undefined && <span class="tag">Service</span>}
       <Labels labels={labels} page="endpoints" />
     </>
   ),
@@ -166,6 +171,14 @@ function Presence({ row }: { readonly row: Row }): JSX.Element {
       <State tone="idle">
         Gone for <Age of={gone ?? online} />
       </State>
+    )
+  }
+  // Only its agent knows whether the target is up, and this list asks no agent.
+  if (row.via !== undefined && !isFailing(minute)) {
+    return (
+      <span class="through">
+        Through <a href={hrefOf(['endpoints', row.via], { tenant: row.tenant_id })}>{row.via}</a>
+      </span>
     )
   }
   return (

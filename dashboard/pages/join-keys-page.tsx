@@ -95,11 +95,34 @@ const NAMES: Column<JoinKey> = {
 
 const TENANT: Column<JoinKey> = { title: 'Tenant', cell: (key) => key.tenant_id }
 
+const REIMAGED = {
+  never: '',
+  approve: 're-imaged: after approval',
+  allow: 're-imaged: at once',
+} as const satisfies Record<JoinKey['reenroll'], string>
+
 const COLUMNS: readonly Column<JoinKey>[] = [
   { title: 'State', cell: (key) => <KeyState joinKey={key} /> },
   { title: 'Used', cell: ({ used, uses }) => `${countText(used)} of ${countText(uses)}` },
-  { title: 'Endpoints', cell: ({ listen }) => listen.join(', ') },
-  { title: 'Admits', cell: ({ approve }) => (approve ? 'After approval' : 'At once') },
+  {
+    title: 'Endpoints',
+    // oxlint-disable-next-line typescript/no-useless-default-assignment -- 0.3.0 sends none
+    cell: ({ listen, shared = [] }) => (
+      <>
+        {listen.join(', ')}
+        {shared.length > 0 && <span class="detail">shared: {shared.join(', ')}</span>}
+      </>
+    ),
+  },
+  {
+    title: 'Admits',
+    cell: ({ approve, reenroll }) => (
+      <>
+        {approve ? 'After approval' : 'At once'}
+        <span class="detail">{REIMAGED[reenroll]}</span>
+      </>
+    ),
+  },
   {
     title: 'Id',
     cell: ({ id, created_at: made }) => (

@@ -22,7 +22,12 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
   return (
     <div class="command">
       <code ref={code} tabIndex={0}>
-        {text}
+        {/* A browser would break a line within a flag, after its hyphens. */}
+        {text
+          .split(/(\s+)/)
+          .map((part, at) =>
+            part.includes('-') ? <span key={`${at} ${part}`}>{part}</span> : part,
+          )}
       </code>
       <button type="button" onClick={() => void copy()}>
         {note.value === '' ? 'Copy' : note.value}

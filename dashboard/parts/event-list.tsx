@@ -23,6 +23,8 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'endpoint.online': { tone: 'good', text: 'is online' },
   'endpoint.offline': { tone: 'bad', text: 'has no agent' },
   'agent.enrolled': { tone: 'good', text: 'enrolled' },
+  'agent.reenrolled': { tone: 'warning', text: 'was re-imaged, and has a new key pair' },
+  'agent.waiting': { tone: 'warning', text: 'waits for approval' },
   'agent.duplicated': { tone: 'warning', text: 'runs on several machines' },
   'certificate.expiring': { tone: 'warning', text: 'has a certificate that expires soon' },
   'certificate.issued': { tone: 'good', text: 'got a certificate' },

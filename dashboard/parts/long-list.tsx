@@ -22,8 +22,11 @@ export function useLongList<Document>(
 ): Shown<Document> {
   const limit = String(useRowLimit())
   const given = Object.entries({ ...search, limit }).filter(([, value]) => value !== '')
-  const shown = useDocument<Document>(`${path}?${new URLSearchParams(given)}`, 3_000)
-  // While another search runs, the result of the last one stays.
+  return useLastValue(useDocument<Document>(`${path}?${new URLSearchParams(given)}`, 3_000))
+}
+
+/** While another search runs, the result of the last one stays. */
+export function useLastValue<Document>(shown: Shown<Document>): Shown<Document> {
   const last = useRef(shown.value)
   last.current = shown.value ?? last.current
   return { ...shown, value: last.current }

@@ -31,7 +31,7 @@ test('An agent is added with the command of the page, approved, removed and clea
   await button('Add an agent').click()
   await page.locator('[name=names]').fill('pump-*')
   await page.locator('[name=labels]').fill('fleet')
-  await page.getByLabel('approval').check()
+  await page.getByRole('checkbox', { name: 'approval' }).check()
   await button('Make a join key').click()
   await page.getByRole('alert').getByText('Write labels as name=value').waitFor()
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
@@ -199,4 +199,61 @@ test('A token that reads sees agents, keys and endpoints without any control', a
     expect(await controls.allInnerTexts()).toEqual([])
     expect(await page.getByRole('checkbox').count()).toBe(0)
   }
+})
+
+test('Labels are edited for one agent and for many, and the others stay', async () => {
+  const node = await startEnrollingNode()
+  const key = await makeJoinKey(node, { uses: 2, labels: { fleet: 'pumps', site: 'north' } })
+  const token = enrollAt(node.url, 'pump-1', key)
+  await listenOn('pump-1', { url: node.url, token, labels: { own: 'claim' } })
+  await enrollAt(node.url, 'pump-2', key)()
+  const dashboard = await openAgents(node)
+  const { page } = dashboard
+  const given = async () =>
+    (await node.api.get('listAgents')).agents.map((a) => a.enrollment.labels)
+  await page.locator('a.name', { hasText: 'pump-1' }).click()
+  await page.getByRole('button', { name: 'Edit labels' }).click()
+  await page.getByLabel('Value of site').fill(HOSTILE)
+  await page.getByLabel('New label', { exact: true }).fill('Tier')
+  await page.keyboard.press('Enter')
+  await page.getByRole('alert').getByText('The name “Tier” must').waitFor()
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+  await page.getByLabel('Remove Tier').click()
+  await page.getByRole('button', { name: 'Save' }).click()
+  await page.getByRole('link', { name: `site=${HOSTILE}` }).waitFor()
+
+  await page.getByRole('navigation').getByText('Agents').click()
+  await page.locator('tbody').getByText(`site=${HOSTILE}`).waitFor()
+  await page.getByLabel('Choose all shown').check()
+  await page.getByRole('button', { name: 'Label 2' }).click()
+  await page.getByLabel('Remove fleet').click()
+  await page.getByLabel('New label', { exact: true }).fill('tier')
+  await page.getByLabel('Value of tier').fill('a, b')
+  await page.keyboard.press('Enter')
+  await page.getByText('Labelled 2 agents.').waitFor()
+  expect(await given()).toEqual([
+    { site: HOSTILE, tier: 'a, b' },
+    { site: 'north', tier: 'a, b' },
+  ])
+  expect(dashboard.faults).toEqual([])
+})
+
+test('A waiting agent shows what its log says, and only that key is approved', async () => {
+  const node = await startEnrollingNode()
+  const key = await makeJoinKey(node, { uses: 2, approve: true })
+  const ask = async () => enrollAt(node.url, 'pump-1', key)().catch(({ message }) => message)
+  const [fingerprint] = /[0-9a-f]{32}/.exec(await ask())
+  const { page } = await openAgents(node)
+  const row = page.getByRole('row', { name: 'pump-1' })
+  expect(await row.textContent()).toMatch(
+    new RegExp(`Needs approvalNew.*127\\.0\\.0\\.1${fingerprint}.*${process.platform}`),
+  )
+  await page.route('**/approve*', async (route) => {
+    await node.api.get('clearAgent', { params: { name: 'pump-1' } })
+    await ask()
+    await route.continue()
+  })
+  await row.getByRole('button', { name: 'Approve' }).click()
+  await row.getByText('has the key fingerprint').waitFor()
+  expect(await statesOf(node)).toEqual(['pending'])
 })

@@ -1,10 +1,13 @@
 import { expect, test } from 'vitest'
+import { freePorts } from '../../lab/free-ports.ts'
+import { ApiClient } from '../support/api-client.ts'
 import { whyNoChromium } from '../support/browser.ts'
 import { startCrowdedNode } from '../support/crowded-node.ts'
 import { openDashboard } from '../support/dashboard-page.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
-import { ENDPOINT, startAgent, startServer } from '../support/piko.ts'
+import { ENDPOINT, startAgent, startNetworkAgent, startServer } from '../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 import { stateFolder } from '../support/state-folder.ts'
 
@@ -87,4 +90,63 @@ test.each([false, true])('A change has a warning unless it is on a disk (%s)', a
   await page.route('**/block', async (route) => route.fulfill({ json }))
   await page.getByRole('button', { name: 'Unblock' }).click()
   await warning.getByText('do not enforce your last change yet: n2 (unreachable)').waitFor()
+})
+
+test('A network shows its replicas, lists and services, whose commands work', async () => {
+  const node = await startServer()
+  const { upstream, admin } = node.addresses
+  const service = await HttpService.start((_request, response) => void response.end('orders'))
+  const target = `127.0.0.1:${service.port}`
+  const replica = async (name: string, allow: string[], ...flags: string[]) =>
+    startNetworkAgent(upstream, allow, {
+      endpointId: 'acme',
+      flags: [`--connect.name=${name}`, ...flags],
+    })
+  const replicas = [
+    await replica('gate-10', [target, '10.0.0.0/24:22']),
+    await replica('gate-2', [target]),
+    await replica('gate-3', [target, 'secret.example:1'], '--withhold-allow=true'),
+  ]
+  // Neither the shell nor Piko may read this name as anything else.
+  const id = `--db'; echo $(id) <b>`
+  const api = new ApiClient(node)
+  await api.get('createService', { body: { id, via: 'acme', target, protocol: 'tcp' } })
+  const struck = { id: 'struck', via: 'acme', target: '127.0.0.1:1', protocol: 'http' }
+  await api.get('createService', { body: struck })
+  const dashboard = await openDashboard(`http://127.0.0.1:${admin.port}/ui/#/endpoints`)
+  const { page } = dashboard
+  await page
+    .getByRole('row', { name: /^acme Network/ })
+    .getByRole('link')
+    .click()
+  const card = (title: string) => page.locator('.card', { hasText: title })
+  await card('Allow-list').getByText('Not known of gate-3.').waitFor()
+  expect(await card('Replicas').locator('a').allInnerTexts()).toEqual([
+    'gate-2',
+    'gate-3',
+    'gate-10',
+  ])
+  expect(await card('Allow-list').locator('li').allTextContents()).toEqual([
+    '10.0.0.0/24:22only gate-10',
+    target,
+  ])
+  await page.getByRole('row', { name: /^struck .* Offline .*allow/ }).waitFor()
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
+
+  await page.getByRole('link', { name: id }).click()
+  await card('Target').getByText(target).waitFor()
+  const command = await card('Connect to it').locator('code').innerText()
+  // On this machine the target itself has the port that the page proposes.
+  const { local } = await freePorts('local')
+  const line = command.replace(/^piko/, `exec "${process.execPath}" ${BUNDLE}`)
+  const script = line.replace(`-- ${service.port} `, `-- ${local} `)
+  await new RunningProgram([], {}, ['sh', '-c', script]).line(/forwarding/)
+  expect(await (await fetch(`http://127.0.0.1:${local}`)).text()).toBe('orders')
+
+  await Promise.all(replicas.map(async (one) => one.stop()))
+  await page.reload()
+  await page.getByText('the agent of the network is not connected').waitFor()
+  await card('Target').getByRole('link', { name: 'acme' }).click()
+  await page.getByRole('heading', { name: 'acme Network' }).waitFor()
+  expect(dashboard.faults).toEqual([])
 })

@@ -26,6 +26,7 @@ const PAGES = [
   'join-keys',
   'endpoints',
   `endpoints/${ENDPOINT}`,
+  'services',
   'requests',
   'usage',
   'security',

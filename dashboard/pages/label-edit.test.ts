@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest'
+import { labelEdit, labelRowsOf } from './label-edit.ts'
+
+const AGENTS = [
+  { fleet: 'pumps', site: 'north', old: 'x' },
+  { fleet: 'pumps', site: 'south', constructor: 'a, b=c' },
+]
+
+test('labelEdit: only what was changed reaches the agents', () => {
+  const before = labelRowsOf(AGENTS)
+  expect(before.map(({ value }) => value)).toEqual([undefined, 'pumps', undefined, undefined])
+  expect(labelEdit(before, [...before, { name: '', value: '' }])).toBeUndefined()
+  const after = [...before.filter(({ name }) => name !== 'old'), { name: 'tier ', value: '1' }]
+  expect([...AGENTS, { fleet: 'changed meanwhile' }].map(labelEdit(before, after))).toEqual([
+    { fleet: 'pumps', site: 'north', tier: '1' },
+    { fleet: 'pumps', site: 'south', constructor: 'a, b=c', tier: '1' },
+    { fleet: 'changed meanwhile', tier: '1' },
+  ])
+})
+
+test.each([
+  [{ name: 'site', value: 'b' }, 'two labels are named “site”'],
+  [{ name: 'Site', value: 'b' }, 'the name “Site” must'],
+  [{ name: '', value: 'b' }, 'the name “” must'],
+  [{ name: 'note', value: 'b'.repeat(65) }, 'longer than 64'],
+])('labelEdit: %j is refused', (row, message) => {
+  expect(() => labelEdit([], [{ name: 'site', value: 'a'.repeat(64) }, row])).toThrow(message)
+})

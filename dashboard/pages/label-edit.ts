@@ -1,0 +1,56 @@
+import { LABEL_CHARACTERS_MAX, LABEL_KEY } from '../../src/announcement/agent-announcement.ts'
+import { compareNaturally } from '../../src/std/natural-order.ts'
+
+type Labels = Readonly<Record<string, string>>
+
+export interface LabelRow {
+  readonly name: string
+  /** Undefined while the agents differ in this label, and the operator has not typed a value. */
+  readonly value: string | undefined
+}
+
+/** One row for each label that any of the agents has. */
+export function labelRowsOf(all: readonly Labels[]): LabelRow[] {
+  const maps = all.map((labels) => new Map(Object.entries(labels)))
+  const names = new Set(maps.flatMap((labels) => [...labels.keys()]))
+  return [...names].toSorted(compareNaturally).map((name) => {
+    const [value, ...others] = new Set(maps.map((labels) => labels.get(name)))
+    return { name, value: others.length === 0 ? value : undefined }
+  })
+}
+
+/**
+ * What an operator did to the rows, as a function that does the same to the labels of any agent.
+ * Undefined if nothing has changed. Throws for a row that is no label.
+ */
+export function labelEdit(
+  before: readonly LabelRow[],
+  after: readonly LabelRow[],
+): ((labels: Labels) => Labels) | undefined {
+  const rows = new Map<string, string | undefined>()
+  for (const { name: typed, value } of after) {
+    const name = typed.trim()
+    if (name === '' && value === '') continue
+    const mistake = rows.has(name) ? `two labels are named “${name}”` : mistakeIn(name, value ?? '')
+    if (mistake !== undefined) throw new Error(mistake)
+    rows.set(name, value)
+  }
+  const removed = new Set(before.map(({ name }) => name).filter((name) => !rows.has(name)))
+  const changed = [...rows].flatMap(([name, value]) => {
+    const isSame = before.some((row) => row.name === name && row.value === value)
+    return isSame || value === undefined ? [] : [[name, value] as const]
+  })
+  if (removed.size + changed.length === 0) return undefined
+  return (labels) => {
+    const kept = Object.entries(labels).filter(([name]) => !removed.has(name))
+    return Object.fromEntries([...kept, ...changed])
+  }
+}
+
+function mistakeIn(name: string, value: string): string | undefined {
+  if (!LABEL_KEY.test(name)) {
+    return `the name “${name}” must begin with a-z, and have at most 32 of a-z, 0-9, _, . and -`
+  }
+  if (value.length <= LABEL_CHARACTERS_MAX) return undefined
+  return `the value of ${name} is longer than ${LABEL_CHARACTERS_MAX} characters`
+}
