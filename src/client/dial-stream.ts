@@ -2,7 +2,6 @@ import { HALF_CLOSE_FIELD, TARGET_FIELD } from '../announcement/header-fields.ts
 import { parseTarget, TARGET_FORMS } from '../announcement/target.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { WebSocketStream } from '../websocket/tcp-stream.ts'
-import type { Stream } from '../yamux/stream.ts'
 import { connect } from './connect/connect.ts'
 import type { ConnectTarget } from './connect/connect.ts'
 import { PikoError } from './connect/piko-error.ts'
@@ -25,7 +24,7 @@ export interface DialPlan extends ConnectTarget {
 export async function dialStream(
   { url, endpointId, target, ...way }: DialPlan,
   signal: AbortSignal,
-): Promise<Stream> {
+): Promise<WebSocketStream> {
   let halfCloses = false
   let answeredTarget: unknown
   const asked = target && formatHostPort(target)

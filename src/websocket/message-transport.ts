@@ -15,4 +15,6 @@ export interface MessageTransport extends Transport {
   pingWhenSilent?(): void
   /** Closes with this code (default: normal) after all bytes were sent. */
   close(closeCode?: number): void
+  /** Closes normally, and waits long for a peer that reads slowly. Giving up is an error. */
+  closeAfterDelivery(): void
 }

@@ -33,6 +33,10 @@ class FakeTransport implements MessageTransport {
     this.log.push(`close ${closeCode}`)
   }
 
+  closeAfterDelivery(): void {
+    this.close()
+  }
+
   destroy(): void {
     this.log.push('destroy')
   }

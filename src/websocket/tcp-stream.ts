@@ -42,6 +42,8 @@ export interface WebSocketStreamOptions {
 export class WebSocketStream implements Stream, TransportHandler {
   readonly id = 0
   client = ''
+  /** Hears the end of the WebSocket. Without a cause, the peer has read all that was sent. */
+  whenClosed: ((cause: Error | undefined) => void) | undefined
   private readonly transport: MessageTransport
   private readonly halfCloses: boolean
   private readonly flooded: (() => void) | undefined
@@ -115,7 +117,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     if (this.isClosed || this.localEnded) return
     this.localEnded = true
     if (this.halfCloses) this.transport.send([emptyPiece(0)], 0)
-    if (this.remoteEnded || !this.halfCloses) this.transport.close()
+    if (this.remoteEnded || !this.halfCloses) this.transport.closeAfterDelivery()
   }
 
   /** With half-close, the peer gets the end of this direction before the reset. */
@@ -163,7 +165,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     if (!this.halfCloses || this.isClosed) return
     if (this.remoteEnded) return this.violated()
     this.peerFinished()
-    if (this.localEnded) this.transport.close()
+    if (this.localEnded) this.transport.closeAfterDelivery()
   }
 
   drained(): void {
@@ -174,6 +176,7 @@ export class WebSocketStream implements Stream, TransportHandler {
 
   transportClosed(cause: Error | undefined): void {
     if (isFlood(cause)) this.flooded?.()
+    this.whenClosed?.(this.isEnd(cause) ? undefined : cause)
     if (this.isClosed) return
     if (!this.isEnd(cause)) return this.lose(cause ?? new Error('closed before its end'))
     if (!this.remoteEnded) this.peerFinished()

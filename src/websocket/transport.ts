@@ -21,6 +21,13 @@ const PONGS_MAX = 16
 /** The time without progress after which a closing connection is dropped. */
 export const LINGER_MS = 2_000
 
+/**
+ * The same after the last byte of a TCP connection. The peer reads its Close only after all bytes
+ * before it, as slowly as its own reader takes them. A socket that is dropped before that would
+ * answer the peer's next ping with RST, which destroys the bytes that the system still holds.
+ */
+export const DELIVERY_MS = 300_000
+
 export interface PeerLimits {
   readonly messageBytesMax?: number
   /** The peer's share of the event loop. Only a server has other peers to mind. */
@@ -63,6 +70,8 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private silence: SilencePings | undefined
   private lingering: NodeJS.Timeout | undefined
   private lingeringBytes = 0
+  /** Whether the Close follows bytes that the peer has yet to read. */
+  private isDelivering = false
 
   /** `head` are the bytes after the handshake. The socket delivers nothing before `start`. */
   constructor(
@@ -135,6 +144,11 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.linger()
     // Reads on until the peer's Close.
     this.socket.resume()
+  }
+
+  closeAfterDelivery(): void {
+    this.isDelivering ||= this.state === 'open'
+    this.close()
   }
 
   destroy(): void {
@@ -244,10 +258,13 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private linger(): void {
     clearTimeout(this.lingering)
     this.lingeringBytes = this.socket.writableLength
-    this.lingering = setTimeout(() => {
-      if (this.socket.writableLength < this.lingeringBytes) this.linger()
-      else this.socket.destroy()
-    }, LINGER_MS)
+    const isDelivering = this.isDelivering && this.state === 'closing'
+    const drop = (): void => {
+      if (this.socket.writableLength < this.lingeringBytes) return this.linger()
+      if (isDelivering) this.failure ??= new Error('the peer did not take the last bytes')
+      this.socket.destroy()
+    }
+    this.lingering = setTimeout(drop, isDelivering ? DELIVERY_MS : LINGER_MS)
   }
 
   private flushPongs(): void {

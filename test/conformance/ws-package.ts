@@ -100,6 +100,10 @@ class WsTransport implements MessageTransport {
     this.socket.resume()
   }
 
+  closeAfterDelivery(): void {
+    this.close()
+  }
+
   destroy(): void {
     this.asked = true
     this.socket.terminate()

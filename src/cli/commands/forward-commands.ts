@@ -67,8 +67,8 @@ const forwardStdioCommand = defineCommand({
   summary: 'Connect standard input and output to a TCP endpoint',
   description:
     'Carries one connection through Piko, without a local port: for the ProxyCommand of ssh. It ' +
-    'ends when the service ends the connection. The exit code is 1 when the connection cannot be ' +
-    'opened, or breaks off.',
+    'ends when both the input and the service have ended; at a terminal, when the service has. ' +
+    'The exit code is 1 when the connection cannot be opened, or breaks off.',
   examples: ['piko forward stdio pump-17--ssh', 'piko forward stdio site-a --target 10.0.0.7:22'],
   root: forwardStdioConfig,
   async run({ config, positionals }) {

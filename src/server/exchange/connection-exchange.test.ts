@@ -40,6 +40,10 @@ class FakeTransport implements MessageTransport {
   close(closeCode = 1_000): void {
     this.closeCode = closeCode
   }
+  closeAfterDelivery(): void {
+    this.close()
+  }
+
   destroy(): void {}
   pause(): void {}
   resume(): void {}
