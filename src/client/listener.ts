@@ -24,7 +24,7 @@ export interface ListenerEvents {
   connected: []
   /** The listener has no tunnel; the next attempt to connect follows after `retryMs`. */
   reconnecting: [reason: PikoError, retryMs: number]
-  /** A node is stopping. Open connections continue while the listener connects to another node. */
+  /** A node stops, or spreads its tunnels. Open connections continue while the listener moves. */
   draining: []
   /**
    * A node refused the token of a tunnel; other tunnels may still be open. A listener with a token

@@ -38,8 +38,8 @@ export const PIKO_ERRORS = {
   unreachable: { retryable: true, text: 'Piko cannot be reached' },
   /** The HTTP proxy did not open a connection to Piko. */
   'proxy-refused': { retryable: true, text: 'the proxy refuses to connect to Piko' },
-  /** The node is stopping and asked the listener to connect to another node. */
-  draining: { retryable: true, text: 'the node is stopping' },
+  /** The node asked the listener to connect again: it stops, or it spreads the tunnels. */
+  draining: { retryable: true, text: 'the node asks the listener to connect again' },
   /** The tunnel or the connection broke off. */
   'connection-lost': { retryable: true, text: 'the connection was lost' },
   /** The other end reset this connection. */

@@ -23,6 +23,7 @@ import { RetryAllowance } from '../routing/retry-budget.ts'
 import type { ServerConfig } from '../settings.ts'
 import { ClaimedHosts } from '../tunnels/claimed-hosts.ts'
 import { Placement } from '../tunnels/placement.ts'
+import { hasMostTunnels } from '../tunnels/rebalancer.ts'
 import { PublicUrls } from '../tunnels/public-urls.ts'
 import { agentHostOf } from '../tunnels/agent-host.ts'
 import { TcpNotices } from '../tunnels/tcp-notices.ts'
@@ -65,7 +66,11 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   agentHost = agentHostOf(this.config)
   /** `grace_period` as it holds now. */
   gracePeriodMs = this.config.gracePeriodMs
-  readonly placement = new Placement(this.nodeId, () => this.table.stayingCount)
+  readonly placement = new Placement(
+    this.nodeId,
+    () => this.table.stayingCount,
+    () => hasMostTunnels(this.table),
+  )
   readonly upstream = this.buildUpstreamPort()
   readonly database = this.buildDatabase()
   readonly records = this.buildRecords()

@@ -72,7 +72,11 @@ class World {
       tenants: new TenantDirectory([], options.tenantNamespaces),
       tenantHosts: new Map([['acme', ['app.customer.com']]]),
       policies: { listenerRefusal: (key) => (key === 'blocked' ? block.listener?.() : undefined) },
-      placement: new Placement('n1', () => options.liveNodes ?? 1),
+      placement: new Placement(
+        'n1',
+        () => options.liveNodes ?? 1,
+        () => false,
+      ),
       tunnels: tunnels as unknown as TunnelSet,
       limits: this.limits,
       announcements: new AgentAnnouncements(new RecordingLogger(), new Metrics()),

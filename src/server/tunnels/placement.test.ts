@@ -6,14 +6,19 @@ import type { TunnelSet } from './tunnel-set.ts'
 const LISTENER = { routeKey: asRouteKey('shop'), listenerId: 'a'.repeat(32) }
 
 /** A node "n/1" in a cluster of so many live nodes. */
-function placement(liveNodes = 2): Placement {
-  return new Placement('n/1', () => liveNodes)
+function placement(liveNodes = 2, hasMost = false): Placement {
+  return new Placement(
+    'n/1',
+    () => liveNodes,
+    () => hasMost,
+  )
 }
 
 function tunnels({ isRenewing = false, hasJustOpened = false } = {}): TunnelSet {
   return {
     isRenewing: () => isRenewing,
     hasJustOpened: () => hasJustOpened,
+    hasStaying: () => hasJustOpened,
   } as unknown as TunnelSet
 }
 
@@ -59,6 +64,13 @@ test('Placement: a listener that holds tunnels here on purpose gets more of them
   const headers = { 'x-piko-holds': '3' }
   const opened = tunnels({ hasJustOpened: true })
   expect(placement().whyElsewhere(headers, LISTENER, opened)).toBeUndefined()
+})
+
+test('Placement: the node with the most tunnels takes only the first of a holding listener', () => {
+  const why = (set: TunnelSet) =>
+    placement(2, true).whyElsewhere({ 'x-piko-holds': '0' }, LISTENER, set)
+  expect(why(tunnels())).toBeUndefined()
+  expect(why(tunnels({ hasJustOpened: true }))).toBe('the listener has a tunnel to this node')
 })
 
 test('Placement: a refusal tells how many other nodes there are; a leaving node is none', () => {

@@ -19,6 +19,8 @@ const WANTED_NODES = 2
 const STUCK_HOLDS = 3
 /** Longer than a listener waits between two dials. */
 const STUCK_MS = 4_000
+/** Counting the tunnels of all nodes is too costly for each dial of a crowd. */
+const COUNTED_MS = 250
 
 /**
  * The fields by which the tunnels of one listener come to lead to different nodes: behind a load
@@ -27,10 +29,14 @@ const STUCK_MS = 4_000
 export class Placement implements DialledListeners {
   private readonly node: string
   private readonly liveNodes: () => number
+  private readonly hasMost: () => boolean
+  private most = { isTrue: false, untilMs: 0 }
   private stuckAtMs = Number.NEGATIVE_INFINITY
   movedHereMs = Number.NEGATIVE_INFINITY
 
-  constructor(nodeId: string, liveNodes: () => number) {
+  /** `hasMost` tells whether this node has more tunnels than each of the others. */
+  constructor(nodeId: string, liveNodes: () => number, hasMost: () => boolean) {
+    this.hasMost = hasMost
     this.node = encodeURIComponent(nodeId)
     this.liveNodes = liveNodes
   }
@@ -87,10 +93,22 @@ export class Placement implements DialledListeners {
     if (this.isAvoided(headers)) {
       return sessions.isRenewing(listener) ? undefined : 'the listener avoids this node'
     }
-    if (this.isAlone || this.isHolding(headers) || !sessions.hasJustOpened(listener)) {
-      return undefined
-    }
-    return 'the listener has a tunnel to this node'
+    if (this.isAlone) return undefined
+    const isSpare = this.isHolding(headers)
+      ? sessions.hasStaying(listener) && this.isHoldingInVain
+      : sessions.hasJustOpened(listener)
+    return isSpare ? 'the listener has a tunnel to this node' : undefined
+  }
+
+  /**
+   * A load balancer by least connections does not choose the node with the most. So the listener
+   * comes here for another reason, such as a URL of this node alone, and more tunnels do not help.
+   */
+  private get isHoldingInVain(): boolean {
+    const nowMs = performance.now()
+    if (nowMs >= this.most.untilMs)
+      this.most = { isTrue: this.hasMost(), untilMs: nowMs + COUNTED_MS }
+    return this.most.isTrue
   }
 
   /** Fields of a refusal that sends the listener elsewhere. A leaving node is not counted. */

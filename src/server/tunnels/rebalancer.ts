@@ -128,6 +128,13 @@ export function stayingPeers(table: ClusterTable): readonly Peer[] {
   return nodes.map((node) => ({ node, count: table.tunnelCountOf(node) }))
 }
 
+/** Whether this node, with all its workers, has more tunnels than each of the other nodes. */
+export function hasMostTunnels(table: ClusterTable): boolean {
+  const own = [...table.nodes()].filter((node) => node === table.localNode || node.isWorker)
+  const count = own.reduce((sum, node) => sum + table.tunnelCountOf(node), 0)
+  return stayingPeers(table).every((peer) => peer.count < count)
+}
+
 /** The tunnels of a node, of all its workers together. */
 export interface NodeTunnels extends SheddingUpstreams {
   readonly count: number

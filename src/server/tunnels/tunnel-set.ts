@@ -197,8 +197,12 @@ export class TunnelSet {
   }
 
   /** Whether the listener opened a tunnel just now, and was not asked to leave it. */
-  hasJustOpened({ routeKey, listenerId }: ListenerName): boolean {
-    const sinceMs = performance.now() - JUST_OPENED_MS
+  hasJustOpened(listener: ListenerName): boolean {
+    return this.hasStaying(listener, performance.now() - JUST_OPENED_MS)
+  }
+
+  /** Whether the listener has a tunnel from after `sinceMs` that it was not asked to leave. */
+  hasStaying({ routeKey, listenerId }: ListenerName, sinceMs = Number.NEGATIVE_INFINITY): boolean {
     for (const tunnel of this.byListener.get(listenerId) ?? []) {
       const isStaying = tunnel.isStaying && !this.renewing.has(tunnel)
       if (isStaying && tunnel.routeKey === routeKey && tunnel.openedMs > sinceMs) return true

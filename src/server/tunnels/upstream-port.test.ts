@@ -87,7 +87,11 @@ class World {
       tenants: new TenantDirectory([]),
       graceMs: () => 1_000,
       proxies: new TrustedProxies('upstream', { trustedProxies: [], trustedHops: 1 }, logger),
-      placement: new Placement('n1', () => 1),
+      placement: new Placement(
+        'n1',
+        () => 1,
+        () => false,
+      ),
       caseVariants: () => [],
       claimedHosts: new ClaimedHosts({
         advertise() {},
