@@ -38,6 +38,10 @@ export function enrolledNameIn(message: string): string | undefined {
   return name !== undefined && isAgentName(name) ? name : undefined
 }
 
+/** How two errors of a 403 begin in every release. `piko doctor` tells them apart. */
+export const WAITING_TEXT = 'the agent waits for the approval of an operator'
+export const REMOVED_TEXT = 'an operator has removed the agent'
+
 export const AGENT_NAME_RULE =
   'up to 63 lower-case letters, digits and single hyphens, with no hyphen at either end'
 

@@ -35,6 +35,14 @@ export const ENROLLMENT_FAULTS: readonly Fault[] = [
     tests: ['src/server/features/agents/directory/duplicate-detector.test.ts'],
   },
   {
+    name: 'doctor-sends-the-receipt',
+    file: 'src/client/enrollment/enrolled-agent.ts',
+    search: 'isProbe ? undefined : keptReceipt',
+    replace: 'keptReceipt',
+    why: 'The doctor puts an agent on the waiting list.',
+    tests: ['test/system/doctor-of-agents.test.ts'],
+  },
+  {
     name: 'old-challenge-accepted',
     file: 'src/server/features/agents/enrollment/token-exchange.ts',
     search: 'return isFresh && ',

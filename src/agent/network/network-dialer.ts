@@ -20,7 +20,7 @@ export class NetworkResolvers {
   readonly listed: NameResolver
   readonly chosen: NameResolver
 
-  constructor(logger: Logger) {
+  constructor(logger: Pick<Logger, 'warn'>) {
     this.listed = new NameResolver(new ResolverProcess(logger))
     this.chosen = new NameResolver(new ResolverProcess(logger))
   }

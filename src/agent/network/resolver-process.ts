@@ -55,14 +55,14 @@ export async function runResolver(): Promise<never> {
  * whole process, including its worker threads. A child process has its own, and can be killed.
  */
 export class ResolverProcess {
-  private readonly logger: Logger
+  private readonly logger: Pick<Logger, 'warn'>
   private readonly file: string
   /** What the child was asked, by name. */
   private readonly asked = new Map<string, Found>()
   private child: ChildProcess | undefined
   private nextStartMs = 0
 
-  constructor(logger: Logger, file = process.execPath) {
+  constructor(logger: Pick<Logger, 'warn'>, file = process.execPath) {
     this.logger = logger
     this.file = file
   }

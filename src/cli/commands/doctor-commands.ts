@@ -1,7 +1,14 @@
-import { agentConfig } from '../../agent/settings.ts'
+import { enrollmentMistakes } from '../../agent/enrollment-settings.ts'
+import {
+  agentConfig,
+  agentHttpConfig,
+  agentNetworkConfig,
+  agentTcpConfig,
+} from '../../agent/settings.ts'
+import { parseTarget, TARGET_FORMS } from '../../announcement/target.ts'
 import { parseServiceAddress, SERVICE_ADDRESS_FORMS } from '../../agent/service/service-address.ts'
-import { section } from '../../config/schema/section.ts'
-import { choice } from '../../config/schema/text-fields.ts'
+import { type ConfigOf, section } from '../../config/schema/section.ts'
+import { choice, text } from '../../config/schema/text-fields.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
 import { inPlace } from '../../net/tls/tls-error.ts'
 import { type Command, defineCommand, type CommandContext } from '../command.ts'
@@ -10,23 +17,31 @@ import { askCluster } from '../doctor/cluster-answers.ts'
 import { clusterChecks } from '../doctor/cluster-checks.ts'
 import { nameChecks } from '../doctor/name-checks.ts'
 import { checkPiko, connectTo } from '../doctor/piko-checks.ts'
+import { checkTarget, type Network } from '../doctor/target-check.ts'
 import { ExitCode } from '../exit-code.ts'
 import { statusConfig } from '../status/settings.ts'
 import { UsageError } from '../usage.ts'
 
 const output = choice(['text', 'json'], { basic: true, help: 'Format of the results.' })
 
-/** The settings of an agent, whose listeners may come from the command line. */
-const { listeners, connect, log, server, stream, gracePeriodMs } = agentConfig.fields
-export const doctorConfig = section({
-  listeners,
-  connect,
-  log,
-  server,
-  stream,
-  gracePeriodMs,
-  output,
-})
+/** The settings of every kind of agent. Where kinds share a name, the later one accepts more. */
+export const doctorConfig = section(
+  {
+    ...agentNetworkConfig.fields,
+    ...agentTcpConfig.fields,
+    ...agentHttpConfig.fields,
+    ...agentConfig.fields,
+    target: text({
+      ifEmpty: 'deliberate',
+      basic: true,
+      allowed: TARGET_FORMS,
+      help: 'A host and port in the network of the agent: is it allowed, and can it be reached?',
+      check: (value) => (value === '' || parseTarget(value) ? undefined : 'invalid target'),
+    }),
+    output,
+  },
+  { check: enrollmentMistakes },
+)
 
 /** How to reach the admin port of a node, as for `piko status`. */
 const { server: node, token, tokenFile, tls } = statusConfig.fields
@@ -39,40 +54,48 @@ interface Listener {
 
 const doctorCommand = defineCommand({
   words: ['doctor'],
-  arguments: '[<endpoint> <addr>]',
+  arguments: '[<endpoint>] [<addr>]',
   summary: 'Find out why an agent cannot connect or cannot reach its service',
   description:
     'Checks each step between an agent, Piko and the service: proxy, DNS, TCP, TLS, clock, port, ' +
-    'token, tunnel and service. Each failure comes with what to do. Use the flags or the ' +
-    'configuration file of the agent. The exit code is 0 when all checks succeed, else 1.',
+    'enrollment, token, tunnel, and the service or a target in the network. Each failure comes ' +
+    'with what to do. Use the arguments, flags or configuration file of the agent, which may be ' +
+    'running. The exit code is 0 when all checks succeed, else 1.',
   examples: [
     'piko doctor my-endpoint 3000',
     'piko doctor my-endpoint 3000 --connect.url https://piko.example.com:8001',
+    'piko doctor site-a --allow 10.0.0.0/24:5432 --target 10.0.0.7:5432',
     'piko doctor --config.path agent.yaml --output json',
   ],
   root: doctorConfig,
   async run({ config, positionals, context }) {
-    const [endpointId, addr] = positionals
-    const given = endpointId === undefined ? [] : [{ endpointId, addr: addr as string }]
-    const services: readonly Listener[] = [...given, ...config.listeners]
-    const [first] = services
+    const { services, networks } = listenersOf(config, positionals)
+    const others = config.listeners.map(({ endpointId }) => endpointId)
+    const endpointIds = [...new Set([...positionals.slice(0, 1), ...others])]
+    const [first] = endpointIds
     if (first === undefined) {
       throw new UsageError('no endpoint; use piko doctor <endpoint> <addr>, or --config.path')
     }
-    const { connect: settings } = config
-    const list = new CheckList()
-    await checkPiko(list, {
-      url: settings.url,
-      endpointId: first.endpointId,
+    const target = parseTarget(config.target)
+    if (target !== undefined && networks.length === 0) {
+      throw new UsageError('--target needs a network: <endpoint> with --allow, or its listener')
+    }
+    const { connect: settings, stateDir } = config
+    const { url, tenantId, name, timeoutMs } = settings
+    const piko = {
+      url,
+      endpointId: first,
       token: settings.token.reveal(),
-      tenantId: settings.tenantId,
+      tenantId,
       tls: inPlace('connect: tls', () => loadClientTls(settings.tls)),
       proxyUrl: settings.proxyUrl === '' ? undefined : new URL(settings.proxyUrl),
-      timeoutMs: settings.timeoutMs,
-    })
-    // A network has no service of its own.
-    const dialled = [...given, ...config.listeners.filter(({ protocol }) => protocol !== 'network')]
-    const checks = [...list.checks, ...(await checkServices(dialled, settings.timeoutMs))]
+      timeoutMs,
+    }
+    const enrolling = { stateDir, name, hasJoinKey: settings.joinKey.isSet, endpointIds }
+    const list = new CheckList()
+    await checkPiko(list, piko, stateDir === '' ? undefined : enrolling)
+    const checks = [...list.checks, ...(await checkServices(services, timeoutMs))]
+    if (target !== undefined) checks.push(await checkTarget(target, networks, timeoutMs))
     return report(checks, config.output, context)
   },
 })
@@ -99,6 +122,20 @@ const serverDoctorCommand = defineCommand({
     return report([...checks, ...clusterChecks(answers), ...ofNames], config.output, context)
   },
 })
+
+/** The listeners of the command line and of the file. A network has no service of its own. */
+function listenersOf(
+  { listeners, allow }: ConfigOf<typeof doctorConfig>,
+  [endpointId, addr]: readonly string[],
+) {
+  const services: Listener[] = listeners.filter(({ protocol }) => protocol !== 'network')
+  const networks: Network[] = listeners.filter(({ protocol }) => protocol === 'network')
+  if (endpointId === undefined) return { services, networks }
+  if (addr !== undefined) services.unshift({ endpointId, addr })
+  else if (allow.length > 0) networks.unshift({ endpointId, allow })
+  else throw new UsageError('<addr> is missing; only a network, with --allow, has none')
+  return { services, networks }
+}
 
 /** Prints the results; returns the exit code. */
 function report(checks: readonly Check[], format: string, context: CommandContext): number {

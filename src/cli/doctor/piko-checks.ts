@@ -21,6 +21,7 @@ import { proxyName } from '../../net/outbound/http-proxy.ts'
 import { sendRequest } from '../../net/outbound/http-request.ts'
 import { proxyFor } from '../../net/outbound/route.ts'
 import { CheckError, type CheckList } from './check.ts'
+import { checkEnrollment, type EnrollmentTarget } from './enrollment-check.ts'
 import { checkTunnel, type PikoTarget } from './tunnel-check.ts'
 
 /** A larger difference makes tokens invalid that are new or expire soon. */
@@ -28,8 +29,17 @@ export const SKEW_MAX_MS = 30_000
 /** A certificate that expires sooner fails the check: its renewal has not worked. */
 export const EXPIRES_SOON_MS = 3 * DAY_MS
 
+interface Enrolling extends EnrollmentTarget {
+  /** The endpoints of all its listeners. */
+  readonly endpointIds: readonly string[]
+}
+
 /** Checks each step of an agent's connection to the upstream port, in order. */
-export async function checkPiko(list: CheckList, target: PikoTarget): Promise<void> {
+export async function checkPiko(
+  list: CheckList,
+  target: PikoTarget,
+  enrolling?: Enrolling,
+): Promise<void> {
   const url = new URL(target.url)
   const route = { url, tls: target.tls, proxyUrl: target.proxyUrl }
   let first = { host: url.hostname.replace(/^\[|\]$/g, ''), port: portOf(url) }
@@ -52,8 +62,27 @@ export async function checkPiko(list: CheckList, target: PikoTarget): Promise<vo
     answer = await refusal(response as IncomingMessage)
     return checkPort(answer, target)
   })
+  if (enrolling !== undefined) return checkEnrolled(list, target, enrolling)
   await list.run('token', () => checkToken(answer as DialError, target))
   await list.run('tunnel', async () => checkTunnel(target))
+}
+
+/** The last steps for an agent that gets its token from the node. */
+async function checkEnrolled(list: CheckList, target: PikoTarget, enrolling: Enrolling) {
+  let enrolled = { ...target, isEnrolled: true }
+  await list.run('enrollment', async () => {
+    const { token, detail } = await checkEnrollment(target, enrolling)
+    enrolled = { ...enrolled, token }
+    return detail
+  })
+  await list.run('token', async () => {
+    for (const endpointId of enrolling.endpointIds) {
+      const listener = { ...enrolled, endpointId }
+      checkToken(await refusal(await ask(listener)), listener)
+    }
+    return 'accepted for every endpoint'
+  })
+  await list.run('tunnel', async () => checkTunnel(enrolled))
 }
 
 async function resolve(host: string): Promise<string> {

@@ -22,6 +22,8 @@ export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'ten
   /** Called for each request; '' without one. */
   readonly joinKey: () => string
   readonly signal?: AbortSignal | undefined
+  /** For `piko doctor`: it writes nothing, and sends no receipt and no id of its machine. */
+  readonly isProbe?: boolean
 }
 
 /** A token is shared for this part of its life. Nodes ask for the next one after 40 %. */
@@ -65,7 +67,7 @@ export class EnrolledAgent {
       throw new PikoError('invalid-option', text)
     }
     this.key = identityKey(options.stateDir, this.joinKey !== undefined)
-    this.machine = machineId(options.stateDir)
+    this.machine = options.isProbe === true ? '' : machineId(options.stateDir)
   }
 
   /** The token that listeners got last; '' without one. */
@@ -100,7 +102,6 @@ export class EnrolledAgent {
   private async ask(): Promise<string> {
     try {
       this.held = await this.exchange().catch(async (error: unknown) => this.underOwnName(error))
-      keepName(this.options.stateDir, this.name)
       this.asking = undefined
       return this.held.token
     } catch (error) {
@@ -127,7 +128,14 @@ export class EnrolledAgent {
 
   private async exchange(): Promise<HeldToken> {
     const { url, name, key, machine } = this
-    const { tls, proxyUrl, connectTimeoutMs: timeoutMs, signal, stateDir } = this.options
+    const {
+      tls,
+      proxyUrl,
+      connectTimeoutMs: timeoutMs,
+      signal,
+      stateDir,
+      isProbe = false,
+    } = this.options
     const target = { url, tls: tls?.(), proxyUrl, timeoutMs, signal }
     const { challenge } = await askNode({ ...target, parse: parseChallenge })
     const proof = { challenge, name, machine }
@@ -138,12 +146,15 @@ export class EnrolledAgent {
       signature: sign(null, Buffer.from(signedText(proof)), key).toString('base64url'),
       join_key: this.joinKey,
       platform: `${process.platform}-${process.arch}`,
-      receipt: keptReceipt(stateDir),
+      receipt: isProbe ? undefined : keptReceipt(stateDir),
     }
     const [steadyMs, dateMs] = [performance.now(), Date.now()]
     const issued = await askNode({ ...target, body, parse: parseToken })
     const { token, expires_in: lifetimeS, receipt } = issued
-    if (receipt !== undefined) keepReceipt(stateDir, receipt)
+    if (!isProbe) {
+      keepName(stateDir, name)
+      if (receipt !== undefined) keepReceipt(stateDir, receipt)
+    }
     // The steady clock stops while the machine sleeps, and the date may be set back.
     const ageMs = () => Math.max(performance.now() - steadyMs, Date.now() - dateMs)
     return { token, spent: () => ageMs() / (lifetimeS * 1_000) }

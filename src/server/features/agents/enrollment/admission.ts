@@ -1,3 +1,4 @@
+import { WAITING_TEXT } from '../../../../announcement/enrollment.ts'
 import { matches } from '../../../../auth/grant.ts'
 import type { LocalReply } from '../../../../net/http/local-reply.ts'
 import { agentKey, type Candidate, keyFingerprint, type Waiting } from '../agent-record.ts'
@@ -43,6 +44,7 @@ interface AdmissionFacts {
   readonly joinKey: JoinKey | undefined
   readonly usesOf: (joinKeyId: string) => number
   readonly candidateOf: (key: string) => Candidate | undefined
+  readonly candidateWith: (publicKey: string) => Candidate | undefined
   readonly contestOf: (applicant: Enrolled) => Contest | undefined
   /** Whether no node has a tunnel of the enrolled agent with this public key. */
   readonly isGone: (publicKey: string) => boolean
@@ -66,6 +68,11 @@ export function admit(applicant: Applicant, facts: AdmissionFacts): Admitted | R
   const { roster, joinKey, usesOf, nowMs } = facts
   const unless = (error: string) => admitForgotten(applicant, facts) ?? forbidden(error)
   if (approved !== undefined) return admitApproved(applicant, approved, facts)
+  if (joinKeyHash === undefined && applicant.receipt === undefined) {
+    // So `piko doctor` asks. It learns of an entry in the waiting list, and makes or renews none.
+    const candidate = facts.candidateWith(applicant.publicKey)
+    if (candidate !== undefined) return waitingRefusal(candidate.agent)
+  }
   if (joinKeyHash === undefined) return unless('this key pair is not enrolled: give a join key')
   if (joinKey === undefined) return unless('unknown join key')
   const { tenantId, names } = joinKey
@@ -163,8 +170,6 @@ function stillOnline(name: string): Refusal {
   return temporaryRefusal(409, `${name} is online with another key pair`, 2)
 }
 
-const WAITS = 'the agent waits for the approval of an operator'
-
 const CAUSES = {
   new: 'it is new',
   reimaged: 'it is reimaged, and asks for its name with a new key pair',
@@ -176,9 +181,9 @@ export function waitingRefusal({ publicKey, waiting }: Enrolled['agent']): Refus
   const { cause = 'new', contested } = waiting ?? {}
   const served = contested === undefined ? '' : `, and another identity served ${contested}`
   const fingerprint = `its key fingerprint is ${keyFingerprint(publicKey)}`
-  return temporaryRefusal(403, `${WAITS}: ${CAUSES[cause]}${served}; ${fingerprint}`, 2)
+  return temporaryRefusal(403, `${WAITING_TEXT}: ${CAUSES[cause]}${served}; ${fingerprint}`, 2)
 }
 
 export function isWaitingRefusal({ error }: Refusal): boolean {
-  return error.startsWith(WAITS)
+  return error.startsWith(WAITING_TEXT)
 }

@@ -199,6 +199,10 @@ export class EnrollmentLedger {
       nowMs,
       usesOf: roster.usesOfJoinKeys(records),
       candidateOf: (key: string) => candidateOf(records, key),
+      candidateWith: (publicKey: string) => {
+        const own = records.list(CANDIDATE).find(({ value }) => value.agent.publicKey === publicKey)
+        return own && candidateOf(records, own.key)
+      },
       contestOf: (applicant: Enrolled) => served.contestOf(applicant, nowMs),
       isGone: (publicKey: string) => gone.has(publicKey),
       isCleared: (publicKey: string) => {

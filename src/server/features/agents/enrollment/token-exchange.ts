@@ -4,6 +4,7 @@ import {
   enrolledAsText,
   ENROLLMENT_BYTES_MAX,
   isAgentName,
+  REMOVED_TEXT,
   signedText,
 } from '../../../../announcement/enrollment.ts'
 import type { LocalRequest } from '../../../../net/edge/local-request.ts'
@@ -31,7 +32,7 @@ import type { Signer, SigningKeys } from './signing-keys.ts'
 
 const NO_KEYS = temporaryRefusal(503, 'this node knows no join keys', 5)
 const TOO_MANY = temporaryRefusal(429, 'too many failed enrollments from this address')
-const REMOVED = forbidden('an operator has removed the agent')
+const REMOVED = forbidden(REMOVED_TEXT)
 
 const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
 

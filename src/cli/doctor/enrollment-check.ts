@@ -1,0 +1,50 @@
+import { REMOVED_TEXT, WAITING_TEXT } from '../../announcement/enrollment.ts'
+import { PikoError } from '../../client/connect/piko-error.ts'
+import { hasIdentityKey, keptName } from '../../client/enrollment/agent-folder.ts'
+import { EnrolledAgent } from '../../client/enrollment/enrolled-agent.ts'
+import { unverifiedClaims } from '../../net/http/token-claims.ts'
+import { CheckError } from './check.ts'
+import type { PikoTarget } from './tunnel-check.ts'
+
+/** The settings of an agent that enrolls. The doctor never sends the join key. */
+export interface EnrollmentTarget {
+  readonly stateDir: string
+  readonly name: string
+  readonly hasJoinKey: boolean
+}
+
+/** Asks for a token as the agent does, but changes nothing in its folder or in the cluster. */
+export async function checkEnrollment(
+  { url, tls, proxyUrl, timeoutMs }: PikoTarget,
+  { stateDir, name, hasJoinKey }: EnrollmentTarget,
+): Promise<{ readonly token: string; readonly detail: string }> {
+  const enrollAdvice = hasJoinKey
+    ? 'start the agent, whose log says if its join key is refused; the doctor does not use that key'
+    : 'give the agent a join key (connect.join_key_file), and start it'
+  if (!hasIdentityKey(stateDir)) {
+    const detail = `not enrolled: ${stateDir} has no private key that this user can see`
+    throw new CheckError(detail, enrollAdvice)
+  }
+  const way = { url, tls: () => tls, proxyUrl, connectTimeoutMs: timeoutMs }
+  const agent = new EnrolledAgent({ ...way, stateDir, name, joinKey: () => '', isProbe: true })
+  const token = await agent.enrollment().catch((error: unknown) => {
+    if (!(error instanceof PikoError) || error.status !== 403) throw error
+    const text = error.message.replace(/^403: /, '')
+    if (text.startsWith(WAITING_TEXT)) {
+      throw new CheckError(`waiting: ${text}`, 'an operator runs piko admin agent approve')
+    }
+    if (text === REMOVED_TEXT) {
+      const advice = 'an operator runs piko admin agent clear; then enroll with a new join key'
+      throw new CheckError(`removed: ${text}`, advice)
+    }
+    if (error.retryable) throw error
+    if (keptName(stateDir) === undefined) {
+      throw new CheckError('not enrolled: the cluster does not know this key pair', enrollAdvice)
+    }
+    throw new CheckError(
+      'not enrolled any more: the cluster has forgotten this key pair, or an operator cleared it',
+      'start the agent: a forgotten one waits for approval, and a cleared one needs a join key',
+    )
+  })
+  return { token, detail: `enrolled as ${String(unverifiedClaims(token)['sub'])}` }
+}

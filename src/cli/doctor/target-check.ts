@@ -1,0 +1,63 @@
+import { Socket } from 'node:net'
+import { NetworkDialer, NetworkResolvers } from '../../agent/network/network-dialer.ts'
+import { AllowList } from '../../net/limits/allow-list.ts'
+import { SocketDialer } from '../../net/socket/socket-dialer.ts'
+import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
+import { formatDuration } from '../../std/duration.ts'
+import { formatHostPort, type HostPort } from '../../std/host-port.ts'
+import type { Check } from './check.ts'
+
+/** A listener for a network. */
+export interface Network {
+  readonly endpointId: string
+  readonly allow: readonly string[]
+}
+
+/**
+ * Dials a target from this machine with the agent's own dialer, so it reaches no address that the
+ * list forbids. The first network that allows the target counts.
+ */
+export async function checkTarget(
+  target: HostPort,
+  networks: readonly Network[],
+  timeoutMs: number,
+): Promise<Check> {
+  const [check, shown] = ['target', formatHostPort(target)]
+  for (const { endpointId, allow } of networks) {
+    const outcome = await dial(target, new AllowList(allow), timeoutMs)
+    if (outcome instanceof ForbiddenDial) continue
+    if (typeof outcome === 'string') {
+      return {
+        check,
+        status: 'ok',
+        detail: `${endpointId} allows ${shown}; connected to ${outcome}`,
+      }
+    }
+    const detail = `${endpointId} allows ${shown}, which cannot be reached: ${outcome.message}`
+    const advice =
+      'check that it runs, and the DNS, routes and firewall between it and this machine'
+    return { check, status: 'error', detail, advice }
+  }
+  const detail = `no entry of allow permits ${shown}, or an address that it resolves to`
+  const advice = 'add it to allow; a loopback or link-local address needs an entry of its own'
+  return { check, status: 'error', detail, advice }
+}
+
+/** Resolves with the address that accepted the connection, or with the error. */
+async function dial(target: HostPort, allowed: AllowList, timeoutMs: number) {
+  const resolvers = new NetworkResolvers({ warn() {} })
+  const gate = { allowed, enter() {} }
+  const dialer = new NetworkDialer(new SocketDialer(), { gate, resolvers, caller: '' })
+  return new Promise<string | Error>((resolve) => {
+    const cancel = dialer.dial(target, {}, (outcome) => {
+      clearTimeout(timer)
+      if (!(outcome instanceof Socket)) return resolve(outcome)
+      resolve(outcome.remoteAddress ?? '')
+      outcome.destroy()
+    })
+    const timer = setTimeout(() => {
+      cancel()
+      resolve(new Error(`no response within ${formatDuration(timeoutMs)}`))
+    }, timeoutMs)
+  }).finally(() => resolvers.close())
+}
