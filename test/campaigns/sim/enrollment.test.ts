@@ -70,7 +70,7 @@ test('a minority refuses from the first moment, also when forgotten and restarte
 test('a removal in a minority outlasts a later approval, and spares the next owner', async () => {
   const { run, sim, sites, operate, heal } = await cluster(3)
   const [first, , last] = sites
-  const joinKey = await run.finish(run.makeJoinKey(first.node, 3, true))
+  const joinKey = await run.finish(run.makeJoinKey(first.node, 3, { needsApproval: true }))
   for (const name of ['a', 'b']) await run.finish(run.enroll(first.node, name, joinKey))
   run.isolate([last])
   await sim.run(15_000)
@@ -86,6 +86,25 @@ test('a removal in a minority outlasts a later approval, and spares the next own
     'removed',
     'pending',
   ])
+})
+
+test('a removal in a minority outlasts later changes and re-imaged devices', async () => {
+  const { run, sim, sites, operate } = await cluster(3)
+  const [{ node }, , last] = sites
+  const joinKey = await run.finish(run.makeJoinKey(node, 2, { reenroll: 'allow' }))
+  for (const name of ['a', 'b']) await run.finish(run.enroll(node, name, joinKey))
+  run.isolate([last])
+  await sim.run(15_000)
+  const change = async (at, i) => run.finish(at.operate('changeAgent', 'a', { listen: [`a${i}`] }))
+  expect(await change(last.node, 0)).toMatchObject({ status: 503 })
+  for (const name of ['a', 'b']) await operate(last, 'removeAgent', name)
+  for (let i = 0; i < 40; i++) expect(await change(node, i)).toMatchObject({ status: 200 })
+  for (let i = 0; i < 28; i++) {
+    expect(await run.finish(run.enroll(node, 'b', joinKey))).toBe('enrolled')
+  }
+  await run.heal()
+  expect(['a', 'b'].map((name) => node.roster.get(name).state)).toEqual(['removed', 'removed'])
+  expect(sim.violation).toBeUndefined()
 })
 
 test('a wrong clock on the oldest node stops only the enrollments at that node', async () => {

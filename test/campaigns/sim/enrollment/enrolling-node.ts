@@ -1,8 +1,16 @@
 import { ApiError } from '../../../../src/server/admin/api/operation.ts'
-import { AGENT, type AgentRecord } from '../../../../src/server/features/agents/agent-record.ts'
+import { handler } from '../../../../src/server/calls/call.ts'
+import {
+  AGENT,
+  AGENT_CHANGE,
+  type AgentRecord,
+} from '../../../../src/server/features/agents/agent-record.ts'
 import type { Applicant } from '../../../../src/server/features/agents/enrollment/admission.ts'
 import { AGENT_OPERATIONS } from '../../../../src/server/features/agents/enrollment/agent-operations.ts'
-import { ENROLLMENT_LEDGER } from '../../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
+import {
+  ENROLLMENT_LEDGER,
+  IS_ONLINE,
+} from '../../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
 import { CLEARED, JOIN_KEY } from '../../../../src/server/features/agents/enrollment/join-key.ts'
 import { ENROLL, Registrar } from '../../../../src/server/features/agents/enrollment/registrar.ts'
 import { Roster } from '../../../../src/server/features/agents/enrollment/roster.ts'
@@ -63,11 +71,16 @@ export class EnrollingNode extends SimNode {
     const { id: nodeId, records, calls, order, timers, logger, majority } = this
     const tenants = new TenantDirectory([])
     const config = { stateDir: machine.disk ? 'disk' : '', stateUrl: { isSet: false } }
-    const table = { node: (id: string) => this.process.table.node(id), watch: () => {} }
+    const table = {
+      localNode: { id: nodeId },
+      node: (id: string) => this.process.table.node(id),
+      nodes: () => this.process.table.nodes(),
+      watch: () => {},
+    }
     const services = { nodeId, records, calls, logger, tenants, config, table, events: this.bus }
     this.services = services as unknown as NodeServices
     this.roster = new Roster(tenants, true)
-    records.declare(JOIN_KEY, ENROLLMENT_LEDGER)
+    records.declare(AGENT_CHANGE, JOIN_KEY, ENROLLMENT_LEDGER)
     records.handle(
       recordHandler(CLEARED, (id) => watch.cleared(id)),
       recordHandler(AGENT, (key, record) => {
@@ -80,7 +93,8 @@ export class EnrollingNode extends SimNode {
     const shared = { nodeId, calls, order, timers, logger }
     this.members = new MemberWatch({ ...shared, majority, file, isInDoubt })
     const registrar = new Registrar(this.services, { order } as PrimaryServices, this.roster)
-    this.features.push(this.members, registrar)
+    // The simulation has no tunnels.
+    this.features.push(this.members, registrar, { handlers: [handler(IS_ONLINE, () => false)] })
   }
 
   /** Resolves with `enrolled`, or with the status and the text of the refusal. Never rejects. */
@@ -90,12 +104,16 @@ export class EnrollingNode extends SimNode {
   }
 
   /** Calls an operation of the API, such as `removeAgent`. */
-  async operate(id: string, name: string): Promise<{ readonly status: number }> {
+  async operate(id: string, name: string, body?: object): Promise<{ readonly status: number }> {
     const bound = AGENT_OPERATIONS.find((operation) => operation.id === id)?.bind({
       node: this.services,
       roster: this.roster,
     })
-    const response = await bound?.respond({ params: { name }, query: { tenant: '' } } as never)
+    const response = await bound?.respond({
+      params: { name },
+      query: { tenant: '' },
+      body,
+    } as never)
     return response instanceof ApiError ? response : { status: 200, ...(response as object) }
   }
 }

@@ -15,6 +15,8 @@ import type { AgentWatch, EnrollingNode } from './enrolling-node.ts'
 export class EnrollmentChecks implements AgentWatch {
   /** The uses that each join key permits, by its id. */
   readonly uses = new Map<string, number>()
+  /** The ids of the join keys that let a re-imaged device take its name. */
+  readonly reenrolling = new Set<string>()
   private readonly sim: RecordWorld
   /** All enrollments, by `enrollmentId`. */
   private readonly seen = new Map<string, { readonly key: string; readonly agent: AgentRecord }>()
@@ -38,6 +40,8 @@ export class EnrollmentChecks implements AgentWatch {
     else sim.check(!removed.has(id), `${node.id} has undone the removal of ${id}`)
     if (seen.has(id)) return
     const earlier = [...seen].filter(([, other]) => other.key === key)
+    const isReimaged = earlier.some(([, other]) => other.agent.enrolledAtMs === agent.enrolledAtMs)
+    if (isReimaged && this.reenrolling.has(agent.joinKeyId)) return
     const owner = earlier.find(([otherId]) => !this.marked.has(otherId))
     sim.check(owner === undefined, `${id} has taken the name of ${owner?.[0]}`)
     if (earlier.length > 0) sim.note('name enrolled again')

@@ -1,4 +1,8 @@
-import { JOIN_KEY, joinKeyId } from '../../../../src/server/features/agents/enrollment/join-key.ts'
+import {
+  JOIN_KEY,
+  type JoinKey,
+  joinKeyId,
+} from '../../../../src/server/features/agents/enrollment/join-key.ts'
 import { recordText } from '../../../../src/server/records/record.ts'
 import { DAY_MS } from '../../../../src/std/duration.ts'
 import { randomBelow } from '../../../../src/std/prng.ts'
@@ -182,13 +186,18 @@ export class EnrollmentRun {
     return response
   }
 
-  async makeJoinKey(node: EnrollingNode, uses: number, needsApproval = false): Promise<string> {
+  async makeJoinKey(
+    node: EnrollingNode,
+    uses: number,
+    given: Partial<JoinKey> = {},
+  ): Promise<string> {
     const hash = `${++this.count}`.padStart(16, '0')
-    const terms = { names: '*', listen: ['{name}'], tenantId: '', labels: {}, needsApproval }
+    const terms = { names: '*', listen: ['{name}'], tenantId: '', labels: {}, needsApproval: false }
     const times = { createdAtMs: 0, endsAtMs: this.sim.dateMs + DAY_MS }
     this.checks.uses.set(joinKeyId(hash), uses)
+    if (given.reenroll === 'allow') this.checks.reenrolling.add(joinKeyId(hash))
     this.joinKeys.push(hash)
-    const key = { hash, uses, ...terms, ...times }
+    const key = { hash, uses, ...terms, ...times, ...given }
     await node.records.put(JOIN_KEY, joinKeyId(hash), key).catch(() => {})
     return hash
   }
@@ -237,7 +246,9 @@ export class EnrollmentRun {
   private use(node: EnrollingNode): void {
     const { sim } = this
     const [chance, name] = [sim.random(), sim.pick(NAMES)]
-    if (chance < 0.1) return void this.makeJoinKey(node, sim.pick([1, 2]), sim.random() < 0.7)
+    if (chance < 0.1) {
+      return void this.makeJoinKey(node, sim.pick([1, 2]), { needsApproval: sim.random() < 0.7 })
+    }
     const joinKey = sim.pick(this.joinKeys.slice(-2))
     const serving = this.running.filter(({ state }) => state === 'serving')
     for (const asked of sim.random() < 0.5 ? serving : [node]) {
