@@ -118,6 +118,19 @@ async function reimage(field) {
   await field.reboot({ folder: stateFolder() })
 }
 
+async function backUp(field) {
+  const backup = join(stateFolder(), 'backup')
+  await field.admin(`export ${backup}`)
+  return backup
+}
+
+/** The device keeps running meanwhile. */
+async function restore(field, backup) {
+  await Promise.all(field.nodes.map(async (node) => node.stop()))
+  await field.startCluster()
+  await field.admin(`import ${backup}`)
+}
+
 /** `before` runs before the device has enrolled, and its result goes to `happen`. */
 const LIFE = {
   'its key file is wiped': {
@@ -144,17 +157,16 @@ const LIFE = {
       await field.expectListed({ duplicated: true })
     },
   },
-  'the cluster is restored from an older backup': {
-    async before(field) {
-      const backup = join(stateFolder(), 'backup')
-      await field.admin(`export ${backup}`)
-      return backup
-    },
+  'the cluster is restored from an older backup, and its join key is valid': {
+    before: backUp,
+    happen: restore,
+  },
+  'the cluster is restored from an older backup, and its join key is wiped': {
+    before: backUp,
     async happen(field, backup) {
-      rmSync(field.keyFile)
-      await Promise.all(field.nodes.map(async (node) => node.stop()))
-      await field.startCluster()
-      await field.admin(`import ${backup}`)
+      await field.reboot({ hasKey: false })
+      await field.expectOnline()
+      await restore(field, backup)
     },
     waitsAs: 'forgotten',
   },

@@ -1,3 +1,4 @@
+import { clientNetwork } from '../../../../std/client-network.ts'
 import { eventId } from '../../../events/event-bus.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
@@ -20,7 +21,7 @@ import { joinKeyId } from './join-key.ts'
 const KEPT_MS = 900_000
 /** For this long after an entry was written, its agent is told to wait without a new decision. */
 const DECIDED_MS = 300_000
-/** One address can fill only this much of the list. */
+/** One address, or one IPv6 /64, can fill only this much of the list. */
 const PER_ADDRESS_MAX = 100
 
 const FULL = temporaryRefusal(429, 'too many agents wait for approval', 10)
@@ -66,7 +67,10 @@ export class WaitingList {
 
   private hasRoomFor(address: string): boolean {
     const all = this.node.records.list(CANDIDATE)
-    const own = all.filter(({ value }) => value.agent.waiting?.address === address)
+    const network = clientNetwork(address)
+    const own = all.filter(
+      ({ value: { agent } }) => clientNetwork(agent.waiting?.address ?? '') === network,
+    )
     return all.length < CANDIDATE.budget && own.length < PER_ADDRESS_MAX
   }
 
