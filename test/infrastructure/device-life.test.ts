@@ -23,6 +23,14 @@ const TENANT_KEY = makeSigningKey('HS256')
 const TENANT = { id: 'acme', auth: { hmac_secret_key: TENANT_KEY.verifier } }
 const LABELS = { fleet: 'pumps' }
 
+async function untilMatches(read, expected) {
+  return eventually(async () => {
+    const value = await read()
+    expect(value).toMatchObject(expected)
+    return value
+  })
+}
+
 /** Two nodes, and the device `pump-1`, which takes its name from its host. */
 class Field {
   tenant = ''
@@ -66,7 +74,7 @@ class Field {
   async admin(line) {
     const env = { PIKO_BACKUP_PASSPHRASE: 'the passphrase of a test' }
     const outcome = await runPiko(`admin ${line} ${atNode(this.nodes[1])}`, { env })
-    expect(outcome).toEqual({ ...outcome, code: 0 })
+    if (outcome.code !== 0) throw new Error(`${line}: ${outcome.stderr}`)
   }
 
   boot({ host = 'pump-1', folder = this.folder, hasKey = true } = {}) {
@@ -84,11 +92,7 @@ class Field {
   }
 
   async expectListed(expected) {
-    return eventually(async () => {
-      const agent = await this.api.get('getAgent', this.pump)
-      expect(agent).toMatchObject(expected)
-      return agent
-    })
+    return untilMatches(async () => this.api.get('getAgent', this.pump), expected)
   }
 
   async expectOnline() {
@@ -97,9 +101,7 @@ class Field {
     const authorization = tenant && { authorization: `Bearer ${await signToken(TENANT_KEY, {})}` }
     const headers = { 'x-piko-endpoint': 'pump-1', ...tenant, ...authorization }
     for (const { addresses } of this.nodes) {
-      await eventually(async () =>
-        expect(await send(addresses.proxy, { headers })).toMatchObject({ status: 200 }),
-      )
+      await untilMatches(async () => send(addresses.proxy, { headers }), { status: 200 })
     }
   }
 
@@ -184,14 +186,14 @@ const LIFE = {
 describe.each(['gossip', 'PostgreSQL'])('with %s, a device comes back when', (store) => {
   skipTestsIf(store === 'PostgreSQL' ? whyNoPostgres() : undefined)
 
-  test.each(Object.entries(LIFE))('%s', async (_, { terms = {}, before, happen, waitsAs }) => {
+  test.each(Object.entries(LIFE))('%s', async (_, row) => {
     const field = new Field(store)
-    await field.start(terms)
-    const earlier = await before?.(field)
+    await field.start(row.terms ?? {})
+    const earlier = await row.before?.(field)
     field.boot()
     await field.expectOnline()
-    await happen(field, earlier)
-    if (waitsAs !== undefined) await field.approveAs(waitsAs)
+    await row.happen(field, earlier)
+    if (row.waitsAs !== undefined) await field.approveAs(row.waitsAs)
     await field.expectOnline()
     expect(await field.api.get('listAgents')).toMatchObject({ total: 1 })
   })

@@ -102,7 +102,10 @@ test('two replicas of a network are replaced one by one under load, and none fai
   for (const counts of answers) expect([...counts.keys()]).toEqual(['200 ok'])
   const online = { state: 'online', endpoints: ['acme'], enrollment: { shared: ['acme'] } }
   const { agents } = await nodes[0].api.get('listAgents')
-  expect(agents).toMatchObject(['acme-0', 'acme-1'].map((name) => ({ name, ...online })))
+  expect(agents).toMatchObject([
+    { name: 'acme-0', ...online },
+    { name: 'acme-1', ...online },
+  ])
 })
 
 test('only the agents of one join key share an endpoint, and each is removed alone', async () => {
