@@ -80,7 +80,8 @@ test('expanded values and single dollars are accepted unchanged', () => {
 })
 
 const GUARDS: readonly { root: Section; path: readonly string[] }[] = [
-  ...SECRETS,
+  // An enrolled agent needs no join key, and a new one does not start without it.
+  ...SECRETS.filter(({ setting }) => setting !== 'connect.join_key'),
   ...[
     'proxy.auth.hmac_secret_key_file',
     'proxy.auth.rsa_public_key',

@@ -7,6 +7,7 @@ import {
 } from '../../agent/settings.ts'
 import { parseTarget, TARGET_FORMS } from '../../announcement/target.ts'
 import { parseServiceAddress, SERVICE_ADDRESS_FORMS } from '../../agent/service/service-address.ts'
+import type { Field } from '../../config/schema/field.ts'
 import { type ConfigOf, section } from '../../config/schema/section.ts'
 import { choice, text } from '../../config/schema/text-fields.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
@@ -31,17 +32,23 @@ export const doctorConfig = section(
     ...agentTcpConfig.fields,
     ...agentHttpConfig.fields,
     ...agentConfig.fields,
+    timeoutMs: notInShortHelp(agentHttpConfig.fields.timeoutMs),
+    hostHeader: notInShortHelp(agentHttpConfig.fields.hostHeader),
     target: text({
       ifEmpty: 'deliberate',
       basic: true,
       allowed: TARGET_FORMS,
-      help: 'A host and port in the network of the agent: is it allowed, and can it be reached?',
+      help: 'A host and port to check in the network of the agent.',
       check: (value) => (value === '' || parseTarget(value) ? undefined : 'invalid target'),
     }),
     output,
   },
   { check: enrollmentMistakes },
 )
+
+function notInShortHelp<Value>(field: Field<Value>): Field<Value> {
+  return { ...field, options: { ...field.options, basic: false } }
+}
 
 /** How to reach the admin port of a node, as for `piko status`. */
 const { server: node, token, tokenFile, tls } = statusConfig.fields
@@ -58,11 +65,9 @@ const doctorCommand = defineCommand({
   summary: 'Find out why an agent cannot connect or cannot reach its service',
   description:
     'Checks each step between an agent, Piko and the service: proxy, DNS, TCP, TLS, clock, port, ' +
-    'enrollment, token, tunnel, and the service or a target in the network. Each failure comes ' +
-    'with what to do. Use the arguments, flags or configuration file of the agent, which may be ' +
-    'running. The exit code is 0 when all checks succeed, else 1.',
+    'enrollment, token, tunnel, and service or target. Each failure comes with what to do. Use ' +
+    'the flags or the file of the agent. The exit code is 0 when all checks succeed, else 1.',
   examples: [
-    'piko doctor my-endpoint 3000',
     'piko doctor my-endpoint 3000 --connect.url https://piko.example.com:8001',
     'piko doctor site-a --allow 10.0.0.0/24:5432 --target 10.0.0.7:5432',
     'piko doctor --config.path agent.yaml --output json',
