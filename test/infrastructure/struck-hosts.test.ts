@@ -21,7 +21,7 @@ skipTestsIf(whyNoNamespaces() ?? whyNoPostgres())
 
 const NO_PROXY = { no_proxy: '*', NO_PROXY: '*' }
 
-async function startSite() {
+async function startSite(tunnelsMax) {
   const network = new TwoSwitchNetwork(3, 0, 'all-hosts')
   onTestFinished(() => network.remove())
   const [cloud, gateway, db] = network.hosts
@@ -35,8 +35,7 @@ async function startSite() {
       execFile(program, args, (_, out, error) => resolve(out + error)),
     )
   }
-  // With its one tunnel open, the node refuses every further one.
-  const node = piko(cloud, 'server --upstream.limits.max-tunnels=1')
+  const node = piko(cloud, `server --upstream.limits.max-tunnels=${tunnelsMax}`)
   const { port } = await startPostgres(undefined, network.runOn(db))
   await node.line(/"node started"/)
   const [kept, struck] = [`10.0.0.7:${port}`, `10.0.0.9:${port}`]
@@ -79,12 +78,26 @@ async function startSite() {
   const reachesStruck = async () =>
     (await run(cloud, 'psql', struckUrl, '-XAtc', 'select 1')) === '1\n'
   const toStruck = async () => run(gateway, 'ss', '-Htn', 'state', 'established', 'dst', '10.0.0.9')
-  return { node, agent, kept, struck, keptUrl, struckUrl, change, session, reachesStruck, toStruck }
+  const startInCloud = (flags) => piko(cloud, `agent network site ${flags}`)
+  return {
+    node,
+    agent,
+    startInCloud,
+    kept,
+    struck,
+    keptUrl,
+    struckUrl,
+    change,
+    session,
+    reachesStruck,
+    toStruck,
+  }
 }
 
 test('a struck host is cut off whatever the cluster does; psql to another lives', async () => {
+  // With its one tunnel open, the node refuses every further one.
   const { node, agent, kept, struck, change, session, reachesStruck, toStruck, ...urls } =
-    await startSite()
+    await startSite(1)
   const backendOf = await session(urls.keptUrl)
   const backend = await backendOf()
   const clusters = {
@@ -114,4 +127,17 @@ test('a struck host is cut off whatever the cluster does; psql to another lives'
   await change({ allow: [kept, struck], timeout: '9s' })
   await eventually(async () => expect(await reachesStruck()).toBe(true))
   expect(await backendOf()).toBe(backend)
+}, 300_000)
+
+test('psql reaches a host through the one replica that has a route to it', async () => {
+  const { node, kept, keptUrl, startInCloud, session, change } = await startSite(3)
+  // As a standby, the gateway gets only what the replica in the cloud has declined.
+  const replaced = node.nextLine(/upstream disconnected/)
+  await change({ allow: [kept], priority: 2 })
+  await replaced
+  const connected = node.nextLine(/upstream connected/)
+  const replica = startInCloud(`--allow=${kept}`)
+  await connected
+  await session(keptUrl)
+  await replica.line(/network is unreachable/)
 }, 300_000)
