@@ -91,7 +91,7 @@ export const NODE_FEATURES = {
   targets:
     'Begins each stream of a listener with `dials-targets` with its header, and gives it no ' +
     'other. Reads relayed connections that begin with this header (preamble kind 7).',
-  'network-services':
+  services:
     'Serves network services with `https` or a `host`, and responds to the call ' +
     '`service-findings`.',
   'node-calls':

@@ -290,6 +290,18 @@ test('the certificate of an https target is verified, unless the service waives 
   }
 })
 
+test('kept connections end with the last tunnel of their agent', async () => {
+  const node = await startServer()
+  const { ask, put } = clientOf(node)
+  const secure = await startSecure()
+  await startNetworkAgent(node.addresses.upstream, LOOPBACK)
+  await put('api', secure, HTTPS)
+  await expect.poll(async () => ask('api')).toMatch(/^200 /)
+  expect(secure.open.size).toBe(1)
+  await node.stop()
+  await expect.poll(() => secure.open.size).toBe(0)
+})
+
 test('of two nodes that create one name at once, one does', async () => {
   const apis = (await startCluster(3, { flags: SECRET })).map((node) => new ApiClient(node))
   for (const id of ['a', 'b', 'c', 'd', 'e']) {

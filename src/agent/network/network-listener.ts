@@ -1,6 +1,7 @@
 import { Socket } from 'node:net'
 import type { NetworkHeader, ServiceDefinition } from '../../announcement/network-header.ts'
 import type { TargetHeader } from '../../announcement/target-header.ts'
+import { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
 import { type ServiceDialer, SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
 import { formatHostPort } from '../../std/host-port.ts'
@@ -28,11 +29,10 @@ export class NetworkListener extends ConnectionListener {
       this.warn('connection ended: its target is no longer allowed', aboutOf(passage)),
     )
     const { timeoutMs, tunnel } = options
+    const shared = { timeoutMs, turn: tunnel.runtime.turn, checks: new HandshakeQueue() }
     this.services = new NetworkServices({
       gate: this.gate,
-      optionsFor: (definition) => {
-        return { dialer: this.dialerOfService(definition), timeoutMs, turn: tunnel.runtime.turn }
-      },
+      optionsFor: (definition) => ({ ...shared, dialer: this.dialerOfService(definition) }),
       failed: (service, failure) => this.logFailure(failure, service.target, aboutOf(service)),
       closed: () => this.exchangeEnded(),
     })
@@ -61,6 +61,11 @@ export class NetworkListener extends ConnectionListener {
     awaitHeader(stream, (header) => this.begin(stream, header, halfCloses))
   }
 
+  /** Without a tunnel, no node could say that a service is gone, as with a deleted tenant. */
+  override disconnected(): void {
+    this.services.releaseAll()
+  }
+
   private begin(
     stream: Stream,
     header: NetworkHeader,
@@ -75,8 +80,8 @@ export class NetworkListener extends ConnectionListener {
       return undefined
     }
     const service = services.find(header.key, header.definition)
-    if (typeof service === 'string') {
-      stream.decline(service)
+    if (service === undefined) {
+      stream.decline('the agent does not know the service')
       return undefined
     }
     if (header.kind === 'request') return services.request(stream, service, halfCloses)

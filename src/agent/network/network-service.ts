@@ -8,8 +8,9 @@ import { SocketPool } from '../../net/pool/socket-pool.ts'
 import { DIAL_TIMED_OUT, describeServiceFailure } from '../../net/socket/dial-failure.ts'
 import type { ServiceDialer } from '../../net/socket/socket-dialer.ts'
 import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
-import { ClientTls } from '../../net/tls/client-tls.ts'
+import { ClientTls, type ClientTlsOptions } from '../../net/tls/client-tls.ts'
 import { TlsDialer } from '../../net/tls/tls-dialer.ts'
+import { describeError } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { FailureReasons } from '../service/service-failure.ts'
 
@@ -19,6 +20,8 @@ export interface NetworkServiceOptions {
   /** How long the target may take to accept a connection. */
   readonly timeoutMs: number
   readonly turn: TurnFlush
+  /** Shared by all services of a network, so that a thousand checks do not stop the agent. */
+  readonly checks: HandshakeQueue
 }
 
 /** As for an HTTP listener with its default settings, but fewer: a network has many services. */
@@ -48,7 +51,8 @@ export class NetworkService {
   /** When a stream or a question last named it. */
   usedMs = performance.now()
   private readonly options: NetworkServiceOptions
-  private readonly tls: ClientTls | undefined
+  private readonly tlsOptions: ClientTlsOptions | undefined
+  private tls: ClientTls | undefined
   private readonly freshMs: number
   private kept: SocketPool | undefined
   /** Undefined while nothing is known. The cause is '' if the target was reached. */
@@ -56,7 +60,6 @@ export class NetworkService {
   private knownMs = 0
   private check: { readonly done: Promise<void>; cancel(): void } | undefined
 
-  /** Throws a TlsError if the authorities cannot be used. */
   constructor(definition: ServiceDefinition, options: NetworkServiceOptions) {
     const { protocol, host: hostHeader, serverName, rootCas, insecureSkipVerify } = definition
     this.options = options
@@ -69,22 +72,25 @@ export class NetworkService {
       ...(rootCas !== undefined && { rootCas }),
       insecureSkipVerify: insecureSkipVerify === true,
     }
-    this.tls = protocol === 'https' ? new ClientTls(tls) : undefined
+    this.tlsOptions = protocol === 'https' ? tls : undefined
     const named = { ...this.target, host: serverName ?? this.target.host }
     this.rewrite = HeadRewrite.of(
       { hostHeader, requestHeaders: NO_CHANGES, responseHeaders: NO_CHANGES },
-      { host: ownHost(named, this.tls !== undefined), basePath: '', logger: undefined },
+      { host: ownHost(named, this.isTls), basePath: '', logger: undefined },
     )
   }
 
   get isTls(): boolean {
-    return this.tls !== undefined
+    return this.tlsOptions !== undefined
   }
 
-  get pool(): SocketPool {
-    const { tls } = this
+  /** The connections for requests, or the reason why the authorities cannot be used. */
+  pool(): SocketPool | string {
+    if (this.kept !== undefined) return this.kept
+    const tls = this.loadTls()
+    if (typeof tls === 'string') return tls
     const { dialer, timeoutMs, turn } = this.options
-    return (this.kept ??= new SocketPool({
+    return (this.kept = new SocketPool({
       ...KEPT,
       address: this.target,
       dialer,
@@ -126,31 +132,61 @@ export class NetworkService {
     return this.cause ?? `${formatHostPort(this.target)} has not accepted a connection yet`
   }
 
+  /** Loading authorities takes a millisecond, so it waits for their first use. */
+  private loadTls(): ClientTls | string | undefined {
+    try {
+      return this.tlsOptions && (this.tls ??= new ClientTls(this.tlsOptions))
+    } catch (error) {
+      return describeError(error)
+    }
+  }
+
   private beginCheck(): NonNullable<NetworkService['check']> {
-    const { target, tls, options } = this
-    const dialer = tls ? new TlsDialer(tls, undefined, options.dialer) : options.dialer
     let resolve = (): void => {}
     const done = new Promise<void>((resolved) => {
       resolve = resolved
     })
     const end = (cause?: string): void => {
-      clearTimeout(timer)
       this.check = undefined
       if (cause !== undefined) this.note(cause)
       resolve()
     }
-    const cancel = (cause?: string): void => {
+    let cancelDial = (): void => {}
+    const withdraw = this.options.checks.add('', (over) => {
+      void done.then(over)
+      cancelDial = this.dialOnce(end)
+    })
+    const cancel = (): void => {
+      withdraw()
       cancelDial()
-      end(cause)
+      end()
     }
-    const late = (): void => cancel(describeServiceFailure(DIAL_TIMED_OUT, target, dialer))
-    const timer = setTimeout(late, options.timeoutMs)
+    return { done, cancel }
+  }
+
+  /** Connects and closes. Calls `end` later with the cause, unless it is cancelled. */
+  private dialOnce(end: (cause: string) => void): () => void {
+    const { target, options } = this
+    const tls = this.loadTls()
+    if (typeof tls === 'string') {
+      const soon = setImmediate(end, tls)
+      return () => clearImmediate(soon)
+    }
+    const dialer = tls ? new TlsDialer(tls, undefined, options.dialer) : options.dialer
+    const timer = setTimeout(() => {
+      cancelDial()
+      end(describeServiceFailure(DIAL_TIMED_OUT, target, dialer))
+    }, options.timeoutMs)
     const cancelDial = dialer.dial(target, {}, (outcome) => {
+      clearTimeout(timer)
       if (outcome instanceof ForbiddenDial) return end(outcome.message)
       if (!(outcome instanceof Socket)) return end(describeServiceFailure(outcome, target, dialer))
       outcome.on('error', () => {}).destroy()
       end('')
     })
-    return { done, cancel }
+    return () => {
+      clearTimeout(timer)
+      cancelDial()
+    }
   }
 }

@@ -10,7 +10,6 @@ import { plainReason, type ServiceFailure } from '../../announcement/service-fai
 import { ShortMessage } from '../../mux/short-message.ts'
 import { SlotSet } from '../../net/loop/slot-set.ts'
 import { type ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
-import { describeError } from '../../std/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from '../service/service-exchange.ts'
 import type { NetworkGate } from './network-gate.ts'
@@ -47,14 +46,11 @@ export class NetworkServices {
     return this.exchanges.size
   }
 
-  /** The service of a key, or the reason why there is none. */
-  find(key: string, definition: ServiceDefinition | undefined): NetworkService | string {
-    const known = this.services.get(key)
-    if (known === undefined) {
-      return definition === undefined ? 'the agent does not know the service' : this.add(definition)
-    }
-    known.usedMs = performance.now()
-    return known
+  /** Undefined for a key that is not known, and comes without its definition. */
+  find(key: string, definition: ServiceDefinition | undefined): NetworkService | undefined {
+    const service = this.services.get(key) ?? (definition && this.add(definition))
+    if (service !== undefined) service.usedMs = performance.now()
+    return service
   }
 
   /** The definition stays, for nodes that have not heard of the change yet. */
@@ -62,14 +58,23 @@ export class NetworkServices {
     this.services.get(key)?.release()
   }
 
+  releaseAll(): void {
+    for (const service of this.services.values()) service.release()
+  }
+
   listChanged(): void {
     for (const service of this.services.values()) service.forget()
   }
 
   /** Takes the request of the stream to the service's target. */
-  request(stream: Stream, service: NetworkService, halfCloses: boolean): StreamHandler {
+  request(stream: Stream, service: NetworkService, halfCloses: boolean): StreamHandler | undefined {
+    const pool = service.pool()
+    if (typeof pool === 'string') {
+      stream.decline(plainReason(pool))
+      return undefined
+    }
     const exchange = new ServiceExchange(stream, {
-      pool: service.pool,
+      pool,
       http2: undefined,
       halfCloses,
       basePath: '',
@@ -120,8 +125,8 @@ export class NetworkServices {
     if (question === undefined) return stream.reset('the question is malformed')
     const causes = await Promise.all(
       question.services.map(async (definition) => {
-        const service = this.find(definition.key, definition)
-        return plainReason(typeof service === 'string' ? service : await service.state())
+        const service = this.find(definition.key, definition) as NetworkService
+        return plainReason(await service.state())
       }),
     )
     const { allow, withholdAllow } = this.options.gate.list
@@ -131,19 +136,15 @@ export class NetworkServices {
     stream.end()
   }
 
-  private add(definition: ServiceDefinition): NetworkService | string {
+  private add(definition: ServiceDefinition): NetworkService {
     const oldestMs = performance.now() - DEFINITION_KEEP_MS
     for (const [key, service] of this.services) {
       const isFull = this.services.size >= DEFINITIONS_MAX
       if (isFull || service.usedMs < oldestMs) this.remove(key, service)
     }
-    try {
-      const service = new NetworkService(definition, this.options.optionsFor(definition))
-      this.services.set(definition.key, service)
-      return service
-    } catch (error) {
-      return plainReason(describeError(error))
-    }
+    const service = new NetworkService(definition, this.options.optionsFor(definition))
+    this.services.set(definition.key, service)
+    return service
   }
 
   private remove(key: string, service: NetworkService): void {

@@ -225,7 +225,7 @@ function checked(
   }
   // An older node would send the requests for an https target without TLS.
   const older = [...table.nodes()].find(
-    ({ status, features }) => status === 'reachable' && !features.has('network-services'),
+    ({ status, features }) => status === 'reachable' && !features.has('services'),
   )
   if (older === undefined || !needsHttp(value)) return value
   return new ApiError(409, `the node ${older.id} is too old for https and host: upgrade it first`)

@@ -30,7 +30,7 @@ export function hostOf({ protocol, host }: Service): string {
   return host ?? (protocol === 'https' ? 'rewrite' : 'preserve')
 }
 
-/** Whether agents and nodes need the feature `network-services`, because bytes do not just pass. */
+/** Whether the agent has to read the requests, which agents and nodes of 0.3.0 do not provide. */
 export function needsHttp(service: Service): boolean {
   return service.protocol === 'https' || hostOf(service) !== 'preserve'
 }

@@ -46,7 +46,7 @@ export class ServiceStates {
     const ownersOf = (key: RouteKey) => table.servedBy(table.networkOf.get(key) ?? key)
     const nodeIds = routeKeys
       .flatMap(ownersOf)
-      .filter(({ features }) => features.has('network-services'))
+      .filter(({ features }) => features.has('services'))
       .map(({ id }) => id)
     const { results } = await gather(calls, [...new Set(nodeIds)], FINDINGS_CALL, routeKeys)
     const found = new Map<RouteKey, string[]>()
@@ -57,7 +57,7 @@ export class ServiceStates {
       // An older node cannot say more than that it has an upstream.
       const owners = table.servedBy(routeKey)
       const isReached =
-        causes.includes('') || owners.some(({ features }) => !features.has('network-services'))
+        causes.includes('') || owners.some(({ features }) => !features.has('services'))
       if (isReached && owners.length > 0) return { state: 'online', cause }
       const otherwise = owners.length > 0 ? 'does not respond' : 'is not connected'
       return { state: 'offline', cause: cause ?? `the agent of the network ${otherwise}` }
