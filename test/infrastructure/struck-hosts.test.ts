@@ -139,5 +139,5 @@ test('psql reaches a host through the one replica that has a route to it', async
   const replica = startInCloud(`--allow=${kept}`)
   await connected
   await session(keptUrl)
-  await replica.line(/network is unreachable/)
+  expect((await replica.line(/dial tcp (\S+): network is unreachable/))[1]).toBe(kept)
 }, 300_000)
