@@ -1,11 +1,16 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { Build } from '../releases/build.ts'
+import { releases } from '../releases/releases.ts'
 import { TestAuthority } from '../support/certificates.ts'
+import { startNodeProcess } from '../support/cluster.ts'
 import { startNginx, whyNot } from '../support/other-proxies.ts'
 import { ENDPOINT, startNetworkAgent, startServer } from '../support/piko.ts'
+import { whyNoPreviousRelease } from '../support/previous-release.ts'
 import { atNode, runPiko } from '../support/run-piko.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { stateFolder } from '../support/state-folder.ts'
 
 skipTestsIf(whyNot('nginx'))
 
@@ -52,3 +57,37 @@ test('curl reaches HTTPS virtual hosts of nginx; a wrong certificate is named', 
   expect(await curl('api', '/old', '-i')).toMatch(/^location: http:\/\/api.piko.test\/new\r$/im)
   expect(await curl('shop', '/', '-i')).toMatch(/^HTTP\/1.1 502 /)
 })
+
+test.skipIf(whyNoPreviousRelease() !== undefined)(
+  'after a return to 0.3.0, a request for an https service does not travel without TLS',
+  async () => {
+    const old = await Build.of(releases().find(({ version }) => version === '0.3.0').commit)
+    onTestFinished(() => old.remove())
+    const nginx = await startNginx('', ['return 200 plain;'])
+    const target = `127.0.0.1:${nginx.port}`
+    const flags = [`--state-dir=${stateFolder()}`]
+    const node = await startNodeProcess('n1', flags)
+    for (const protocol of ['http', 'https']) {
+      const line = `admin service create ${protocol} --via ${ENDPOINT} --target ${target}`
+      const at = `--server.url=http://127.0.0.1:${node.admin.port}`
+      expect(await runPiko(`${line} --protocol ${protocol} ${at}`)).toMatchObject({ code: 0 })
+    }
+    await node.program.stop('SIGTERM')
+
+    const { admin, proxy, upstream } = await startNodeProcess('n1', flags, old.program)
+    await startNetworkAgent(upstream, [target])
+    const statusOf = async (id) => {
+      const headers = { 'x-piko-endpoint': id }
+      return (await fetch(`http://127.0.0.1:${proxy.port}`, { headers })).status
+    }
+    await expect.poll(async () => statusOf('http')).toBe(200)
+    const { services } = await (
+      await fetch(`http://127.0.0.1:${admin.port}/api/v1/services`)
+    ).json()
+    expect(services.map(({ id, state }) => `${id} ${state}`)).toEqual([
+      'http online',
+      'https offline',
+    ])
+    expect(await statusOf('https')).not.toBe(200)
+  },
+)

@@ -31,7 +31,15 @@ import { pageOf } from '../../calls/page.ts'
 import type { LiveRecord } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'
-import { hostOf, needsHttp, protocolOf, SERVICE, type Service } from './service-record.ts'
+import {
+  hostOf,
+  HTTPS_MARK,
+  needsHttp,
+  protocolOf,
+  SERVICE,
+  type Service,
+  viaOf,
+} from './service-record.ts'
 import type { ServiceState, ServiceStates } from './service-states.ts'
 import type { ServiceUpstreams } from './service-upstreams.ts'
 
@@ -115,7 +123,7 @@ const listServices = operation({
   }),
   respond: async (source: ServiceSource, { query: { id, via, tenant, ...page } }) => {
     const matching = source.node.records.list(SERVICE).filter(({ key, value }) => {
-      if (via !== undefined && value.via !== via) return false
+      if (via !== undefined && viaOf(value) !== via) return false
       const { tenantId, endpointId } = splitRouteKey(asRouteKey(key))
       return (tenant ?? tenantId) === tenantId && (id ?? endpointId) === endpointId
     })
@@ -223,7 +231,7 @@ function checked(
   if (table.networkOf.get(routeKey) !== network && upstreams.countOf(network) >= PER_NETWORK_MAX) {
     return new ApiError(409, `a network has at most ${PER_NETWORK_MAX} services`)
   }
-  // An older node would send the requests for an https target without TLS.
+  // An older node would ignore `host`, and take an https service for offline.
   const older = [...table.nodes()].find(
     ({ status, features }) => status === 'reachable' && !features.has('services'),
   )
@@ -252,7 +260,7 @@ function serviceOf(settings: Settings): Service | string {
     return 'root_cas must be certificates as PEM, and nothing else'
   }
   return {
-    via,
+    via: protocol === 'https' ? via + HTTPS_MARK : via,
     target: formatHostPort(target),
     protocol,
     ...(host !== undefined && { host }),
@@ -279,7 +287,7 @@ function documentOf({ key, value }: LiveRecord<Service>, state: ServiceState): S
   return {
     id: endpointId,
     tenant_id: tenantId,
-    via: value.via,
+    via: viaOf(value),
     target: value.target,
     protocol: protocolOf(value),
     host: protocolOf(value) === 'tcp' ? undefined : hostOf(value),

@@ -6,7 +6,7 @@ import { splitRouteKey } from '../../tenants/route-key.ts'
 
 /** One target in the network of an agent, as an endpoint. */
 export interface Service {
-  /** The endpoint of the network, in the tenant of the service. */
+  /** The endpoint of the network, in the tenant of the service. Read it with `viaOf`. */
   readonly via: string
   /** `host:port`. */
   readonly target: string
@@ -19,6 +19,16 @@ export interface Service {
   readonly rootCas?: string | undefined
   readonly insecureSkipVerify?: boolean | undefined
   readonly sinceMs: number
+}
+
+/**
+ * Follows `via` in a service with `https`. A node of 0.3.0 would send its requests without TLS. No
+ * endpoint id has a control character, so such a node finds no network and sends nothing.
+ */
+export const HTTPS_MARK = '\u001e'
+
+export function viaOf({ via }: Service): string {
+  return via.replace(HTTPS_MARK, '')
 }
 
 export function protocolOf({ protocol }: Service): 'http' | 'https' | 'tcp' {

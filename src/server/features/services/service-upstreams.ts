@@ -16,7 +16,7 @@ import { DISREGARD } from '../../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../../upstreams/registry.ts'
 import type { LocalUpstream, StreamKind } from '../../upstreams/upstream.ts'
 import type { NodeServices } from '../feature.ts'
-import { hostOf, needsHttp, protocolOf, type Service } from './service-record.ts'
+import { hostOf, needsHttp, protocolOf, type Service, viaOf } from './service-record.ts'
 
 /** One version of a service in this process. */
 export interface ServiceEntry {
@@ -80,7 +80,7 @@ export class ServiceUpstreams {
   }
 
   private add(routeKey: RouteKey, service: Service): void {
-    const network = routeKeyOf(splitRouteKey(routeKey).tenantId, service.via)
+    const network = routeKeyOf(splitRouteKey(routeKey).tenantId, viaOf(service))
     const entry: ServiceEntry = {
       routeKey,
       network,

@@ -4,7 +4,7 @@ import type { RequestFilter } from '../../access/request-filter.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import { defineFeature } from '../feature.ts'
 import { SERVICE_OPERATIONS } from './service-operations.ts'
-import { protocolOf, SERVICE, type Service } from './service-record.ts'
+import { protocolOf, SERVICE, type Service, viaOf } from './service-record.ts'
 import { ServiceStates } from './service-states.ts'
 import { ServiceUpstreams } from './service-upstreams.ts'
 
@@ -41,14 +41,13 @@ export const services = defineFeature({
 })
 
 function filterOf(service: Service, current: () => Service | undefined): RequestFilter {
-  const { via, target } = service
   const takesRequests = protocolOf(service) !== 'tcp'
   return {
     // A listener of the same name would get a share of the connections.
     listener: () => TAKEN,
     request: ({ request }) => {
       const now = current()
-      if (now?.via !== via || now.target !== target) return MOVED
+      if (now?.target !== service.target || viaOf(now) !== viaOf(service)) return MOVED
       // Servers such as Redis run lines of a request as commands, and any web page can send one.
       return request.isTcp || takesRequests ? undefined : NO_HTTP
     },
