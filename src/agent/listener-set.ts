@@ -148,7 +148,11 @@ export class ListenerSet {
   /** A listener that retires permits what its endpoint permits now, which may be nothing. */
   private setLists(networks: readonly TcpListenerConfig[]): void {
     for (const { config, listener } of this.members) {
-      if (config.protocol === 'network') listener.setList?.(config)
+      if (config.protocol !== 'network') continue
+      listener.setList?.(config)
+      if (config.allow.length > 0) continue
+      const about = { 'endpoint-id': config.endpointId }
+      this.options.logger.warn('the allow-list is empty: the network permits no target', about)
     }
     for (const [listener, endpointId] of this.retiring) {
       const lists = networks.filter((config) => config.endpointId === endpointId)

@@ -176,14 +176,14 @@ const withholdAllow = flag({
     'client still learns whether the target that it asks for is allowed.',
 })
 
-export const MISSING_ALLOW =
-  'missing allow: a network needs the targets that it permits, such as 10.0.0.0/24:5432'
-
 type ListenerPlace = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: string } & {
   readonly [Key in 'allow' | 'hosts']: readonly string[]
 }
 
-/** A network has `allow`, every other listener `addr`. */
+/**
+ * A network has `allow`, every other listener `addr`. An empty `allow` is no mistake: a refused file
+ * would leave the last entry in force after it was struck.
+ */
 function* placeMistakes(listener: ListenerPlace): Generator<Diagnostic> {
   const { protocol, addr, allow, hosts, proxyProtocol: header } = listener
   if (protocol !== 'network') {
@@ -191,7 +191,6 @@ function* placeMistakes(listener: ListenerPlace): Generator<Diagnostic> {
     if (allow.length > 0) yield { at: 'allow', text: 'allow is for network listeners' }
     return
   }
-  if (allow.length === 0) yield { at: 'allow', text: MISSING_ALLOW }
   const others = { addr: addr !== '', hosts: hosts.length > 0, proxy_protocol: header !== 'none' }
   for (const [at, isSet] of Object.entries(others)) {
     if (isSet) yield { at, text: `${at} is not for network listeners` }

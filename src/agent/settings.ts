@@ -18,10 +18,12 @@ import {
 import {
   listenerFields,
   listenerSection,
-  MISSING_ALLOW,
   networkListenerFields,
   tcpListenerFields,
 } from './listener-settings.ts'
+
+const MISSING_ALLOW =
+  'missing allow: a network needs the targets that it permits, such as 10.0.0.0/24:5432'
 
 const connectSection = section(
   {

@@ -127,6 +127,12 @@ test('a struck host is cut off whatever the cluster does; psql to another lives'
   await change({ allow: [kept, struck], timeout: '9s' })
   await eventually(async () => expect(await reachesStruck()).toBe(true))
   expect(await backendOf()).toBe(backend)
+
+  // YAML reads a list whose last entry was struck as null.
+  const warned = agent.nextLine(/the allow-list is empty/)
+  await change({ allow: null, timeout: '9s' })
+  await warned
+  expect([await reachesStruck(), await toStruck()]).toEqual([false, ''])
 }, 300_000)
 
 test('psql reaches a host through the one replica that has a route to it', async () => {
