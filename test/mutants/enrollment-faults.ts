@@ -219,6 +219,14 @@ export const ENROLLMENT_FAULTS: readonly Fault[] = [
     tests: ['test/system/agent-life.test.ts'],
   },
   {
+    name: 'stranger-approved-by-name',
+    file: 'src/server/features/agents/enrollment/agent-operations.ts',
+    search: "agent.waiting?.cause === 'forgotten' && fingerprint === undefined",
+    replace: 'false',
+    why: 'A script that approves all waiting agents admits one that has no join key.',
+    tests: ['test/system/agent-life.test.ts'],
+  },
+  {
     name: 'ledger-revives-agent-of-tenant',
     file: 'src/server/features/agents/enrollment/enrollment-ledger.ts',
     search: 'own !== undefined && tenants',

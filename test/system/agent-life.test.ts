@@ -275,11 +275,13 @@ test('a forgotten agent holds nothing until an operator approves its key pair', 
   expect(node.server.parts.records.list(AGENT)).toEqual([])
   const query = { key_fingerprint: '0'.repeat(32) }
   expect(await api.call('approveAgent', { params, query })).toMatchObject({ status: 409 })
+  expect((await api.call('approveAgent', { params })).body.error).toMatch('nothing proves')
+  query.key_fingerprint = /[\da-f]{32}/.exec(await askOnce(node, 'acme-0', '', stateDir))[0]
 
   await enrollAt(node.url, 'acme', await makeJoinKey(node, { names: 'acme' }))()
-  expect((await api.call('approveAgent', { params })).body.error).toMatch('acme overlaps')
+  expect((await api.call('approveAgent', { params, query })).body.error).toMatch('acme overlaps')
   await api.get('clearAgent', { params: { name: 'acme' } })
-  await api.get('approveAgent', { params })
+  await api.get('approveAgent', { params, query })
   await listenOn('acme', { url: node.url, token: enrollAt(node.url, '', '', stateDir) })
   const granted = { state: 'online', labels: terms.labels, enrollment: { shared: ['acme'] } }
   expect(await api.get('getAgent', { params })).toMatchObject(granted)

@@ -113,7 +113,7 @@ const approveAgent = adminCommand({
   summary: 'Let in an agent that waits for approval',
   description:
     'An agent waits if it is new, re-imaged or forgotten. Compare its key fingerprint with the ' +
-    'one in its log. It connects with its next attempt.',
+    'one in its log; a forgotten one needs --key-fingerprint. It connects with its next attempt.',
   examples: ['piko admin agent approve pump-17'],
   own: section({
     tenant: tenantFlag,

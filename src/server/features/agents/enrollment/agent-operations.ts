@@ -57,7 +57,9 @@ const approveAgent = operation({
   params: AGENT_PARAMETERS.params,
   query: {
     ...AGENT_PARAMETERS.query,
-    key_fingerprint: optional(nonEmpty(text('Approves only this key pair; otherwise 409.'))),
+    key_fingerprint: optional(
+      nonEmpty(text('Approves only this key pair; otherwise 409. A forgotten agent needs it.')),
+    ),
   },
   response: changed,
   respond: async ({ node }: Source, { params: { name }, query }) =>
@@ -133,6 +135,11 @@ async function approve(node: NodeServices, key: string, fingerprint: string | un
   const agent = candidate ?? enrolled
   if (agent === undefined) return notEnrolled(key)
   if (agent.state === 'removed') return wasRemoved(key)
+  // It has shown no join key. A script that approves all who wait must not let a stranger in.
+  if (agent.waiting?.cause === 'forgotten' && fingerprint === undefined) {
+    const advice = "approve it with the key fingerprint from the agent's log"
+    return new ApiError(409, `nothing proves that ${key} was enrolled before; ${advice}`)
+  }
   const own = keyFingerprint(agent.publicKey)
   if ((fingerprint ?? own) !== own)
     return new ApiError(409, `${key} has the key fingerprint ${own}`)
