@@ -22,6 +22,8 @@ import {
   tcpListenerFields,
 } from './listener-settings.ts'
 
+export const NO_LISTENERS = 'no listeners configured'
+
 const MISSING_ALLOW =
   'missing allow: a network needs the targets that it permits, such as 10.0.0.0/24:5432'
 
@@ -117,7 +119,7 @@ export const agentConfig = section(
     *check({ listeners, connect, stateDir }) {
       yield* enrollmentMistakes({ connect, stateDir })
       yield* longEndpointIds('listeners', listeners, connect.tenantId)
-      if (listeners.length === 0) yield 'no listeners configured'
+      if (listeners.length === 0) yield NO_LISTENERS
     },
     checkFiles: missingJoinKey,
   },

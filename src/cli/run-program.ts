@@ -1,4 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises'
+import type { ConfigDiagnostic } from '../config/diagnostics/diagnostic.ts'
 import { ConfigReload } from '../config/reload/config-reload.ts'
 import type { ConfigSource, ReloadOutcome } from '../config/reload/config-reload.ts'
 import type { ConfigOf, Section } from '../config/schema/section.ts'
@@ -40,6 +41,11 @@ export interface ProgramOptions<Root extends Section, Config> {
   readonly source: ConfigSource<Root>
   /** Converts the loaded settings into the program's configuration. */
   readonly read: (config: ConfigOf<Root>) => Config
+  /** What takes the place of the configuration in force after a refused reload, if anything. */
+  readonly ifRefused?: (
+    inForce: Config,
+    problems: readonly ConfigDiagnostic[],
+  ) => Config | undefined
   /** Imports the code of the program, which help and a wrong command line do not need. */
   readonly create: (config: Config, logger: Logger) => Promise<Program<Config>>
   readonly context: CommandContext
@@ -131,13 +137,19 @@ async function showSummary<Config>(
 function watchConfig<Root extends Section, Config extends { readonly log: LogConfig }>(
   program: Program<Config>,
   log: ProgramLog,
-  { source, read }: ProgramOptions<Root, Config>,
+  { source, read, ifRefused }: ProgramOptions<Root, Config>,
 ): ConfigReload<Root> {
+  let inForce = read(source.config)
   const target = {
     async reload(changed: ConfigOf<Root>, valueSources: ValueSources) {
       const config = read(changed)
       await program.reload(config, valueSources)
+      inForce = config
       log.configure(config.log)
+    },
+    refused(problems: readonly ConfigDiagnostic[]) {
+      const config = ifRefused?.(inForce, problems)
+      if (config !== undefined) void program.reload(config, source.valueSources)
     },
   }
   const reloading = new ConfigReload(source, target, {

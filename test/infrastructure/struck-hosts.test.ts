@@ -42,7 +42,7 @@ async function startSite(tunnelsMax) {
 
   const file = join(stateFolder(), 'agent.yaml')
   const write = (listener) => {
-    const listeners = [{ endpoint_id: 'site', protocol: 'network', ...listener }]
+    const listeners = listener ? [{ endpoint_id: 'site', protocol: 'network', ...listener }] : []
     const connect = { url: `http://${cloud.address}:8001` }
     writeFileSync(`${file}.new`, JSON.stringify({ grace_period: '1h', connect, listeners }))
     renameSync(`${file}.new`, file)
@@ -87,6 +87,7 @@ async function startSite(tunnelsMax) {
     struck,
     keptUrl,
     struckUrl,
+    write,
     change,
     session,
     reachesStruck,
@@ -132,6 +133,13 @@ test('a struck host is cut off whatever the cluster does; psql to another lives'
   const warned = agent.nextLine(/the allow-list is empty/)
   await change({ allow: null, timeout: '9s' })
   await warned
+  expect([await reachesStruck(), await toStruck()]).toEqual([false, ''])
+
+  await change({ allow: [struck], timeout: '9s' })
+  await session(urls.struckUrl)
+  const closed = agent.nextLine(/the allow-list is empty/)
+  urls.write(undefined)
+  await closed
   expect([await reachesStruck(), await toStruck()]).toEqual([false, ''])
 }, 300_000)
 

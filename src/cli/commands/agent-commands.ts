@@ -15,6 +15,7 @@ import {
   enrollConfig,
   httpAgent,
   networkAgent,
+  NO_LISTENERS,
   tcpAgent,
 } from '../../agent/settings.ts'
 import {
@@ -23,6 +24,7 @@ import {
   SERVICE_ADDRESS_FORMS,
   TCP_SERVICE_ADDRESS_FORMS,
 } from '../../agent/service/service-address.ts'
+import type { ConfigDiagnostic } from '../../config/diagnostics/diagnostic.ts'
 import { list, section, type Section } from '../../config/schema/section.ts'
 import type { Logger } from '../../log/logger.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
@@ -44,9 +46,23 @@ const agentStartCommand = defineCommand({
   examples: ['piko agent start --config.path agent.yaml'],
   root: agentConfig,
   async run({ config, source, context }) {
-    return runProgram({ context, config, source, read: (changed) => changed, create: createAgent })
+    const read = (changed: AgentConfig): AgentConfig => changed
+    const ifRefused = closeNetworks
+    return runProgram({ context, config, source, read, ifRefused, create: createAgent })
   },
 })
+
+/** A file without listeners is refused, but whoever has struck the last network wants it closed. */
+function closeNetworks(
+  config: AgentConfig,
+  problems: readonly ConfigDiagnostic[],
+): AgentConfig | undefined {
+  if (!problems.some(({ text }) => text === NO_LISTENERS)) return undefined
+  const listeners = config.listeners.map((listener) =>
+    listener.protocol === 'network' ? { ...listener, allow: [] } : listener,
+  )
+  return { ...config, listeners }
+}
 
 const agentHttpCommand = defineCommand({
   words: ['agent', 'http'],

@@ -15,6 +15,8 @@ export interface Reloadable<Config> {
    * applied; then nothing has changed.
    */
   reload(config: Config, valueSources: ValueSources): void | Promise<void>
+  /** Called in place of `reload` when the settings are invalid. */
+  refused?(problems: readonly ConfigDiagnostic[]): void
 }
 
 /** The logger of a reload. */
@@ -138,6 +140,7 @@ export class ConfigReload<Root extends Section> {
       reason,
     })
     this.report({ reason })
+    if (isConfig) this.target.refused?.(error.problems)
   }
 }
 
