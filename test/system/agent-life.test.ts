@@ -257,8 +257,10 @@ test('a re-imaged device is not approved while the old one is back', async () =>
   rmSync(join(stateDir, 'agent.key'))
   expect(await askOnce(node, 'pump-1', joinKey, stateDir)).toMatch(/waits .*reimaged/)
   expect(() => readFileSync(join(stateDir, 'agent.receipt'))).toThrow('ENOENT')
+  expect(await api.get('getAgent', PUMP)).toMatchObject({ state: 'pending' })
   await listenOn('pump-1', { url, token })
   expect((await api.call('approveAgent', PUMP)).body.error).toMatch('is online')
+  expect(await api.get('getAgent', PUMP)).toMatchObject({ state: 'online' })
 })
 
 test('a forgotten agent holds nothing until an operator approves its key pair', async () => {

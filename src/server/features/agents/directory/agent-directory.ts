@@ -152,11 +152,12 @@ class AgentDirectory implements AgentSource {
 
   private recordChanged(key: string): void {
     if (this.primary === undefined) return
-    const record = candidateOf(this.node.records, key)?.agent ?? agentOf(this.node.records, key)
+    const record = agentOf(this.node.records, key)
+    const candidate = candidateOf(this.node.records, key)?.agent
     const saved = this.node.records.get(LAST_SEEN, key)?.value
     this.hasEnrolled = true
-    this.agents.recordChanged(splitAgentKey(key), record, saved)
-    if (saved !== undefined && record === undefined) this.saver.orphans.add(key)
+    this.agents.recordChanged(splitAgentKey(key), record, saved, candidate)
+    if (saved !== undefined && (record ?? candidate) === undefined) this.saver.orphans.add(key)
     else this.saver.orphans.delete(key)
   }
 

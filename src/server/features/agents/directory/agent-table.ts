@@ -45,7 +45,9 @@ export class AgentRow {
   readonly id: string
   readonly tenantId: string
   readonly isEnrolled: boolean
-  record: AgentRecord | undefined
+  enrolled: AgentRecord | undefined
+  /** The record of another key pair that asks for the name. */
+  candidate: AgentRecord | undefined
   /** One entry for each process at which the agent has tunnels; empty while it is offline. */
   present = NOWHERE
   /** What is known from tunnels that have ended, or from the LAST_SEEN record. */
@@ -65,6 +67,12 @@ export class AgentRow {
     this.id = id
     this.tenantId = tenantId
     this.isEnrolled = isEnrolled
+  }
+
+  /** A candidate never hides the enrolled agent while that is at work. */
+  get record(): AgentRecord | undefined {
+    const { enrolled, candidate } = this
+    return this.present.length > 0 ? (enrolled ?? candidate) : (candidate ?? enrolled)
   }
 
   /** An enrolled agent is listed only with its record. Its tunnels may come sooner or end later. */
@@ -165,14 +173,17 @@ export class AgentTable {
     name: AgentName,
     record: AgentRecord | undefined,
     saved: LastSeen | undefined,
+    candidate?: AgentRecord,
   ): void {
     const row = this.rowOf(listedId({ ...name, isEnrolled: true }))
     // At the start both records are loaded before either is reported, so the second report is a
     // repeat.
-    if (record !== undefined && row.record === record && row.savedAtMs === saved?.atMs) return
-    row.record = record
+    const isSame = row.enrolled === record && row.candidate === candidate
+    if (record !== undefined && isSame && row.savedAtMs === saved?.atMs) return
+    row.enrolled = record
+    row.candidate = candidate
     row.savedAtMs = saved?.atMs ?? 0
-    if ((row.past?.atMs ?? 0) < (record?.enrolledAtMs ?? 0)) row.past = undefined
+    if ((row.past?.atMs ?? 0) < (row.record?.enrolledAtMs ?? 0)) row.past = undefined
     if (saved !== undefined) row.addPast(saved)
     this.reindex(row)
   }
