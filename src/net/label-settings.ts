@@ -11,6 +11,7 @@ import { list, type List } from '../config/schema/section.ts'
 export type Label = readonly [name: string, value: string]
 
 interface LabelListOptions {
+  readonly ifEmpty?: 'harmless' | 'refused'
   readonly help: string
   readonly required?: boolean
 }
@@ -31,9 +32,10 @@ const LABEL: Kind<Label> = {
 }
 
 /** The labels of a listener, or those that it must have. */
-export function labelList({ help, required = false }: LabelListOptions): List<Label> {
+export function labelList(options: LabelListOptions): List<Label> {
+  const { help, required = false, ifEmpty = 'harmless' } = options
   return list({
-    ifEmpty: 'harmless',
+    ifEmpty,
     of: defineField(LABEL, { help: 'A label.' }),
     help,
     required,

@@ -144,7 +144,7 @@ const changeAgent = adminCommand({
       ifEmpty: 'refused',
       help: 'Its endpoints, with the shared ones: ids, or beginnings and *. {name} is its name.',
     }),
-    labels: labelList({ help: 'Its labels in the list of agents.' }),
+    labels: labelList({ ifEmpty: 'refused', help: 'Its labels in the list of agents.' }),
     dropLabels: flag({ help: 'Whether to leave it without labels.' }),
   }),
   call: ({ positionals: [name = ''], own: { tenant, listen, labels, dropLabels } }) => ({

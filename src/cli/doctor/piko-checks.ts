@@ -80,7 +80,7 @@ async function checkEnrolled(list: CheckList, target: PikoTarget, enrolling: Enr
       const listener = { ...enrolled, endpointId }
       checkToken(await refusal(await ask(listener)), listener)
     }
-    return 'accepted for every endpoint'
+    return "accepted for the agent's endpoints"
   })
   await list.run('tunnel', async () => checkTunnel(enrolled))
 }

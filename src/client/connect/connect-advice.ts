@@ -45,7 +45,9 @@ export function adviceOn(reason: PikoError, credentials: Credentials): string | 
   const text = reason.message.replace(/^\d+: /, '')
   if (credentials.isEnrolled === true && text !== 'unknown tenant') {
     if (text !== 'endpoint not permitted') return undefined
-    return `the join key did not permit ${JSON.stringify(endpointId)}${permittedText(claims)}`
+    // Its token may be older than an operator's change, so the patterns in it may be wrong.
+    const remedy = 'an operator can add it with piko admin agent change --listen'
+    return `the enrollment does not permit ${JSON.stringify(endpointId)}; ${remedy}`
   }
   switch (text) {
     case 'missing authorization':
