@@ -181,8 +181,8 @@ type ListenerPlace = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: 
 }
 
 /**
- * A network has `allow`, every other listener `addr`. An empty `allow` is no mistake: a refused file
- * would leave the last entry in force after it was struck.
+ * A network has `allow`, every other listener `addr`. An empty `allow` is no mistake: a refused
+ * file would leave the last entry in force after it was struck.
  */
 function* placeMistakes(listener: ListenerPlace): Generator<Diagnostic> {
   const { protocol, addr, allow, hosts, proxyProtocol: header } = listener
