@@ -14,5 +14,14 @@ export function nodeFeatures(field: unknown): Features<NodeFeature> {
   return new Set(members.keys())
 }
 
-/** The value of the gossip key `features`: words separated by spaces. */
-export const GOSSIPED_FEATURES = OWN_NODE_FEATURES.join(' ')
+/** The names up to this one fill a value of gossip. */
+const FIRST_VALUE_NAMES = OWN_NODE_FEATURES.indexOf('votes') + 1
+
+/**
+ * The keys of gossip with this node's features (cluster/node.ts), in the order in which to publish
+ * them. Gossip keeps that order, so a peer that has `features` never takes this node for older.
+ */
+export const GOSSIPED_FEATURES: readonly (readonly [key: string, value: string])[] = [
+  ['later_features', OWN_NODE_FEATURES.slice(FIRST_VALUE_NAMES).join(' ')],
+  ['features', OWN_NODE_FEATURES.slice(0, FIRST_VALUE_NAMES).join(' ')],
+]

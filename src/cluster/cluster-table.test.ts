@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
 import { ClusterTable } from './cluster-table.ts'
-import { endpointKey, FEATURES_KEY, RELAY_VERSION_KEY, tlsKey } from './node.ts'
+import { endpointKey, FEATURES_KEY, LATER_FEATURES_KEY, RELAY_VERSION_KEY, tlsKey } from './node.ts'
 import { asRouteKey } from './route-key.ts'
 
 function newTable(inFlight: (nodeId: string) => number = () => 0): ClusterTable {
@@ -156,6 +156,15 @@ test('ClusterTable: a node that joins again has announced nothing yet', () => {
   // The older build is a new process under the same id.
   table.joined('n2', 'n2:1', 0)
   expect(table.node('n2')).toMatchObject({ relayVersion: 1, features: new Set() })
+})
+
+test('ClusterTable: the features of a node are those of both keys', () => {
+  const table = newTable()
+  table.joined('n2', 'n2:1', 0)
+  table.upserted('n2', LATER_FEATURES_KEY, 'swims', 0)
+  table.upserted('n2', FEATURES_KEY, 'avoid-node', 0)
+  table.upserted('n2', LATER_FEATURES_KEY, 'flies', 0)
+  expect(table.node('n2')?.features).toEqual(new Set(['avoid-node', 'flies']))
 })
 
 test.each(['', ' ', 'Avoid', 'a  b', 'a b ', 'a,b', '"a"', `a ${'x'.repeat(33)}`])(

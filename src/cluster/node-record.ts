@@ -10,6 +10,8 @@ import type { RouteKey } from './route-key.ts'
 
 const NO_FEATURES: ReadonlySet<string> = new Set()
 
+type FeaturesKind = 'features' | 'later-features'
+
 /** A node in the ClusterTable, which changes it as gossip reports. */
 export interface NodeRecord extends ClusterNode {
   gossipAddress: string
@@ -19,6 +21,8 @@ export interface NodeRecord extends ClusterNode {
   adminTls: boolean
   relayVersion: number
   features: ReadonlySet<string>
+  /** The values of the two keys that `features` is made of. */
+  readonly announced: Record<FeaturesKind, string>
   isLeaving: boolean
   records: string
   laterRecords: string
@@ -38,6 +42,7 @@ export function newRecord(id: string, gossipAddress: string, isWorker = false): 
     adminTls: false,
     relayVersion: FIRST_RELAY_VERSION,
     features: NO_FEATURES,
+    announced: { features: '', 'later-features': '' },
     isLeaving: false,
     records: '',
     laterRecords: '',
@@ -52,7 +57,7 @@ export function setFact(node: NodeRecord, kind: NodeKey['kind'], value: string):
   else if (kind === 'admin-address') node.adminAddress = value
   else if (kind === 'admin-tls') node.adminTls = value === 'true'
   else if (kind === 'relay-version') node.relayVersion = parseRelayVersion(value)
-  else if (kind === 'features') node.features = parseFeatures(value)
+  else if (kind === 'features' || kind === 'later-features') setFeatures(node, kind, value)
   else if (kind === 'leaving') node.isLeaving = value === 'true'
   else if (kind === 'records') node.records = value
   else if (kind === 'later-records') node.laterRecords = value
@@ -62,5 +67,11 @@ export function setFact(node: NodeRecord, kind: NodeKey['kind'], value: string):
 /** The node took back what it had announced. */
 export function forgetFact(node: NodeRecord, kind: NodeKey['kind']): void {
   if (kind === 'relay-version') node.relayVersion = FIRST_RELAY_VERSION
-  else if (kind === 'features') node.features = NO_FEATURES
+  else if (kind === 'features' || kind === 'later-features') setFeatures(node, kind, '')
+}
+
+function setFeatures(node: NodeRecord, kind: FeaturesKind, value: string): void {
+  node.announced[kind] = value
+  const { features: first, 'later-features': later } = node.announced
+  node.features = new Set([...parseFeatures(first), ...parseFeatures(later)])
 }

@@ -14,6 +14,8 @@ export const ADMIN_TLS_KEY = 'admin_tls'
 export const RELAY_VERSION_KEY = 'relay_version'
 /** The features of the node, separated by spaces (announcement/features.ts). */
 export const FEATURES_KEY = 'features'
+/** The features that do not fit into the value of FEATURES_KEY. Nodes of 0.3.0 do not read it. */
+export const LATER_FEATURES_KEY = 'later_features'
 /** Set by a node that was told to stop: it serves its upstreams and accepts no new ones. */
 export const LEAVING_KEY = 'leaving'
 /** A digest of the shared records that the node holds, and the counter of the newest one. */
@@ -105,6 +107,7 @@ const KINDS = {
   [ADMIN_TLS_KEY]: 'admin-tls',
   [RELAY_VERSION_KEY]: 'relay-version',
   [FEATURES_KEY]: 'features',
+  [LATER_FEATURES_KEY]: 'later-features',
   [LEAVING_KEY]: 'leaving',
   [RECORDS_KEY]: 'records',
   [LATER_RECORDS_KEY]: 'later-records',

@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 import { dirname } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
-import { RELAY_VERSION_KEY, FEATURES_KEY } from '../cluster/node.ts'
+import { RELAY_VERSION_KEY } from '../cluster/node.ts'
 import { GOSSIPED_FEATURES } from '../announcement/node-announcement.ts'
 import { openLog, type ProgramLog } from '../log/json-logger.ts'
 import { TcpTransport } from '../mux/tcp-transport.ts'
@@ -160,7 +160,7 @@ export class Worker {
     const { id, path } = change
     table.workerJoined(id, path)
     table.upserted(id, RELAY_VERSION_KEY, String(RELAY_VERSION), performance.now())
-    table.upserted(id, FEATURES_KEY, GOSSIPED_FEATURES, performance.now())
+    for (const [key, value] of GOSSIPED_FEATURES) table.upserted(id, key, value, performance.now())
   }
 
   private reload(config: ServerConfig): void {

@@ -42,7 +42,7 @@ export class FakeCluster {
       logger = new RecordingLogger(),
     } = options
     const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
-    const keys = new Map([[FEATURES_KEY, isOlder ? 'node-calls' : GOSSIPED_FEATURES]])
+    const keys = new Map(isOlder ? [[FEATURES_KEY, 'node-calls']] : GOSSIPED_FEATURES)
     const records = new RecordStore({
       nodeId,
       calls: this.calls.from(nodeId),

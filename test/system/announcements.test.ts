@@ -198,7 +198,7 @@ test('nodes tell each other what they read and understand', async () => {
   const { Entries } = JSON.parse(text) as { Entries: { key: string; value: string }[] }
   const told = new Map(Entries.map(({ key, value }) => [key, value]))
   expect(told.get('relay_version')).toBe('1')
-  expect(told.get('features')).toBe(GOSSIPED_FEATURES)
+  for (const [key, value] of GOSSIPED_FEATURES) expect(told.get(key)).toBe(value)
 })
 
 test('requests come through tunnels with an announcement', async () => {

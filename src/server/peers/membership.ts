@@ -1,13 +1,7 @@
 import { randomInt } from 'node:crypto'
 import { Socket } from 'node:net'
 import { GOSSIPED_FEATURES } from '../../announcement/node-announcement.ts'
-import {
-  endpointKey,
-  FEATURES_KEY,
-  hostKey,
-  LEAVING_KEY,
-  RELAY_VERSION_KEY,
-} from '../../cluster/node.ts'
+import { endpointKey, hostKey, LEAVING_KEY, RELAY_VERSION_KEY } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
 import type { MembershipEvent } from '../../gossip/events.ts'
@@ -155,7 +149,7 @@ export class Membership implements GossipHost {
     this.started = { gossiper, join }
     // Publish these before any endpoint: other nodes need them to relay requests to this node.
     this.advertise(RELAY_VERSION_KEY, String(RELAY_VERSION))
-    this.advertise(FEATURES_KEY, GOSSIPED_FEATURES)
+    for (const [key, value] of GOSSIPED_FEATURES) this.advertise(key, value)
     this.schedule()
   }
 

@@ -1,5 +1,5 @@
 import { GOSSIPED_FEATURES } from '../../../../src/announcement/node-announcement.ts'
-import { FEATURES_KEY, LEAVING_KEY, PROXY_ADDRESS_KEY } from '../../../../src/cluster/node.ts'
+import { LEAVING_KEY, PROXY_ADDRESS_KEY } from '../../../../src/cluster/node.ts'
 import { SecretText } from '../../../../src/config/schema/secret-text.ts'
 import { RecordingLogger } from '../../../support/recording-logger.ts'
 import { Metrics } from '../../../../src/metrics/metrics.ts'
@@ -255,7 +255,7 @@ export class SimNode {
     this.started = { process, join }
     this.state = 'joining'
     this.watch.joins(this)
-    this.advertise(FEATURES_KEY, GOSSIPED_FEATURES)
+    for (const [key, value] of GOSSIPED_FEATURES) this.advertise(key, value)
     this.records.start()
     await join.wait()
     gossiper.beginAlone()
