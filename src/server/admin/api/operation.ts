@@ -1,3 +1,5 @@
+import type { NodeFeature } from '../../../announcement/features.ts'
+import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { NodeCallError } from '../../calls/node-calls.ts'
 import { type RecordErrorCode, RecordError } from '../../records/record-set.ts'
 import type { EventStream } from './event-stream.ts'
@@ -161,4 +163,17 @@ function refusalOf(error: unknown): ApiError {
   if (!(error instanceof NodeCallError)) throw error
   // `failed`: the node has responded that it cannot.
   return new ApiError(error.code === 'failed' ? 409 : 502, error.message)
+}
+
+/** Refuses a write that nodes without the feature would misread, while the cluster has one. */
+export function olderNodeError(
+  table: ClusterTable,
+  feature: NodeFeature,
+  what: string,
+): ApiError | undefined {
+  for (const { id, status, features } of table.nodes()) {
+    if (id === table.localNode.id || status !== 'reachable' || features.has(feature)) continue
+    return new ApiError(409, `the node ${id} is too old for ${what}: upgrade all nodes first`)
+  }
+  return undefined
 }

@@ -12,7 +12,7 @@ import {
   pageLimit,
   WRITTEN,
 } from '../../admin/api/members.ts'
-import { ApiError, operation } from '../../admin/api/operation.ts'
+import { ApiError, olderNodeError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
   list,
@@ -232,11 +232,8 @@ function checked(
     return new ApiError(409, `a network has at most ${PER_NETWORK_MAX} services`)
   }
   // An older node would ignore `host`, and take an https service for offline.
-  const older = [...table.nodes()].find(
-    ({ status, features }) => status === 'reachable' && !features.has('services'),
-  )
-  if (older === undefined || !needsHttp(value)) return value
-  return new ApiError(409, `the node ${older.id} is too old for https and host: upgrade it first`)
+  const older = needsHttp(value) ? olderNodeError(table, 'services', 'https and host') : undefined
+  return older ?? value
 }
 
 /** A text says what is wrong with the settings. */

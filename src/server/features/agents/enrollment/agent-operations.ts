@@ -1,6 +1,6 @@
 import { DAY_MS } from '../../../../std/duration.ts'
 import { WRITTEN } from '../../../admin/api/members.ts'
-import { ApiError, operation } from '../../../admin/api/operation.ts'
+import { ApiError, olderNodeError, operation } from '../../../admin/api/operation.ts'
 import {
   list,
   mayBeEmpty,
@@ -31,7 +31,7 @@ import { overlapRefusal } from './admission.ts'
 import { CLEARED, JOIN_KEY, listenOf } from './join-key.ts'
 import { ENROLL, ENROLL_TIMEOUT_MS, hasDurableStorage } from './registrar.ts'
 import { enrollmentId, type Roster } from './roster.ts'
-import { mistakeInTerms, olderNodeError } from './terms.ts'
+import { mistakeInTerms } from './terms.ts'
 
 const UNDECIDED = new Set<RecordErrorCode>(['minority', 'not-confirmed'])
 
@@ -169,7 +169,7 @@ async function change({ node, roster }: Source, name: AgentName, terms: MembersO
   const patterns = terms.listen && [...new Set(listenOf({ listen: terms.listen }, name.name))]
   const mistake = mistakeInTerms({ ...terms, listen: patterns }, name.tenantId)
   if (mistake !== undefined) return new ApiError(400, mistake)
-  const older = olderNodeError(node.table, 'changes of agents')
+  const older = olderNodeError(node.table, 'changes-agents', 'changes of agents')
   if (older !== undefined) return older
   const { swap } = await records.readForSwap(AGENT_CHANGE, key)
   const agent = agentOf(records, key)

@@ -2,7 +2,7 @@ import { AGENT_NAME_RULE, isAgentName } from '../../../../announcement/enrollmen
 import { isAuthEnabled } from '../../../../auth/settings.ts'
 import { DAY_MS, parseDuration } from '../../../../std/duration.ts'
 import { unknownTenant, WRITTEN } from '../../../admin/api/members.ts'
-import { ApiError, operation } from '../../../admin/api/operation.ts'
+import { ApiError, olderNodeError, operation } from '../../../admin/api/operation.ts'
 import {
   flag,
   integer,
@@ -33,7 +33,7 @@ import {
 } from './join-key.ts'
 import { hasDurableStorage, NEEDS_STORAGE } from './registrar.ts'
 import type { Roster } from './roster.ts'
-import { mistakeInTerms, olderNodeError } from './terms.ts'
+import { mistakeInTerms } from './terms.ts'
 
 const LIFETIME_MAX_MS = 3_660 * DAY_MS
 /** How long an expired key stays listed. Agents that use it are told "expired", not "unknown". */
@@ -154,7 +154,9 @@ const createJoinKey = operation({
     const isPlain = shared.length === 0 && reenroll === 'never'
     const obstacle =
       obstacleAt(source.node, tenantId) ??
-      (isPlain ? undefined : olderNodeError(source.node.table, 'shared and reenroll'))
+      (isPlain
+        ? undefined
+        : olderNodeError(source.node.table, 'changes-agents', 'shared and reenroll'))
     if (obstacle !== undefined) return obstacle
     await source.rotate()
     const id = joinKeyId(value.hash)

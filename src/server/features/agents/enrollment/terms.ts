@@ -1,7 +1,5 @@
 import { isLabel, LABELS_MAX } from '../../../../announcement/agent-announcement.ts'
-import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import { endpointIdError } from '../../../../net/endpoint-id.ts'
-import { ApiError } from '../../../admin/api/operation.ts'
 
 /** The patterns of one agent, with the shared ones. Each of its tokens carries them all. */
 export const PATTERNS_MAX = 16
@@ -28,14 +26,4 @@ export function mistakeInTerms(terms: Terms, tenantId: string): string | undefin
   const pairs = Object.entries(labels)
   if (pairs.length <= LABELS_MAX && pairs.every((pair) => isLabel(...pair))) return undefined
   return `labels must be at most ${LABELS_MAX}, with names and values as the labels of listeners`
-}
-
-/** Refuses terms that a node of 0.3.0 would ignore, while the cluster has such a node. */
-export function olderNodeError(table: ClusterTable, what: string): ApiError | undefined {
-  for (const { id, status, isWorker, features } of table.nodes()) {
-    if (id === table.localNode.id || status !== 'reachable' || isWorker) continue
-    if (features.has('changes-agents')) continue
-    return new ApiError(409, `the node ${id} is too old for ${what}: upgrade all nodes first`)
-  }
-  return undefined
 }
