@@ -233,7 +233,7 @@ test('Membership: the features of a node are known before any of its endpoints',
   expect([node?.relayVersion, [...(node?.features ?? [])]]).toEqual([1, OWN_NODE_FEATURES])
 })
 
-test('Membership: features that a node gossips are features of nodes and fit into its values', () => {
+test('Membership: a node gossips all its features, and they fit into the values', () => {
   const values = GOSSIPED_FEATURES.map(([, value]) => value).toReversed()
   expect(values.flatMap((value) => [...parseFeatures(value)])).toEqual(OWN_NODE_FEATURES)
   for (const value of values) expect(value.length).toBeLessThanOrEqual(VALUE_BYTES_MAX)
