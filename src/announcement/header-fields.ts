@@ -119,3 +119,11 @@ export const TRACE_FIELD = 'x-piko-trace'
  * clients must not see internal addresses.
  */
 export const FAILURE_FIELD = 'x-piko-failure'
+
+// Node → node, in a request that `?forward=` passes to the admin port of another node.
+
+/**
+ * The id of the node that is to respond, percent-encoded. Any other node responds 421 (RFC 9110
+ * §15.5.20). Nodes before 0.4.0 respond all the same.
+ */
+export const FOR_NODE_FIELD = 'x-piko-for-node'

@@ -23,6 +23,7 @@ const ADMIN_PATHS = [
   '/ready',
   '/metrics',
   '/status/node',
+  '/status/node/n1',
   '/status/cluster/nodes',
   '/status/cluster/nodes/local',
   '/status/cluster/nodes/n1?forward=n1',

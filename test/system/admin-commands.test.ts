@@ -95,8 +95,8 @@ test('piko admin says why an action failed', async () => {
   }
   expect(await failure('admin unblock shop')).toEqual([
     1,
-    'piko: failed to unblock endpoint "shop": missing authorization; give a token with --token ' +
-      'or --token-file\n',
+    'piko: failed to unblock endpoint "shop": missing authorization; set PIKO_ADMIN_TOKEN, ' +
+      'or give a token with --token-file\n',
   ])
   const reader = await signToken(key, { piko: { admin: 'read' } })
   expect(await failure(`admin unblock shop --token ${reader}`)).toEqual([

@@ -129,7 +129,7 @@ async function status(node: RunningServer, token: readonly string[]): Promise<st
 test('piko status says what its token lacks', async () => {
   const node = await startServer([HMAC('admin'), HMAC('upstream')])
   expect(await status(node, [])).toContain(
-    '401 (missing authorization; give a token with --token or --token-file)',
+    '401 (missing authorization; set PIKO_ADMIN_TOKEN, or give a token with --token-file)',
   )
   expect(await status(node, ['--token', tokens.endpoints])).toContain(
     '403 (admin scope required: piko.admin must be read or write)',

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../support/api-client.ts'
 import { TestAuthority } from '../support/certificates.ts'
-import { startNodeProcess } from '../support/cluster.ts'
+import { freeAddress, startNodeProcess } from '../support/cluster.ts'
 import { startServer, type RunningServer } from '../support/piko.ts'
 import { stateFolder } from '../support/state-folder.ts'
 import { makeSigningKey, signToken } from '../support/token-keys.ts'
@@ -130,9 +130,28 @@ test('piko server doctor finds an admin address that leads to another node', asy
   await startLasting([...flags, '--cluster.join', formatHostPort(gossip)])
   await n1.log.logged('node told its address', 2)
   const { code, found } = await findings(n1)
-  const detail = 'the address of the admin port of n2 leads to n1'
+  const detail = expect.stringMatching(/the admin address of n2, \S+, leads to another node: /)
   expect(found).toEqual([expect.objectContaining({ check: 'admin', status: 'error', detail })])
   expect(code).toBe(1)
+})
+
+test.each([
+  ['that of the first node', async (own: string) => own, 'leads to another node'],
+  ['closed', async () => formatHostPort(await freeAddress()), 'bad status: 502'],
+])('an admin port on loopback that is %s: no --forward, but a doctor', async (_, address, why) => {
+  const secret = ['--cluster.secret', 's'.repeat(32)]
+  const n1 = await startLasting([...secret, '--cluster.node-id', 'n1'])
+  const own = formatHostPort(n1.addresses.admin)
+  const flags = ['--cluster.node-id', 'n2', '--admin.advertise-addr', await address(own)]
+  await startServer([...secret, ...flags, '--cluster.join', formatHostPort(n1.addresses.gossip)])
+  await n1.log.logged('node told its address', 2)
+  const status = ['status', 'cluster', 'node', 'local', `--server.url=http://${own}`]
+  const { code, stderr } = await runPiko([...status, '--forward=n2'])
+  expect([code, stderr]).toEqual([1, expect.stringContaining(why)])
+  expect((await fetch(`http://${own}/ready?forward=n2`)).status).toBe(502)
+  // Only n2 lacks a state_dir, so this is its own report.
+  const detail = expect.stringMatching(/^n2: no state_dir/)
+  expect((await findings(n1)).found).toEqual([expect.objectContaining({ detail })])
 })
 
 test('piko server doctor skips what nodes of older versions do not report', async () => {
@@ -154,7 +173,7 @@ test('piko server doctor needs the token of the admin port, and passes it on', a
   const n1 = await startPair(['--admin.auth.hmac-secret-key', key.verifier])
   const refused = await findings(n1)
   expect(refused.code).toBe(1)
-  expect(refused.stdout).toContain('give a token with --token')
+  expect(refused.stdout).toContain('set PIKO_ADMIN_TOKEN')
   const token = await signToken(key, {})
   const accepted = await findings(n1, ['--token', token])
   expect([accepted.code, accepted.found]).toEqual([0, []])

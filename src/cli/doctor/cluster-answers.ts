@@ -1,4 +1,5 @@
-import type { NodeReport } from '../../server/admin/status-source.ts'
+import type { NodeReport, NodeView } from '../../server/admin/status-source.ts'
+import { isLoopback, parseHostPort } from '../../std/host-port.ts'
 import type { AdminConfig, StatusTarget } from '../status/settings.ts'
 import { askStatus } from '../status/admin-client.ts'
 import type { ClusterNodeStatus } from '../status/status-documents.ts'
@@ -21,26 +22,58 @@ export async function askCluster(
   target: AdminConfig,
 ): Promise<{ checks: readonly Check[]; answers: readonly NodeAnswer[] }> {
   const answers: NodeAnswer[] = []
-  const ask = async (id: string): Promise<readonly Check[]> => {
+  const ask = async (question: () => Promise<NodeAnswer>): Promise<readonly Check[]> => {
     const list = new CheckList()
     await list.run('admin', async () => {
-      const answer = await askNode({ ...target, forward: id })
-      if (id !== '' && answer.id !== id) throw misled(id, answer.id)
+      const answer = await question()
       answers.push(answer)
       return `${answer.id} responds`
     })
     return list.checks
   }
-  const first = await ask('')
+  const first = await ask(async () => askNode({ ...target, forward: '' }))
   const [local] = answers
   if (local === undefined) return { checks: first, answers }
   const others = [...local.sees].filter(([id, status]) => id !== local.id && status === 'active')
-  const further = await Promise.all(others.map(async ([id]) => ask(id)))
+  const further = await Promise.all(
+    others.map(async ([id]) => ask(async () => askOther(target, id))),
+  )
   return {
     checks: [...first, ...further.flat()],
     // In the order of their ids, not in that of their responses.
     answers: answers.toSorted((a, b) => (a.id < b.id ? -1 : 1)),
   }
+}
+
+/**
+ * Asks another node through the first one. An admin port on loopback, as `piko init` sets it, is no
+ * fault: if the first node does not reach it, that node asks at the gossip port.
+ */
+async function askOther(target: AdminConfig, id: string): Promise<NodeAnswer> {
+  try {
+    const answer = await askNode({ ...target, forward: id })
+    if (answer.id !== id) throw misled(id, answer.id)
+    return answer
+  } catch (error) {
+    const answer = await askBehindLoopback({ ...target, forward: '' }, id)
+    if (answer === undefined) throw error
+    return answer
+  }
+}
+
+/** Undefined if the node's admin port is not on loopback, or if either node is before 0.4.0. */
+async function askBehindLoopback(first: StatusTarget, id: string): Promise<NodeAnswer | undefined> {
+  const [what, name] = [`the status of ${id}`, encodeURIComponent(id)]
+  const node = (await askStatus(first, {
+    what,
+    path: `cluster/nodes/${name}`,
+  })) as ClusterNodeStatus
+  if (!isLoopback(parseHostPort(node.admin_addr)?.host ?? '')) return undefined
+  const sentMs = Date.now()
+  const view = await askStatus(first, { what, path: `node/${name}`, isNew: true })
+  if (view === undefined) return undefined
+  const { nodes, report } = view as NodeView
+  return { id, sees: statusesOf(nodes), report: clocked(report, sentMs) }
 }
 
 async function askNode(target: StatusTarget): Promise<NodeAnswer> {
@@ -49,19 +82,23 @@ async function askNode(target: StatusTarget): Promise<NodeAnswer> {
   const nodes = await askStatus(target, { what, path: 'cluster/nodes' })
   const sentMs = Date.now()
   const report = await askStatus(target, { what, path: 'node', isNew: true })
-  const middleMs = (sentMs + Date.now()) / 2
   return {
     id: (local as ClusterNodeStatus).id,
-    sees: new Map((nodes as ClusterNodeStatus[]).map(({ id, status }) => [id, status])),
-    report: report === undefined ? undefined : clocked(report as NodeReport, middleMs),
+    sees: statusesOf(nodes),
+    report: report === undefined ? undefined : clocked(report as NodeReport, sentMs),
   }
 }
 
-function clocked(report: NodeReport, nowMs: number): ClockedReport {
-  return { ...report, aheadMs: Date.parse(report.time) - nowMs }
+function statusesOf(nodes: unknown): ReadonlyMap<string, string> {
+  return new Map((nodes as ClusterNodeStatus[]).map(({ id, status }) => [id, status]))
 }
 
-/** For example when both nodes advertise a loopback address. */
+/** For a report that has just arrived: it was made about halfway since the request was sent. */
+function clocked(report: NodeReport, sentMs: number): ClockedReport {
+  return { ...report, aheadMs: Date.parse(report.time) - (sentMs + Date.now()) / 2 }
+}
+
+/** Nodes before 0.4.0 answer for another node, as when both advertise a loopback address. */
 function misled(wanted: string, met: string): CheckError {
   return new CheckError(
     `the address of the admin port of ${wanted} leads to ${met}`,

@@ -157,7 +157,7 @@ function explainStatus(
 function explainRefusal({ status, text }: AdminResponse, { token }: AdminConfig): string {
   const reason = reasonOf(text)
   const wantsToken = status === 401 && !token.isSet
-  const advice = wantsToken ? 'give a token with --token or --token-file' : ''
+  const advice = wantsToken ? 'set PIKO_ADMIN_TOKEN, or give a token with --token-file' : ''
   return [reason, advice].filter((part) => part !== '').join('; ')
 }
 

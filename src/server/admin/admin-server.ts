@@ -1,5 +1,5 @@
 import type { Server, Socket } from 'node:net'
-import { TOKEN_FIELD } from '../../announcement/header-fields.ts'
+import { FOR_NODE_FIELD, TOKEN_FIELD } from '../../announcement/header-fields.ts'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
@@ -28,6 +28,7 @@ import { balancerHeaders, type Balancers } from './balancer-headers.ts'
 import { statusJson, statusPage, type StatusSource } from './status-source.ts'
 
 export interface AdminServerOptions {
+  readonly nodeId: string
   readonly status: StatusSource
   readonly operations: readonly BoundOperation[]
   readonly metrics: Metrics
@@ -63,6 +64,7 @@ interface Guard extends ConnectionGuard {
 
 const NOT_FOUND = localReply(404)
 const NOT_ALLOWED = localReply(405)
+const MISDIRECTED = requestError(421, 'the request is for another node')
 const LOGIN_REQUIRED = requestError(401, 'login required; tokens need admin.auth')
 
 /** How long a head, and a body, may take to arrive. */
@@ -145,6 +147,7 @@ export class AdminServer {
     const url = new URL(request.url, BASE)
     const wrongPort = wrongPortResponse('admin', url.pathname)
     if (wrongPort !== undefined) return wrongPort
+    if (isForOther(request, this.options.nodeId)) return MISDIRECTED
     // A probe never asks for another node, so that a forwarded request needs a token.
     const isProbe = !url.searchParams.has('forward') && this.openPaths.has(url.pathname)
     if (isProbe) return this.page(request, url)
@@ -203,7 +206,7 @@ export class AdminServer {
     url.searchParams.delete('forward')
     const tls = port.tls ? forwardTls() : undefined
     const path = `${url.pathname}${url.search}`
-    return forwardToNode(request, { address: port.address, tls, path }, logger)
+    return forwardToNode(request, { nodeId, address: port.address, tls, path }, logger)
   }
 
   private async page(request: LocalRequest, url: URL): Promise<Reply> {
@@ -237,6 +240,12 @@ function foreignHostResponse(host: string): Reply {
   return requestError(403, error)
 }
 
+/** An advertised address can lead to the wrong node: a loopback address leads to the sender. */
+function isForOther({ rawHeaders }: LocalRequest, nodeId: string): boolean {
+  const wanted = fieldValue(rawHeaders, FOR_NODE_FIELD)
+  return wanted !== undefined && wanted !== encodeURIComponent(nodeId)
+}
+
 function isRead({ method }: LocalRequest): boolean {
   return method === 'GET' || method === 'HEAD'
 }
@@ -250,6 +259,7 @@ const RESPONSE_FIELDS = ['content-type', 'www-authenticate', 'retry-after']
 
 /** The admin port of another node, and the path to ask it for. */
 interface ForwardTarget {
+  readonly nodeId: string
   readonly address: string
   /** Undefined for a port without TLS. */
   readonly tls: ClientTls | undefined
@@ -259,7 +269,7 @@ interface ForwardTarget {
 /** Forwards a request to the admin port of another node, without its body. */
 async function forwardToNode(
   request: LocalRequest,
-  { address, tls, path }: ForwardTarget,
+  { nodeId, address, tls, path }: ForwardTarget,
   logger: Logger,
 ): Promise<Reply> {
   const ended = new AbortController()
@@ -273,10 +283,17 @@ async function forwardToNode(
       proxyUrl: 'none',
       method: request.method,
       path,
-      headers: only(REQUEST_FIELDS, request.rawHeaders),
+      headers: {
+        ...only(REQUEST_FIELDS, request.rawHeaders),
+        [FOR_NODE_FIELD]: encodeURIComponent(nodeId),
+      },
       signal: ended.signal,
     })
     const { statusCode: status = 502, rawHeaders } = response.setTimeout(TIMEOUT_MS, end)
+    if (status === MISDIRECTED.status) {
+      response.destroy()
+      return misdirectedResponse(nodeId, address)
+    }
     return { status, fields: only(RESPONSE_FIELDS, rawHeaders), stream: response }
   } catch (error) {
     if (ended.signal.aborted) return ERROR_REPLIES.timeout
@@ -287,6 +304,13 @@ async function forwardToNode(
   } finally {
     clearTimeout(timer)
   }
+}
+
+function misdirectedResponse(nodeId: string, address: string): Reply {
+  const error =
+    `the admin address of ${nodeId}, ${address}, leads to another node: ask ${nodeId} itself, ` +
+    'or give it an admin.bind_addr and admin.advertise_addr that the other nodes reach'
+  return requestError(502, error)
 }
 
 function only(names: readonly string[], fields: string[]): Record<string, string> {

@@ -4,6 +4,8 @@ import type { ProblemReport } from '../problems/problem-list.ts'
 export interface StatusSource {
   /** This node's version, clock and protection. */
   nodeReport(): NodeReport | Promise<NodeReport>
+  /** Asks a node at its gossip port; undefined if it does not answer there. */
+  viewOf(id: string): Promise<NodeView | undefined>
   /** Upstreams connected to this node, by endpoint. */
   upstreamEndpoints(): ReadonlyMap<string, number>
   /** Upstreams by endpoint, with the details of each upstream. */
@@ -46,6 +48,12 @@ export interface NodeReport {
   readonly durable?: boolean | undefined
 }
 
+/** What a node says of itself and of the others: its `/status/node` and `/status/cluster/nodes`. */
+export interface NodeView {
+  readonly report: NodeReport
+  readonly nodes: readonly object[]
+}
+
 /** An upstream as the status API shows it. */
 export interface UpstreamDetail {
   readonly remote_addr: string
@@ -78,6 +86,7 @@ const PAGES: readonly (readonly [RegExp, StatusPage])[] = [
     (status, { verbose }) => (verbose ? status.upstreamDetails() : status.upstreamEndpoints()),
   ],
   [/^\/status\/node$/, (status) => status.nodeReport()],
+  [/^\/status\/node\/([^/]+)$/, async (status, { id }) => status.viewOf(id)],
   [/^\/status\/cluster\/nodes$/, ({ cluster }) => cluster.nodes()],
   [/^\/status\/cluster\/nodes\/([^/]+)$/, ({ cluster }, { id }) => cluster.node(id)],
   [/^\/status\/gossip\/nodes$/, ({ cluster }) => cluster.gossipNodes()],

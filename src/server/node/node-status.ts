@@ -1,6 +1,6 @@
 import type { ClusterNode } from '../../cluster/node.ts'
 import { VERSION } from '../../std/version.ts'
-import type { NodeReport, UpstreamDetail } from '../admin/status-source.ts'
+import type { NodeReport, NodeView, UpstreamDetail } from '../admin/status-source.ts'
 import { type UpstreamSharesOptions, upstreamShares } from '../balancing/upstream-shares.ts'
 import { defineCall, noBody, type CallHandler, handler, type Calls } from '../calls/call.ts'
 import type { ServerConfig } from '../settings.ts'
@@ -36,6 +36,14 @@ export function nodeReport(
     durable: settings.stateDir !== '' || settings.stateUrl.isSet,
   }
 }
+
+/** For a node whose admin port only its own machine reaches. The report names its weak points. */
+export const VIEW_CALL = defineCall<null, NodeView>({
+  name: 'node-view',
+  parse: noBody,
+  needsSecret: true,
+  merge: 'primary',
+})
 
 /** How many upstreams each endpoint of a node has. */
 export function endpointCounts({ endpoints }: ClusterNode): ReadonlyMap<string, number> {

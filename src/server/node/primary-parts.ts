@@ -7,6 +7,8 @@ import { StaticPages } from '../../net/http/static-pages.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { READ_MS } from '../../workers/worker-channel.ts'
 import { AdminServer } from '../admin/admin-server.ts'
+import type { NodeReport } from '../admin/status-source.ts'
+import { handler } from '../calls/call.ts'
 import { NodeOrder } from '../calls/node-order.ts'
 import { CertificateList } from '../certificates/certificate-list.ts'
 import type { PortAccess, PrimaryServices } from '../features/feature.ts'
@@ -22,7 +24,7 @@ import type { WorkerPool } from '../workers/worker-pool.ts'
 import { EffectiveConfig } from './effective-config.ts'
 import { Features } from './features.ts'
 import type { NodeProcesses } from './foundation.ts'
-import { nodeReport, endpointCounts, upstreamDetails } from './node-status.ts'
+import { nodeReport, endpointCounts, upstreamDetails, VIEW_CALL } from './node-status.ts'
 import { openNetworks } from './open-networks.ts'
 import { type Traffic, NodeTraffic } from './node-traffic.ts'
 import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
@@ -146,14 +148,20 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     const { config, metrics, limits, tls, authentication, webPages, table, membership } = this
     const status = new ClusterStatus(table, membership)
     measureCluster(metrics, { status, membership, gossipPort: this.gossipPort })
+    const report = async (): Promise<NodeReport> => ({
+      ...nodeReport(this.exposure.settings, this),
+      open_networks: await openNetworks(this.exposure.settings, this),
+      problems: this.problems.current().map(reportOf),
+    })
+    this.relays.calls.handle(
+      handler(VIEW_CALL, async () => ({ report: await report(), nodes: status.nodes() })),
+    )
     return new AdminServer({
+      nodeId: this.nodeId,
       operations: this.features.operations,
       status: {
-        nodeReport: async () => ({
-          ...nodeReport(this.exposure.settings, this),
-          open_networks: await openNetworks(this.exposure.settings, this),
-          problems: this.problems.current().map(reportOf),
-        }),
+        nodeReport: report,
+        viewOf: async (id) => this.calls.call(id, VIEW_CALL, null).catch(() => undefined),
         upstreamEndpoints: () => endpointCounts(table.localNode),
         upstreamDetails: async () => upstreamDetails(this.calls, this.nodeId),
         cluster: status,
