@@ -5,7 +5,9 @@ import { expect, onTestFinished, test } from 'vitest'
 import { agentHttpConfig } from '../agent/settings.ts'
 import type { Environment } from '../config/read/expand-env.ts'
 import { loadConfig } from '../config/read/load-config.ts'
+import { leavesOf } from '../config/schema/section.ts'
 import { forwardTcpConfig } from '../forward/settings.ts'
+import { allCommands } from './commands.ts'
 import { doctorConfig, serverDoctorConfig } from './commands/doctor-commands.ts'
 import { healthConfig } from './commands/health-command.ts'
 import { apiConfig, statusConfig } from './status/settings.ts'
@@ -51,6 +53,15 @@ test('commands for the admin port take their own variables, and no token of agen
     expect([without.server.url, without.token.isSet]).toEqual(['http://localhost:8002', false])
     const argv = ['--server.url=https://other.test:8002']
     expect(loadConfig(root, { env: ADMIN, argv }).token.isSet).toBe(false)
+  }
+})
+
+test('exactly the commands that ask an admin port take PIKO_ADMIN_TOKEN', async () => {
+  for (const { words, sections } of await allCommands()) {
+    const leaves = sections.flatMap((root) => Array.from(leavesOf(root)))
+    const asksAdmin = leaves.some(({ flag }) => flag === 'server.url') && words[0] !== 'health'
+    const takes = leaves.some(({ setting }) => setting.options.variable === 'PIKO_ADMIN_TOKEN')
+    expect([words, takes]).toEqual([words, asksAdmin])
   }
 })
 

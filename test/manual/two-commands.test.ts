@@ -39,10 +39,11 @@ test('two commands give verified HTTPS that needs a token', { timeout: 300_000 }
   const init = `piko init --domain ${DOMAIN} --email ops@example.com ${pebble}`
   const printed = await shell.until(init, `*.${DOMAIN}.`)
   const commands = Array.from(printed.matchAll(/^ {4}(\S.*)$/gm), ([, command = '']) => command)
-  expect(commands).toHaveLength(7)
-  const [server, doctor, agentToken, agent, clientToken, curl, open] = commands
+  expect(commands).toHaveLength(8)
+  const [server, variable, doctor, agentToken, agent, clientToken, curl, open] = commands
 
   await shell.begin(server)
+  await shell.until(variable)
   expect(await shell.until(doctor, 'No problem was found.')).toMatch(/ok +dns +\*\.piko/)
   await shell.until(agentToken)
   await shell.begin(agent)
@@ -51,7 +52,7 @@ test('two commands give verified HTTPS that needs a token', { timeout: 300_000 }
 
   const stranger = `curl -sSL -o /dev/null -w '%{http_code} %{scheme}' http://my-app.${DOMAIN}`
   expect((await shell.run(stranger)).output).toBe('401 HTTPS')
-  const list = 'piko status certificates --token-file piko/admin.token --output table'
+  const list = 'piko status certificates --output table'
   expect((await shell.run(list)).output).toMatch(/^my-app\.piko\.example\.com +valid /m)
   await shell.until(open, 'my-app')
   await shell.until(stranger, '200 HTTPS')

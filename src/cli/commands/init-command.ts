@@ -259,7 +259,6 @@ function nextSteps(config: InitConfig): string {
       : 'One certificate serves all endpoints.'
   const file = (name: string): string => shellWord(join(dir, name))
   const token = `piko token create --key-file ${file('signing.pem')}`
-  const asAdmin = `--token-file ${file('admin.token')}`
   return `Wrote the settings and keys of a node to ${dir}.
 
 1. ${networkStep(config)}
@@ -267,7 +266,8 @@ function nextSteps(config: InitConfig): string {
 2. Start the node, and check it. With that you agree to the terms of the certificate authority.
 
     piko server --config.path ${file('server.yaml')}
-    piko server doctor ${asAdmin}
+    export PIKO_ADMIN_TOKEN=$(cat ${shellWord(resolve(dir, 'admin.token'))})
+    piko server doctor
 
 3. Connect a service at port 3000. The agent can run on any machine that has its token.
 
@@ -281,7 +281,7 @@ function nextSteps(config: InitConfig): string {
 
 Endpoints need a token. To open this one to everybody:
 
-    piko admin set-rule my-app --endpoint my-app --allow public ${asAdmin}
+    piko admin set-rule my-app --endpoint my-app --allow public
 `
 }
 
