@@ -3,6 +3,21 @@
 // machine, and SIGUSR2 ends the process. A listener replaces the default.
 for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => {})
 
+// A terminal and service managers send signals to all processes of a program, so workers ignore
+// them. A program that lasts listens before the first turn of the event loop (run-program.ts), and
+// so gets the signals that came while it was loaded.
+const isWorker = process.env['PIKO_WORKER'] !== undefined
+if (isWorker || process.pid === 1 || /^(server|agent|forward)$/.test(process.argv[2] ?? '')) {
+  for (const [signal, code] of Object.entries({ SIGHUP: 129, SIGINT: 130, SIGTERM: 143 })) {
+    process.on(signal, () => {
+      if (isWorker || process.listenerCount(signal) > 1) return
+      // No command listens, so the signal ends the process. The kernel drops it for process 1.
+      process.removeAllListeners(signal).kill(process.pid, signal)
+      process.exit(code)
+    })
+  }
+}
+
 async function main(): Promise<number> {
   if (process.env['PIKO_WORKER'] === 'resolver') {
     return (await import('./agent/network/resolver-process.ts')).runResolver()

@@ -67,6 +67,10 @@ export class AgentGroup implements Reloadable<AgentConfig> {
     return this.first.metrics
   }
 
+  get isReady(): boolean {
+    return this.first.isReady
+  }
+
   /** Connects the listeners. Rejects with a ListenError when the metrics port is taken. */
   async start(): Promise<void> {
     await this.first.start()

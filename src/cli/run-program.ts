@@ -1,4 +1,4 @@
-import { setTimeout as wait } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as wait } from 'node:timers/promises'
 import type { ConfigDiagnostic } from '../config/diagnostics/diagnostic.ts'
 import { ConfigReload } from '../config/reload/config-reload.ts'
 import type { ConfigSource, ReloadOutcome } from '../config/reload/config-reload.ts'
@@ -14,7 +14,7 @@ import type { CommandContext } from './command.ts'
 import { ExitCode } from './exit-code.ts'
 import { fitHeapToContainer } from './heap-limit.ts'
 import type { StateDirLock } from './state-dir-lock.ts'
-import { stopSignal } from './stop-signal.ts'
+import { type StopSignal, stopSignal } from './stop-signal.ts'
 
 /** A program that runs until `shutdown` is called: a server, an agent or a forward. */
 export interface Program<Config> {
@@ -26,6 +26,8 @@ export interface Program<Config> {
   /** Called after each attempt to apply a changed configuration file. */
   reloaded?(outcome: ReloadOutcome): void
   shutdown(): Promise<void>
+  /** False while a started program cannot serve, as an agent without a tunnel. */
+  readonly isReady?: boolean
   /** Resolves with text for the user of a terminal when the program serves. */
   summary?(): Promise<string>
   /** Resolves when an error makes it impossible for the program to continue. */
@@ -61,13 +63,20 @@ interface ProgramConfig {
 export async function runProgram<Root extends Section, Config extends ProgramConfig>(
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
-  fitHeapToContainer()
+  const signals = { stopping: stopSignal(), onHangUp: heldHangUps() }
+  // Signals that came while the program was loaded arrive in the next whole turn of the event loop.
+  // A restart for the heap would lose them.
+  const early = await Promise.race([signals.stopping, nextTurn().then(async () => nextTurn())])
+  if (early === undefined) fitHeapToContainer()
   const config = options.read(options.config)
   const log = openLog(config.log)
   let lock: StateDirLock | undefined
   try {
-    lock = await lockOf(config, log.logger)
-    const served = serve(await options.create(config, log.logger), log, options, lock)
+    const locked = early ?? (await Promise.race([signals.stopping, lockOf(config, log.logger)]))
+    if (typeof locked === 'string') return endEarly(locked, log.logger)
+    lock = locked
+    const program = await options.create(config, log.logger)
+    const served = serve(program, log, options, { ...signals, lock })
     // No graceful stop follows a lost lock: it would write into the directory of another process.
     const end = await Promise.race([served, ...(lock ? [lock.lost] : [])])
     if (end instanceof Error) throw end
@@ -76,6 +85,22 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
     await log.close()
     lock?.release()
   }
+}
+
+/** Keeps SIGHUP from ending the process. The listener also gets one that came before it. */
+function heldHangUps(): (listener: () => void) => void {
+  let hasCome = false
+  process.on('SIGHUP', () => (hasCome = true))
+  return (listener) => {
+    process.on('SIGHUP', listener)
+    if (hasCome) listener()
+  }
+}
+
+/** No request is in flight yet, so the program ends at once. Joining a cluster can take long. */
+function endEarly(signal: StopSignal, logger: Logger): number {
+  logger.info('received signal during the start', { signal })
+  return ExitCode.ok
 }
 
 /** Workers need no lock of their own: they never write to the directory. */
@@ -89,21 +114,27 @@ async function lockOf(config: ProgramConfig, logger: Logger): Promise<StateDirLo
   return lock
 }
 
+/** What a program has from before it was created. */
+interface Held {
+  readonly stopping: Promise<StopSignal>
+  readonly onHangUp: (listener: () => void) => void
+  readonly lock: StateDirLock | undefined
+}
+
 async function serve<Root extends Section, Config extends { readonly log: LogConfig }>(
   program: Program<Config>,
   log: ProgramLog,
   options: ProgramOptions<Root, Config>,
-  lock: StateDirLock | undefined,
+  { stopping, onHangUp, lock }: Held,
 ): Promise<number> {
-  const stopping = stopSignal()
   const reloading = watchConfig(program, log, options)
   const started = program.start()
   const early = await Promise.race([stopping, started.then(() => undefined)])
-  if (early !== undefined) {
-    // No request is in flight yet, so the program ends at once. Joining a cluster can take long.
-    started.catch(() => {})
-    log.logger.info('received signal during the start', { signal: early })
-    return ExitCode.ok
+  if (early !== undefined) return endEarly(early, log.logger)
+  onHangUp(() => void reloading.reload({ signal: 'SIGHUP' }))
+  if (options.context.env['NOTIFY_SOCKET'] !== undefined) {
+    const { notifySystemd } = await import('./notify-systemd.ts')
+    void notifySystemd(() => program.isReady ?? true, log.logger)
   }
   void showSummary(program, options.context)
   const end = await Promise.race([stopping, ...(program.failed ? [program.failed] : [])])
@@ -133,7 +164,7 @@ async function showSummary<Config>(
   context.print(text)
 }
 
-/** Reloads the configuration when one of its files changes, and on SIGHUP. */
+/** Reloads the configuration when one of its files changes. */
 function watchConfig<Root extends Section, Config extends { readonly log: LogConfig }>(
   program: Program<Config>,
   log: ProgramLog,
@@ -158,6 +189,5 @@ function watchConfig<Root extends Section, Config extends { readonly log: LogCon
     hasWorkers: program.hasWorkers,
   })
   program.metrics?.withReload(reloading)
-  process.on('SIGHUP', () => void reloading.reload({ signal: 'SIGHUP' }))
   return reloading
 }

@@ -32,8 +32,6 @@ export function workerProgram(name: keyof typeof WORKERS, count: number): Worker
 
 /** Runs a worker until the process that started it ends it, or is gone. */
 export async function runWorker(): Promise<number> {
-  // A terminal and service managers send signals to all processes of the node.
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {})
   const orphaned = new Promise<void>((resolve) => {
     process.once('disconnect', resolve)
     // The other process ended while this one began.

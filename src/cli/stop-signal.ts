@@ -1,7 +1,7 @@
 /** The exit codes that a shell reports for a process that a signal ended. */
 const EXIT_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const
 
-type StopSignal = keyof typeof EXIT_CODES
+export type StopSignal = keyof typeof EXIT_CODES
 
 /**
  * Resolves at the first of `signals`: the program should shut down gracefully. A second signal ends
