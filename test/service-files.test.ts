@@ -1,5 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { SERVER_NAMES } from '../src/cli/install/service-plan.ts'
+import { unitFile } from '../src/cli/install/unit-file.ts'
 
 /** The files for service managers: none of them ends Piko, or gives up on it. */
 
@@ -21,4 +23,24 @@ test.each([
 ])('deploy/%s keeps the program running', (path, settings) => {
   const text = readFileSync(`deploy/${path}`, 'utf8')
   for (const setting of settings) expect(text).toMatch(setting)
+})
+
+test.each([
+  {
+    file: 'piko-server.service',
+    ...SERVER_NAMES,
+    commandLine: 'server --config.path /etc/piko/server.yaml --state-dir ${STATE_DIRECTORY}',
+    access: ['StateDirectory=piko'],
+  },
+  {
+    file: 'piko-agent@.service',
+    program: 'agent' as const,
+    description: 'Piko agent %i',
+    user: 'piko-agent',
+    commandLine: 'agent start --config.path /etc/piko/agent-%i.yaml',
+    access: ['StateDirectory=piko-agent-%i'],
+  },
+])('$file is the unit of piko install; vitest --update writes it', async (unit) => {
+  const text = unitFile({ ...unit, gracePeriodMs: 60_000 })
+  await expect(text).toMatchFileSnapshot(`../deploy/systemd/${unit.file}`)
 })

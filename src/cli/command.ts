@@ -126,7 +126,10 @@ interface GivenLine {
 }
 
 /** Comes first of all: every user of the host can read the command line with its secrets. */
-function hideSecrets(words: readonly string[], { argv, sections, context }: GivenLine): void {
+export function hideSecrets(
+  words: readonly string[],
+  { argv, sections, context }: GivenLine,
+): void {
   const title = maskedCommandLine(words, argv, sections)
   if (title !== undefined) context.rename?.(title)
 }

@@ -12,6 +12,7 @@ const FILES: readonly CommandFile[] = [
   [['init'], () => import('./commands/init-command.ts')],
   [['server'], () => import('./commands/server-command.ts')],
   [['agent', 'enroll'], () => import('./commands/agent-commands.ts')],
+  [['install', 'uninstall'], () => import('./commands/install-commands.ts')],
   [['forward'], () => import('./commands/forward-commands.ts')],
   [['status'], () => import('./commands/list-commands.ts')],
   [['status'], () => import('./commands/events-command.ts')],

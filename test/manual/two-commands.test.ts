@@ -42,7 +42,7 @@ test('two commands give verified HTTPS that needs a token', { timeout: 300_000 }
   expect(commands).toHaveLength(8)
   const [server, variable, doctor, agentToken, agent, clientToken, curl, open] = commands
 
-  await shell.begin(server)
+  await shell.begin(server.replace('sudo piko install', 'piko'))
   await shell.until(variable)
   expect(await shell.until(doctor, 'No problem was found.')).toMatch(/ok +dns +\*\.piko/)
   await shell.until(agentToken)

@@ -34,7 +34,7 @@ import { workerCount } from '../../workers/worker-count.ts'
 import { ExitCode } from '../exit-code.ts'
 import { type Program, runProgram } from '../run-program.ts'
 import { workerProgram } from '../run-worker.ts'
-import { UsageError, usageOf } from '../usage.ts'
+import { checkArguments, UsageError, usageOf } from '../usage.ts'
 
 const agentStartCommand = defineCommand({
   words: ['agent', 'start'],
@@ -195,15 +195,25 @@ async function runTcpAgent(
   protocol: TcpListenerConfig['protocol'],
 ): Promise<number> {
   const [endpointId, addr] = positionals as [string, string]
-  if (!isTcpServiceAddress(addr)) {
-    throw new UsageError(`${addr} is not an address; use ${TCP_SERVICE_ADDRESS_FORMS}`)
-  }
+  checkTcpAddress(addr)
   if (config.servesHttp && protocol !== 'tcp') {
     throw new UsageError('--serves-http is for tcp listeners')
   }
   const asAgent = (changed: AgentTcpConfig): AgentConfig =>
     tcpAgent(changed, { endpointId, addr }, protocol)
   return runProgram({ context, config, source, read: asAgent, create: createAgent })
+}
+
+function checkTcpAddress(addr: string): void {
+  if (isTcpServiceAddress(addr)) return
+  throw new UsageError(`${addr} is not an address; use ${TCP_SERVICE_ADDRESS_FORMS}`)
+}
+
+/** Throws the UsageError that `piko agent <kind>` has for these arguments. */
+export function checkAgentArguments(kind: string, positionals: readonly string[]): void {
+  checkArguments(COMMANDS.find(({ words }) => words[1] === kind) as Command, positionals)
+  if (kind === 'http') servicesOf(positionals, [])
+  else if (positionals[1] !== undefined) checkTcpAddress(positionals[1])
 }
 
 async function createAgent(config: AgentConfig, logger: Logger): Promise<Program<AgentConfig>> {

@@ -264,8 +264,9 @@ function nextSteps(config: InitConfig): string {
 1. ${networkStep(config)}
 
 2. Start the node, and check it. With that you agree to the terms of the certificate authority.
+   Without systemd, or for a trial in this terminal, leave out "sudo" and "install".
 
-    piko server --config.path ${file('server.yaml')}
+    sudo piko install server --config.path ${file('server.yaml')}
     export PIKO_ADMIN_TOKEN=$(cat ${shellWord(resolve(dir, 'admin.token'))})
     piko server doctor
 

@@ -1,0 +1,197 @@
+import { realpathSync } from 'node:fs'
+import { isSea } from 'node:sea'
+import { agentConfig } from '../../agent/settings.ts'
+import { parseFlags } from '../../config/read/flags.ts'
+import { configFlags } from '../../config/read/load-config.ts'
+import { path } from '../../config/schema/file-fields.ts'
+import { flag } from '../../config/schema/number-fields.ts'
+import { type Section, section } from '../../config/schema/section.ts'
+import { text } from '../../config/schema/text-fields.ts'
+import { serverConfig } from '../../server/settings.ts'
+import type { Command, CommandContext } from '../command.ts'
+import { definePlainCommand, hideSecrets } from '../command.ts'
+import { ExitCode } from '../exit-code.ts'
+import { THIS_MACHINE as machine } from '../install/machine.ts'
+import { type InstallCall, readAgent, readServer } from '../install/read-service.ts'
+import type { ProgramFiles, Service, ServiceNames } from '../install/service-plan.ts'
+import {
+  agentNames,
+  installPlan,
+  SERVER_NAMES,
+  UNIT_FOLDER,
+  uninstallPlan,
+} from '../install/service-plan.ts'
+import { applySteps, checkSystemd, logOf, outcomeOf, stepsText } from '../install/systemd.ts'
+import { UsageError } from '../usage.ts'
+
+const dryRun = flag({ basic: true, help: 'Print every step, and change nothing.' })
+
+interface InstallOptions extends Omit<Command, 'sections' | 'execute'> {
+  readonly own: Section
+  /** The settings that help lists. */
+  readonly root: Section
+  readonly read: (call: InstallCall) => Service
+}
+
+/** The flags depend on the arguments, so `read` reads them. */
+function installCommand({ own, root, read, ...texts }: InstallOptions): Command {
+  const sections = [own, root, configFlags]
+  return {
+    ...texts,
+    sections,
+    async execute(given, context) {
+      hideSecrets(texts.words, { argv: given, sections, context })
+      const argv = given.map((word) => word.replace(/^--(?=join-key-file(=|$))/, '--connect.'))
+      const asked = parseFlags(sections, argv).flags.get('dry-run')?.at(-1)?.text ?? 'false'
+      const isDry = asked !== 'false'
+      if (!isDry) checkSystemd()
+      const service = read({ argv, own, env: context.env, cwd: process.cwd(), machine })
+      const { steps, notes } = installPlan(service, runningProgram(), machine)
+      for (const note of notes) context.warn(`note: ${note}\n`)
+      if (isDry) {
+        context.print(stepsText(steps))
+        return ExitCode.ok
+      }
+      applySteps(steps.slice(0, -1))
+      const startMs = Date.now()
+      applySteps(steps.slice(-1))
+      return report(service, startMs, context)
+    },
+  }
+}
+
+function runningProgram(): ProgramFiles {
+  if (isSea()) return { file: process.execPath, node: undefined }
+  const file = realpathSync(process.argv[1] as string)
+  if (file.endsWith('.ts')) throw new Error('only the built program can be installed: make piko')
+  return { file, node: process.execPath }
+}
+
+async function report(service: Service, startMs: number, context: CommandContext): Promise<number> {
+  const { names, configFile, stateDir } = service
+  const { unit, user } = names
+  context.print(`Starting ${unit} as the user ${user}.\n`)
+  const outcome = await outcomeOf(unit)
+  if (outcome !== 'ready') {
+    const what =
+      outcome === 'ended'
+        ? 'did not start. systemd tries again each second; mend the cause and run this again'
+        : 'runs, but has no tunnel yet. It keeps trying, also while it waits for approval'
+    context.warn(`${logOf(unit, startMs)}\n\npiko: ${unit} ${what}. Log: journalctl -u ${unit}\n`)
+    return ExitCode.failure
+  }
+  const settings =
+    configFile === undefined
+      ? 'run this command again to change them'
+      : `edit ${configFile}, then: systemctl reload ${unit}`
+  const state = stateDir === '' ? '' : `  State:     ${stateDir}\n`
+  context.print(`It is ready, and starts with the machine.
+  Settings:  ${settings}
+${state}  Log:       journalctl -u ${unit}
+`)
+  return ExitCode.ok
+}
+
+const installServer = installCommand({
+  words: ['install', 'server'],
+  arguments: '',
+  summary: 'Run a node as a service of systemd',
+  description:
+    'Makes a user and a unit, copies this program to /usr/local/bin/piko, starts the node and ' +
+    'waits until it is ready. The settings and the state stay where they are. Run it again to ' +
+    'upgrade. It needs root.',
+  examples: [
+    'piko install server --config.path piko/server.yaml',
+    'piko install server --config.path piko/server.yaml --dry-run',
+  ],
+  own: section({ dryRun }),
+  root: serverConfig,
+  read: readServer,
+})
+
+const installAgent = installCommand({
+  words: ['install', 'agent'],
+  arguments: '[http|tcp|tls|network <endpoint>] [<addr>]',
+  summary: 'Run an agent as a service of systemd',
+  description:
+    'Takes the arguments and flags of "piko agent". Makes a user and a unit, copies this program ' +
+    'to /usr/local/bin/piko, starts the agent and waits until it has its tunnels. Secrets in ' +
+    'flags and variables, and the files that flags name, are copied to where only the service ' +
+    'reads them. Run it again to upgrade. It needs root.',
+  examples: [
+    'piko install agent http pump-17 8080 --join-key-file key',
+    'piko install agent --config.path agent.yaml --name shop',
+  ],
+  own: section({
+    name: text({
+      ifEmpty: 'refused',
+      basic: true,
+      help: 'The NAME in piko-agent@NAME. By default that of the endpoint, or of the file.',
+    }),
+    joinKeyFile: path({
+      ifEmpty: 'harmless',
+      basic: true,
+      help: 'Short for --connect.join-key-file. The agent enrolls under the name of its endpoint.',
+    }),
+    dryRun,
+  }),
+  root: agentConfig,
+  read: readAgent,
+})
+
+function uninstall(names: ServiceNames, isDry: boolean, context: CommandContext): number {
+  if (!isDry) checkSystemd()
+  const { steps } = uninstallPlan(names, machine)
+  if (!isDry) applySteps(steps)
+  const done = `Removed ${names.unit}. Its state, its settings and its user are kept.\n`
+  context.print(isDry ? stepsText(steps) : done)
+  return ExitCode.ok
+}
+
+const UNINSTALL_TEXT =
+  'Stops the service, and removes its unit and its copies of secrets. The state, the ' +
+  'configuration file, the user and /usr/local/bin/piko stay. It needs root.'
+
+const uninstallServer = definePlainCommand({
+  words: ['uninstall', 'server'],
+  arguments: '',
+  summary: "Remove a node's service, and keep its state",
+  description: UNINSTALL_TEXT,
+  examples: ['piko uninstall server'],
+  own: section({ dryRun }),
+  run: async ({ own, context }) => uninstall(SERVER_NAMES, own.dryRun, context),
+})
+
+const uninstallAgent = definePlainCommand({
+  words: ['uninstall', 'agent'],
+  arguments: '',
+  summary: "Remove an agent's service, and keep its state",
+  description: UNINSTALL_TEXT,
+  examples: ['piko uninstall agent', 'piko uninstall agent --name shop'],
+  own: section({
+    name: text({
+      ifEmpty: 'refused',
+      basic: true,
+      help: 'Name of the service, if the machine has several.',
+    }),
+    dryRun,
+  }),
+  run: async ({ own, context }) =>
+    uninstall(agentNames(own.name || onlyAgent()), own.dryRun, context),
+})
+
+function onlyAgent(): string {
+  const units = machine.list(UNIT_FOLDER)
+  const names = units.flatMap((unit) => /^piko-agent@(.+)\.service$/.exec(unit)?.[1] ?? [])
+  if (names.length === 1) return names[0] as string
+  throw new UsageError(
+    names.length === 0 ? 'no agent is installed' : `give --name with one of ${names.join(', ')}`,
+  )
+}
+
+export const COMMANDS: readonly Command[] = [
+  installServer,
+  installAgent,
+  uninstallServer,
+  uninstallAgent,
+]

@@ -1,0 +1,171 @@
+import { basename, join, resolve } from 'node:path'
+import {
+  agentConfig,
+  agentHttpConfig,
+  agentNetworkConfig,
+  agentTcpConfig,
+} from '../../agent/settings.ts'
+import { isAgentName } from '../../announcement/enrollment.ts'
+import { type CommandLine, parseFlags } from '../../config/read/flags.ts'
+import type { Environment } from '../../config/read/expand-env.ts'
+import { configFlags, loadCommand } from '../../config/read/load-config.ts'
+import type { SecretText } from '../../config/schema/secret-text.ts'
+import { leavesOf, type Section, section } from '../../config/schema/section.ts'
+import { serverConfig } from '../../server/settings.ts'
+import { maskUrls } from '../../std/mask-url.ts'
+import { checkAgentArguments } from '../commands/agent-commands.ts'
+import { checkArguments, UsageError } from '../usage.ts'
+import type { Machine } from './machine.ts'
+import type { Service, ServiceNames } from './service-plan.ts'
+import { agentNames, defaultStateDir, SERVER_NAMES } from './service-plan.ts'
+
+/** A call of `piko install`. `own` are its own flags, which the service does not get. */
+export interface InstallCall {
+  readonly argv: readonly string[]
+  readonly own: Section
+  readonly env: Environment
+  readonly cwd: string
+  readonly machine: Machine
+}
+
+/** The settings of each command that may follow `piko agent`. */
+export const AGENT_ROOTS: ReadonlyMap<string, Section> = new Map<string, Section>([
+  ['start', agentConfig],
+  ['http', agentHttpConfig],
+  ['tcp', agentTcpConfig],
+  ['tls', agentTcpConfig],
+  ['network', agentNetworkConfig],
+])
+
+/** The variables that a program reads, and that a service would otherwise lack. */
+const PASSED = /^(PIKO_(URL|TOKEN|JOIN_KEY)|(HTTPS?|ALL|NO)_PROXY|(https?|all|no)_proxy)$/
+const PASSED_FILES = new Set(['NODE_EXTRA_CA_CERTS', 'SSL_CERT_FILE'])
+
+/** What a plan needs of the settings, which differ between commands. */
+interface Settings {
+  readonly stateDir: string
+  readonly gracePeriodMs: number
+  readonly connect?: {
+    readonly name: string
+    readonly token: SecretText
+    readonly joinKey: SecretText
+    readonly joinKeyFile: string
+  }
+}
+
+/** Throws a ConfigError or a UsageError for settings with which the node would not start. */
+export function readServer(call: InstallCall): Service {
+  const line = parseFlags([serverConfig, call.own, configFlags], call.argv)
+  checkArguments({ words: ['install', 'server'], arguments: '' }, line.positionals)
+  const added = peek(serverConfig, call).stateDir === '' ? [stateFlag(SERVER_NAMES)] : []
+  return serviceOf({ names: SERVER_NAMES, words: ['server'], root: serverConfig, added }, call)
+}
+
+/** Like `readServer`. The service is named after its endpoint or its file, unless `--name` says. */
+export function readAgent(call: InstallCall): Service {
+  const roots = [...AGENT_ROOTS.values(), call.own, configFlags]
+  const { positionals, flags } = parseFlags(roots, call.argv)
+  const [kind = 'start', ...rest] = positionals
+  const root = AGENT_ROOTS.get(kind)
+  const file = flags.get('config.path')?.at(-1)?.text
+  if (root === undefined || (kind === 'start' && file === undefined)) {
+    throw new UsageError('give http, tcp, tls or network with an endpoint, or --config.path')
+  }
+  checkAgentArguments(kind, rest)
+  const [endpoint] = rest
+  const ofFile = basename(file ?? '').replaceAll(/^agent-|\.ya?ml$/g, '')
+  const names = agentNames(flags.get('name')?.at(-1)?.text ?? endpoint ?? ofFile)
+  const { stateDir, connect } = peek(root, call) as Required<Settings>
+  const kept = call.machine.list(stateDir || defaultStateDir(names))
+  const hasJoinKey = connect.joinKey.isSet || connect.joinKeyFile !== ''
+  const enrolls = stateDir !== '' || hasJoinKey || (kept.length > 0 && !connect.token.isSet)
+  if (enrolls && !connect.joinKey.isSet && !kept.includes('agent.key')) {
+    throw new UsageError('this agent has not enrolled yet, and has no join key that can be read')
+  }
+  // By default a join key permits the endpoints <name> and <name>--*.
+  const [name = ''] = endpoint?.split('--') ?? []
+  const needsName = enrolls && connect.name === '' && !kept.includes('agent.name')
+  const added = [
+    ...(enrolls && stateDir === '' ? [stateFlag(names)] : []),
+    ...(needsName && isAgentName(name) ? [`--connect.name=${name}`] : []),
+  ]
+  return serviceOf({ names, words: ['agent', kind, ...rest], root, added }, call)
+}
+
+function stateFlag(names: ServiceNames): string {
+  return `--state-dir=${defaultStateDir(names)}`
+}
+
+/** The settings without the checks across sections, which may ask for a state_dir. */
+function peek(root: Section, { own, argv, env }: InstallCall): Settings {
+  return loadCommand({ root: section(root.fields), own, argv, env }).config as unknown as Settings
+}
+
+interface Called {
+  readonly names: ServiceNames
+  readonly words: readonly string[]
+  readonly root: Section
+  /** Flags that the service needs, and that were not given. */
+  readonly added: readonly string[]
+}
+
+function serviceOf({ names, words, root, added }: Called, call: InstallCall): Service {
+  const { own, env, cwd, machine } = call
+  const argv = [...added, ...call.argv]
+  const { config, file, files } = loadCommand({ root, own, argv, env })
+  const { stateDir, gracePeriodMs } = config as unknown as Settings
+  const line = parseFlags([root, own, configFlags], argv)
+  const copies = new Map<string, string | Buffer>()
+  const copy = (name: string, content: string | Buffer): string => {
+    copies.set(name, content)
+    return join(names.privateDir, name)
+  }
+  const flags = [...publicFlags(line, call, root, copy)]
+  const configFile = file === undefined ? undefined : machine.real(resolve(cwd, file))
+  const text = configFile === undefined ? '' : String(machine.read(configFile))
+  const expands = (line.flags.get('config.expand-env')?.at(-1)?.text ?? 'false') !== 'false'
+  const variables = new Map<string, string>()
+  for (const [name, value = ''] of Object.entries(env)) {
+    if (value === '' || !/^\w+$/.test(name)) continue
+    const content = PASSED_FILES.has(name) ? machine.read(resolve(cwd, value)) : undefined
+    const isExpanded = expands && new RegExp(String.raw`\$\{?${name}\b`).test(text)
+    if (content !== undefined) variables.set(name, copy(name, content))
+    else if (PASSED.test(name) || isExpanded) variables.set(name, value)
+  }
+  if (configFile !== undefined) flags.unshift(`--config.path=${configFile}`)
+  if (expands) flags.push('--config.expand-env')
+  const ofFlags = new Set([...line.flags.values()].flat().map((use) => use.text))
+  const named = files.filter((path) => !ofFlags.has(path))
+  const service = { names, copies, variables, cwd, configFile, named, stateDir, gracePeriodMs }
+  return { ...service, argv: [...words, ...flags] }
+}
+
+/** The given flags of `root`. Every user can read a unit, so secrets and files become copies. */
+function* publicFlags(
+  line: CommandLine,
+  { cwd, machine }: InstallCall,
+  root: Section,
+  copy: (name: string, content: string | Buffer) => string,
+): Generator<string> {
+  const leaves = [...leavesOf(root)]
+  for (const { flag = '', setting } of leaves) {
+    if (setting.node === 'items') continue
+    const field = setting.node === 'list' ? setting.of : setting
+    const uses = line.flags.get(flag) ?? []
+    for (const { text } of setting.node === 'list' ? uses : uses.slice(-1)) {
+      if (text === '') {
+        yield `--${flag}=`
+      } else if (field.file === true) {
+        const content = machine.read(resolve(cwd, text))
+        if (content !== undefined) yield `--${flag}=${copy(flag, content)}`
+        else if (field.options.mayBeWiped !== true) throw new UsageError(`cannot read ${text}`)
+      } else if (field.secret !== true && (field.mask ?? maskUrls)(text) === text) {
+        yield `--${flag}=${text}`
+      } else if (leaves.some((leaf) => leaf.flag === `${flag}-file`)) {
+        yield `--${flag}-file=${copy(`${flag}-file`, text)}`
+      } else {
+        throw new UsageError(`--${flag} has a secret, which a unit would show; use --config.path`)
+      }
+    }
+  }
+}

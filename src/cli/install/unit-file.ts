@@ -1,0 +1,102 @@
+/** The directives of a unit's section, as whole lines. */
+type Lines = readonly string[]
+
+export const PROGRAM_PATH = '/usr/local/bin/piko'
+/** Has the Node that `piko install` ran on, which the program's first line finds by PATH. */
+export const NODE_FOLDER = '/usr/local/lib/piko'
+
+/** The first line of each unit that `piko install` writes. */
+export const INSTALL_MARK =
+  '# Written by piko install, which replaces this file. Make changes with systemctl edit.'
+
+export interface UnitOptions {
+  readonly program: 'server' | 'agent'
+  readonly description: string
+  readonly user: string
+  /** What follows the program in ExecStart, already escaped. */
+  readonly commandLine: string
+  readonly gracePeriodMs: number
+  /** What the service may see and write besides the system's own files. */
+  readonly access: Lines
+}
+
+/** The time that a program has, after its grace period, to save its state and end. */
+const STOP_MARGIN_S = 10
+
+const OF_PROGRAM: Readonly<Record<UnitOptions['program'], string>> = {
+  server: `# Ports below 1024, where they are wanted: 443, 80, and 53 for acme.dns.bind_addr.
+AmbientCapabilities=CAP_NET_BIND_SERVICE
+CapabilityBoundingSet=CAP_NET_BIND_SERVICE`,
+  agent: `# Each worker of a network's agent takes 270 threads to resolve names. The default
+# limit can be lower on a small machine.
+TasksMax=infinity
+CapabilityBoundingSet=`,
+}
+
+/** The text of a unit: of those that `piko install` writes, and of those in deploy/systemd. */
+export function unitFile(options: UnitOptions): string {
+  const { program, description, user, commandLine, gracePeriodMs, access } = options
+  return `[Unit]
+Description=${description}
+After=network-online.target
+Wants=network-online.target
+# By default systemd gives up after five starts in ten seconds.
+StartLimitIntervalSec=0
+
+[Service]
+Type=notify
+# Piko reports through systemd-notify, which is another process.
+NotifyAccess=all
+ExecStart=${PROGRAM_PATH} ${commandLine}
+ExecReload=/bin/kill -HUP $MAINPID
+Environment=PATH=${NODE_FOLDER}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+Restart=always
+RestartSec=1s
+TimeoutStartSec=5min
+# grace_period, and ten seconds.
+TimeoutStopSec=${Math.ceil(gracePeriodMs / 1_000) + STOP_MARGIN_S}s
+KillMode=mixed
+LimitNOFILE=65536
+
+# Unless the machine has this user, systemd makes it for the time that the service runs.
+User=${user}
+DynamicUser=yes
+${[...access, OF_PROGRAM[program]].join('\n')}
+NoNewPrivileges=yes
+ProtectSystem=strict
+ProtectHome=tmpfs
+PrivateTmp=yes
+PrivateDevices=yes
+ProtectHostname=yes
+ProtectClock=yes
+ProtectKernelTunables=yes
+ProtectKernelModules=yes
+ProtectKernelLogs=yes
+ProtectControlGroups=yes
+ProtectProc=invisible
+ProcSubset=pid
+RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK
+RestrictNamespaces=yes
+RestrictRealtime=yes
+RestrictSUIDSGID=yes
+LockPersonality=yes
+SystemCallArchitectures=native
+SystemCallFilter=@system-service
+SystemCallFilter=~@privileged @resources
+SystemCallErrorNumber=EPERM
+UMask=0077
+
+[Install]
+WantedBy=multi-user.target
+`
+}
+
+/** A text as one argument in ExecStart, where `%` and `$` are expanded (systemd.service(5)). */
+export function commandWord(text: string): string {
+  if (/^[\w.:/=,-]+$/.test(text)) return text
+  const escaped = text
+    .replaceAll(/["\\]/g, String.raw`\$&`)
+    .replaceAll(/[%$]/g, '$&$&')
+    .replaceAll(/\p{Cc}/gu, (sign) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  return `"${escaped}"`
+}
