@@ -2,6 +2,8 @@ import { basename } from 'node:path'
 import type { Metafile, OutputFile } from 'esbuild'
 import { assert } from '../src/std/assert.ts'
 
+const SHEBANG = '#!/usr/bin/env node'
+
 /**
  * Compiles and runs a chunk when it is first required, and keeps its exports. The offsets make the
  * positions in stack traces those of this file.
@@ -9,13 +11,14 @@ import { assert } from '../src/std/assert.ts'
 const LOADER = String.raw`
 const { compileFunction } = require('node:vm');
 const loaded = new Map();
+const text = () => '${SHEBANG}\n(' + String(program) + ')();\n';
 function load(name) {
   if (!chunks.has(name)) return require(name);
   if (!loaded.has(name)) {
     const [lineOffset, holder] = chunks.get(name);
     const code = String(holder).slice('()=>{//'.length, -1).replaceAll('\n//', '\n');
     const options = { filename: __filename, lineOffset, columnOffset: 7 };
-    loaded.set(name, compileFunction(code, ['require'], options)(load));
+    loaded.set(name, compileFunction(code, ['require', 'PIKO_TEXT'], options)(load, text));
   }
   return loaded.get(name);
 }
@@ -32,9 +35,11 @@ load('./main.js');
  *     ["./main.js",[3,
  *     ()=>{//const{run}=require("./chunk-5KQ2.js");…;return{main}
  *     }]],
+ *
+ * All of it stands in the function `program`, from whose text a node hands out this file.
  */
 export function joinChunks(files: readonly OutputFile[], { outputs }: Metafile): string {
-  const lines = ['#!/usr/bin/env node', "'use strict';", 'const chunks = new Map([']
+  const lines = [SHEBANG, "(function program() {'use strict';", 'const chunks = new Map([']
   for (const [path, output] of Object.entries(outputs)) {
     const name = basename(path)
     const file = files.find((each) => basename(each.path) === name) as OutputFile
@@ -42,7 +47,7 @@ export function joinChunks(files: readonly OutputFile[], { outputs }: Metafile):
     lines.push(`["./${name}",[${lines.length + 1},`)
     lines.push(...`()=>{//${code.replaceAll('\n', '\n//')}`.split('\n'), '}]],')
   }
-  return `${lines.join('\n')}\n]);${LOADER}`
+  return `${lines.join('\n')}\n]);${LOADER}})();\n`
 }
 
 /** `import fs,{a,b as c}from"node:fs";` with both kinds of binding, one or none. */

@@ -25,9 +25,9 @@ import {
 } from './release/tools.ts'
 
 /**
- * Builds all artefacts of a release into dist/release: executables, npm packages, images, charts,
- * dashboards and alerts, schemas, SBOMs, checksums and release notes. The same commit gives the
- * same bytes.
+ * Builds all artefacts of a release into dist/release: executables, the bundle, npm packages,
+ * images, charts, dashboards and alerts, schemas, SBOMs, checksums and release notes. The same
+ * commit gives the same bytes.
  */
 const out = 'dist/release'
 const work = 'dist/release-work'
@@ -42,6 +42,7 @@ await runScript(async () => {
   run('npm', ['run', '--silent', 'build'])
   const bundle = 'build/piko.cjs'
   await buildExecutables(version, { bundle, work: join(work, 'executables'), out })
+  copyFileSync(bundle, join(out, `piko_${version}.cjs`))
   packagesForNpm()
   buildImage({ version, bundle, work: join(work, 'image'), out, architectures: ['x64', 'arm64'] })
   charts(version)

@@ -1,4 +1,9 @@
 import { acmeMistakes, acmeSection } from './features/acme/settings.ts'
+import {
+  downloadMistakes,
+  downloadsSection,
+  downloadWarnings,
+} from './features/downloads/settings.ts'
 import { eventsSection } from './features/event-feed/settings.ts'
 import { clusterSection } from './peers/settings.ts'
 import { duration } from '../config/schema/number-fields.ts'
@@ -47,6 +52,7 @@ export const serverConfig = section(
     upstream: upstreamSection,
     admin: adminSection,
     acme: acmeSection,
+    downloads: downloadsSection,
     limits: limitsSection,
     events: eventsSection,
     webhooks: webhookItems,
@@ -79,6 +85,7 @@ export const serverConfig = section(
     *advise(config) {
       const { proxy, upstream } = config
       yield* stateUrlWarnings(config.stateUrl)
+      yield* downloadWarnings(config.downloads)
       yield* tenantlessRules(proxy.access, upstream.tenantNamespaces)
       for (const warning of ruleWarnings(config, upstream.tenants)) {
         yield { at: 'proxy', text: `access: ${warning}` }
@@ -90,6 +97,7 @@ export const serverConfig = section(
       yield* clusterMistakes(config)
       yield* loginMistakes(config)
       yield* acmeMistakes(config)
+      yield* downloadMistakes(config)
       yield* foreignTenants(config.proxy.hosts, config.upstream.tenants)
     },
   },

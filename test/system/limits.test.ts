@@ -32,6 +32,7 @@ test('every counted limit is a setting, or is said to be none', () => {
     'bad_tokens',
     'unsent_bytes',
     'dials',
+    'downloads',
     'requests_per_address',
     'costly_heads',
     'dns_queries',

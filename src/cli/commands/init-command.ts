@@ -208,6 +208,10 @@ upstream:
     ecdsa_public_key_file: ${file('public.pem')}
     require_endpoints: true
 
+# Machines of agents get the program from this node, with one line.
+downloads:
+  enabled: true
+
 # For operators on this machine: the dashboard, the API and metrics.
 admin:
   bind_addr: 127.0.0.1:8002

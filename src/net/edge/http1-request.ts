@@ -1,4 +1,3 @@
-import type { IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { readConnection, type Connection } from '../../http/connection.ts'
 import { fieldValue, type Fields } from '../../http/fields.ts'
@@ -99,20 +98,6 @@ export class Http1Request implements ClientRequest {
 
   clientDone(): void {
     this.inFlight?.clientDone()
-  }
-
-  /** The head as node:http has it, for requests that Piko responds to itself. */
-  nodeHead() {
-    const { method, fields } = this.head
-    const headers = Object.create(null) as IncomingHttpHeaders
-    for (let i = 0; i < fields.length; i += 2) {
-      const name = (fields[i] as string).toLowerCase()
-      const before = headers[name]
-      const value = fields[i + 1] as string
-      headers[name] = before === undefined ? value : `${before as string}, ${value}`
-    }
-    const httpVersion = this.head.protocol.slice('HTTP/'.length)
-    return { method, httpVersion, headers, rawHeaders: [...fields], socket: this.socket }
   }
 }
 

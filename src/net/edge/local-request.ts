@@ -1,21 +1,39 @@
 import { STATUS_CODES, type IncomingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import { finished, type Readable } from 'node:stream'
+import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import { ERROR_REPLIES, type LocalReply } from '../http/local-reply.ts'
-import type { Http1Request } from './http1-request.ts'
+import type { ClientRequest } from './client-request.ts'
+import { Http1Request } from './http1-request.ts'
 
 /** A response whose body is sent as it comes. The body is destroyed when the client is gone. */
 export interface StreamedReply {
   readonly status: number
   readonly fields: Readonly<Record<string, string>>
   readonly stream: Readable
+  /** The length of the body, if it is known. The stream must not have more. */
+  readonly byteCount?: number
 }
 
 export type Reply = LocalReply | StreamedReply
 
+/** The head as node:http has it, for requests that Piko responds to itself. */
+export function nodeHead({ head, socket }: ClientRequest) {
+  const { method, fields } = head
+  const headers = Object.create(null) as IncomingHttpHeaders
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = (fields[i] as string).toLowerCase()
+    const before = headers[name]
+    const value = fields[i + 1] as string
+    headers[name] = before === undefined ? value : `${before as string}, ${value}`
+  }
+  const httpVersion = head.protocol.slice('HTTP/'.length)
+  return { method, httpVersion, headers, rawHeaders: [...fields], socket }
+}
+
 /** A well-formed request that Piko responds to itself. Its head has the names of node:http. */
 export class LocalRequest {
-  private readonly request: Http1Request
+  private readonly request: ClientRequest
   private readonly done = new AbortController()
   private readonly deadline: NodeJS.Timeout | undefined
   readonly method: string
@@ -29,8 +47,8 @@ export class LocalRequest {
   readonly asksForUpgrade: boolean
 
   /** `bodyMs` is how long the body may take to arrive. */
-  constructor(request: Http1Request, url: string, bodyMs: number) {
-    const head = request.nodeHead()
+  constructor(request: ClientRequest, url: string, bodyMs: number) {
+    const head = nodeHead(request)
     this.request = request
     this.method = head.method
     this.url = url
@@ -38,7 +56,8 @@ export class LocalRequest {
     this.headers = head.headers
     this.rawHeaders = head.rawHeaders
     this.socket = head.socket
-    this.asksForUpgrade = request.asksForUpgrade && !request.hasBody
+    this.asksForUpgrade =
+      request instanceof Http1Request && request.asksForUpgrade && !request.hasBody
     if (!request.body.isComplete) this.deadline = setTimeout(() => this.bodyDue(), bodyMs)
     request.begin({
       clientDone: () => this.clientDone(),
@@ -98,7 +117,7 @@ export class LocalRequest {
     if (!this.request.body.isComplete) this.replyAndClose(ERROR_REPLIES.requestTimeout)
   }
 
-  private async stream({ status, fields, stream }: StreamedReply): Promise<void> {
+  private async stream({ status, fields, stream, byteCount }: StreamedReply): Promise<void> {
     const { response } = this.request
     if (this.signal.aborted) return void stream.destroy()
     this.signal.addEventListener('abort', () => stream.destroy())
@@ -106,20 +125,26 @@ export class LocalRequest {
     response.attach({ drained: () => drained(), closed: () => {} })
     const reason = STATUS_CODES[status] ?? ''
     const isHead = this.method === 'HEAD'
+    const length = byteCount === undefined ? [] : ['content-length', String(byteCount)]
+    const framing: BodyFraming =
+      byteCount === undefined ? { kind: 'chunked' } : { kind: 'length', bytes: byteCount }
     response.head(
-      { status, reason, minorVersion: 1, fields: Object.entries(fields).flat() },
-      { kind: isHead ? 'none' : 'chunked' },
+      { status, reason, minorVersion: 1, fields: [...Object.entries(fields).flat(), ...length] },
+      isHead ? { kind: 'none' } : framing,
     )
     if (isHead) return response.end([])
     // Also while the client reads nothing.
     finished(stream, (error) => {
       if (error) response.abort()
     })
+    let sentBytes = 0
     try {
       for await (const bytes of stream as AsyncIterable<Uint8Array>) {
+        sentBytes += bytes.length
         if (!response.data(bytes)) await new Promise<void>((resolve) => (drained = resolve))
       }
-      response.end([])
+      if (sentBytes < (byteCount ?? 0)) response.abort()
+      else response.end([])
     } catch {
       // The connection was closed above.
     }

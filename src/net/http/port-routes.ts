@@ -7,6 +7,9 @@ export type PortName = 'proxy' | 'upstream' | 'admin' | 'gossip'
 const LISTENER_ROUTES = /^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\//
 const ENROLLMENT_ROUTE = /^\/piko\/v1\/enroll(?:$|\?)/
 
+export const INSTALL_SCRIPT_PATH = '/piko/v1/install.sh'
+export const DOWNLOAD_PATH = '/piko/v1/download/'
+
 /** The routes that exist on one port only, with the programs that use them. */
 const ROUTES: readonly (readonly [route: RegExp, port: PortName, users: string])[] = [
   [LISTENER_ROUTES, 'upstream', 'agents and SDK listeners use'],
@@ -31,6 +34,11 @@ export function wrongPortResponse(port: PortName, path: string): LocalReply | un
 /** Whether the path is one at which listeners register, or get their tokens. */
 export function isListenerPath(path: string): boolean {
   return LISTENER_ROUTES.test(path) || isEnrollmentPath(path)
+}
+
+/** Whether the path is one at which nodes hand out the program. */
+export function isDownloadPath(path: string): boolean {
+  return path.startsWith(DOWNLOAD_PATH) || path.split('?')[0] === INSTALL_SCRIPT_PATH
 }
 
 export function isEnrollmentPath(path: string): boolean {

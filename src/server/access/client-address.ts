@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { type Fields, isField } from '../../http/fields.ts'
+import { type Fields, fieldValue, isField } from '../../http/fields.ts'
 import type { Logger } from '../../log/logger.ts'
 import { NetworkSet } from '../../net/limits/network-set.ts'
 import { hasProxiedPeer, peerAddress } from '../../net/socket/peer-address.ts'
@@ -115,6 +115,11 @@ export class TrustedProxies {
       hops: this.hops,
     })
   }
+}
+
+/** Whether the client speaks TLS. A trusted proxy knows that better than the port's `scheme`. */
+export function speaksTls(isProxy: boolean, fields: Readonly<Fields>, scheme: string): boolean {
+  return ((isProxy ? fieldValue(fields, 'x-forwarded-proto') : undefined) ?? scheme) === 'https'
 }
 
 /** All lines of X-Forwarded-For as one list (RFC 9110 §5.3); undefined without any. */

@@ -17,7 +17,7 @@ import {
   type RequestIds,
   withoutRequestId,
 } from './request-ids.ts'
-import { isListenerPath } from '../../net/http/port-routes.ts'
+import { isDownloadPath, isListenerPath } from '../../net/http/port-routes.ts'
 import { hostNameOf } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
 
@@ -137,6 +137,12 @@ export function isAgentHost(host: string, agentHost: string | undefined): boolea
 export function isDial(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
   if (request.isNamedByHost) return false
   return isAgentHost(request.host, agentHost) && isListenerPath(request.target)
+}
+
+/** Whether a client asks for the program. No service may respond in the node's place. */
+export function isDownload(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
+  if (request.isNamedByHost) return false
+  return isAgentHost(request.host, agentHost) && isDownloadPath(request.target)
 }
 
 function withOneId(fields: Readonly<Fields>, id: string | undefined): Fields {

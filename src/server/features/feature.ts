@@ -34,7 +34,7 @@ import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { Tunnel } from '../tunnels/tunnel.ts'
-import type { EnrollmentRoute, UpstreamPort } from '../tunnels/upstream-port.ts'
+import type { DownloadRoute, EnrollmentRoute, UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Database } from '../database/database.ts'
 
@@ -123,6 +123,8 @@ interface SoleHooks {
   readonly adminLogin?: AdminLogin | undefined
   /** The responses to an authority. */
   readonly challenges?: Challenges
+  /** Hands out the program at the host of agents. */
+  readonly downloads?: DownloadRoute
   /** The labels of endpoints, for their list. Primary process only. */
   readonly endpointLabels?: EndpointLabels | undefined
   /** Gives tokens to agents at the upstream port, and verifies them there. */

@@ -34,6 +34,7 @@ export const LIMITS = [
   'bad_tokens',
   'unsent_bytes',
   'dials',
+  'downloads',
   'requests_per_address',
   'costly_heads',
   'dns_queries',

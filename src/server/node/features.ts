@@ -9,6 +9,7 @@ import { agentDirectory } from '../features/agents/directory/agent-directory.ts'
 import { enrollment } from '../features/agents/enrollment/enrollment.ts'
 import { backup } from '../features/backup/backup.ts'
 import { blocks } from '../features/blocks/blocks.ts'
+import { downloads } from '../features/downloads/downloads.ts'
 import { eventFeed } from '../features/event-feed/event-feed.ts'
 import {
   type EndpointLabels,
@@ -71,6 +72,7 @@ const FEATURES: readonly Feature[] = [
   tenantRecords,
   revocations,
   enrollment,
+  downloads,
   login,
   passwords,
   forwardAuth,
@@ -129,6 +131,7 @@ export class Features {
     if (challenges !== undefined && usesAcme(node.config)) {
       node.ownHosts.unshift(({ request }) => httpChallengeReply(request, challenges))
     }
+    node.upstream.downloads = soleHook(this.all, 'downloads')
     node.upstream.enrollment = soleHook(this.all, 'enrollment')
     node.authentication.upstream.verifyEnrolled = soleHook(this.all, 'enrollment')?.verify
     this.adminLogin = soleHook(this.all, 'adminLogin')

@@ -8,6 +8,7 @@ import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import { Http1Request } from '../../net/edge/http1-request.ts'
+import { nodeHead } from '../../net/edge/local-request.ts'
 import { type LocalReply, badRequest, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { AllowList } from '../../net/limits/allow-list.ts'
@@ -17,6 +18,7 @@ import { acceptWebSocket, handshakeRefusal } from '../../websocket/accept.ts'
 import {
   callerName,
   isDial,
+  isDownload,
   loopRefusal,
   readEdgeRequest,
   refusalOf,
@@ -56,6 +58,8 @@ export interface DispatchOptions {
   readonly edge: () => EdgeSettings
   /** Takes the request of a listener, and its connection. */
   readonly dialled: (request: Http1Request) => void
+  /** Responds to a request for the program. */
+  readonly download: (asked: ClientRequest, target: string, client: Client) => void
   /** The settings that hold now. */
   readonly config: () => ProxyConfig
   /** Whether the node leaves: each response then closes its connection. */
@@ -97,6 +101,7 @@ export class Dispatch {
       if (asked instanceof Http1Request) return this.options.dialled(asked)
       return this.refuse(asked, NEEDS_HTTP1)
     }
+    if (isDownload(request, this.options.edge())) return this.download(asked, request)
     const refusal = refusalOf(request, asked.expectation)
     if (refusal !== undefined) return this.refuse(asked, refusal)
     this.decide(asked, request, (client, decision) => this.carryRequest(asked, client, decision))
@@ -107,7 +112,8 @@ export class Dispatch {
     const request = readEdgeRequest(asked.head, this.options.edge())
     const ordinary = (): void => this.request(asked)
     if ('error' in request || loopRefusal(request.fields) !== undefined) return ordinary()
-    if (isDial(request, this.options.edge())) return ordinary()
+    const edge = this.options.edge()
+    if (isDial(request, edge) || isDownload(request, edge)) return ordinary()
     const upgrade = wantsUpgrade(request.fields)
     if (upgrade === undefined || isPlainWithBody(request, asked)) return ordinary()
     const read = (body: Uint8Array): void =>
@@ -137,6 +143,14 @@ export class Dispatch {
     socket.allowHalfOpen = true
     this.carryTls(client, decision)
     return true
+  }
+
+  private download(asked: ClientRequest, { fields, target }: EdgeRequest): void {
+    const { routes, guard, download } = this.options
+    const client = routes.clientOf(asked.socket, fields)
+    const banned = guard.banRefusal(client)
+    if (banned === undefined) download(asked, target, client)
+    else this.refuse(asked, banned)
   }
 
   private refuse(asked: ClientRequest, reply: LocalReply): void {
@@ -206,7 +220,7 @@ export class Dispatch {
   private carryTcp(asked: Http1Request, client: Client, decision: Decision): void {
     const { origins, guard, counters, connections, routes } = this.options
     const { socket } = client
-    const request = asked.nodeHead()
+    const request = nodeHead(asked)
     const attempts = this.attemptsOf(client, decision, 'tcp', (): Endable => exchange)
     const exchange = new ConnectionExchange(socket, attempts, {
       early: asked.detach(),

@@ -42,7 +42,7 @@ export interface ProxyPortOptions extends UploadMemory {
   readonly upstreams: UpstreamSource
   /** The host under which listeners register here; it may change with a reload. */
   readonly agentHost: () => string | undefined
-  readonly upstreamPort: Pick<UpstreamPort, 'takeOver'>
+  readonly upstreamPort: Pick<UpstreamPort, 'takeOver' | 'download'>
   readonly choices: ListenerChoices
   readonly tracer: AttemptsShared['tracer']
   readonly retryAllowance: RetryLimit
@@ -260,6 +260,7 @@ export class ProxyPort {
           request,
           this.proxies,
         ),
+      download: (...asked) => this.options.upstreamPort.download(...asked),
       guard,
       origins: this.options.origins,
       slowBodies: this.timeouts.slowBodies,

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { fieldValue, type Fields } from '../../http/fields.ts'
+import type { Fields } from '../../http/fields.ts'
 import { proxyHeaderFor } from '../../net/socket/peer-address.ts'
 import type { ListenerChoice } from '../balancing/listener-choice.ts'
 import type { ListenerChoices } from '../balancing/listener-choices.ts'
@@ -7,7 +7,7 @@ import { withoutMcpTag } from '../balancing/session-fields.ts'
 import { forwardedHead } from '../edge/forwarded-head.ts'
 import type { Route } from '../routing/attempts.ts'
 import type { Decision } from '../access/access-control.ts'
-import type { Client, TrustedProxies } from '../access/client-address.ts'
+import { type Client, speaksTls, type TrustedProxies } from '../access/client-address.ts'
 import type { PinnedConnections } from './pinned-connections.ts'
 import type { ProxyConfig } from './settings.ts'
 
@@ -40,8 +40,7 @@ export class RequestRoutes {
   clientOf(socket: Socket, fields: Readonly<Fields>): Client {
     const { scheme, proxies } = this.options
     const { address, isProxy, namedAddress, isDoubtful } = proxies.clientOf(socket, fields)
-    const namedScheme = isProxy ? fieldValue(fields, 'x-forwarded-proto') : undefined
-    const isSecure = (namedScheme ?? scheme) === 'https'
+    const isSecure = speaksTls(isProxy, fields, scheme)
     const { forwarded } = this
     return { socket, address, scheme, isProxy, forwarded, namedAddress, isDoubtful, isSecure }
   }

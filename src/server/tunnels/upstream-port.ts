@@ -8,12 +8,13 @@ import { type MuxShared, MuxConnection } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
 import type { Http1Connection } from '../../net/edge/http1-connection.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
-import type { LocalRequest } from '../../net/edge/local-request.ts'
+import type { ClientRequest } from '../../net/edge/client-request.ts'
+import { LocalRequest, type Reply } from '../../net/edge/local-request.ts'
 import { LocalServer } from '../../net/edge/local-server.ts'
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
-import type { LocalReply } from '../../net/http/local-reply.ts'
+import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
-import { isEnrollmentPath } from '../../net/http/port-routes.ts'
+import { isDownloadPath, isEnrollmentPath } from '../../net/http/port-routes.ts'
 import { moveConnection } from '../../net/socket/moved-connection.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import { formatDuration } from '../../std/duration.ts'
@@ -28,7 +29,7 @@ import type { CertifiedListener, UncertifiedHost } from '../certificates/port-tl
 import type { NewEvent } from '../events/event.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
-import type { TrustedProxies } from '../access/client-address.ts'
+import { type Client, speaksTls, type TrustedProxies } from '../access/client-address.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
 import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
@@ -101,6 +102,14 @@ export interface EnrollmentRoute {
   respond(request: LocalRequest, address: string): Promise<LocalReply>
 }
 
+export type DownloadClient = Pick<Client, 'namedAddress' | 'isSecure'>
+
+/** Responds to requests for the program and its install script. */
+export interface DownloadRoute {
+  /** Never rejects. */
+  respond(request: LocalRequest, client: DownloadClient): Promise<Reply>
+}
+
 const PASSES_NO_TLS = 'clients of this node get no TLS connections: proxy.tls.passthrough is off'
 
 const NEEDS_WEBSOCKET: UpstreamError = { status: 426, error: 'listeners connect with a WebSocket' }
@@ -122,6 +131,7 @@ const SHOWN_MAX = 100
 export class UpstreamPort {
   readonly tunnels: TunnelSet
   enrollment: EnrollmentRoute | undefined
+  downloads: DownloadRoute | undefined
   readonly proxies: TrustedProxies
   /** The connections that came through the proxy port, with the proxies in front of that port. */
   private readonly takenOver = new WeakMap<Socket, TrustedProxies>()
@@ -143,6 +153,8 @@ export class UpstreamPort {
   private readonly host: TunnelHost
   private readonly announcements: AgentAnnouncements
   private readonly messageBytesMax: number
+  private readonly bodyMs: number
+  private readonly scheme: 'http' | 'https'
   private readonly server: LocalServer
 
   constructor(options: UpstreamPortOptions) {
@@ -163,6 +175,8 @@ export class UpstreamPort {
     this.shedding = options.shedding ?? new DialShedding()
     this.announcements = new AgentAnnouncements(logger, metrics)
     this.messageBytesMax = limits.maxMessageBytes
+    this.bodyMs = limits.handshakeTimeoutMs
+    this.scheme = options.security ? 'https' : 'http'
     const tunnelLimits = new TunnelLimits({
       ...limits,
       isExempt: guard.isExempt,
@@ -208,6 +222,11 @@ export class UpstreamPort {
     if (this.guard.admit(socket)) return this.server.takeOver(connection, request)
     connection.handOver()
     socket.pause()
+  }
+
+  /** Responds to a request for the program at the proxy port, which keeps the connection. */
+  download(asked: ClientRequest, target: string, client: DownloadClient): void {
+    void this.handOut(new LocalRequest(asked, target, this.bodyMs), client)
   }
 
   /** Listeners that dial are refused with 503 from now on; those that have a tunnel keep it. */
@@ -258,8 +277,17 @@ export class UpstreamPort {
     const { namedAddress: address } = client
     const banned = this.guard.banRefusal(client)
     if (banned !== undefined) this.refuse(request, banned, address)
-    else if (enrollment === undefined || !isEnrollmentPath(url)) this.dialled(request, address)
+    else if (isDownloadPath(url)) {
+      const isSecure = speaksTls(client.isProxy, rawHeaders, this.scheme)
+      void this.handOut(request, { namedAddress: address, isSecure })
+    } else if (enrollment === undefined || !isEnrollmentPath(url)) this.dialled(request, address)
     else void enrollment.respond(request, address).then((reply) => this.respondLast(request, reply))
+  }
+
+  private async handOut(request: LocalRequest, client: DownloadClient): Promise<void> {
+    request.reply(
+      (await this.downloads?.respond(request, client)) ?? requestError(404, 'not found'),
+    )
   }
 
   /** The connection may have come from the proxy port, where its next request would belong. */

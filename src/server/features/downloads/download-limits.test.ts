@@ -1,0 +1,52 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { BEHIND_MS, BYTES_PER_SECOND_MIN, DownloadLimits } from './download-limits.ts'
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => void vi.useRealTimers())
+
+const PIECE = new Uint8Array(BYTES_PER_SECOND_MIN)
+
+/** A client that takes `pauseMs` for each of 200 pieces. */
+function download(limits, pauseMs) {
+  const end = new AbortController()
+  const seen = { pieces: 0, isCut: false }
+  const cut = () => {
+    seen.isCut = true
+    end.abort()
+  }
+  const read = async () => {
+    const pieces = () => Array.from({ length: 200 }, () => PIECE)
+    for await (const _piece of limits.paced(pieces, { address: '', signal: end.signal, cut })) {
+      seen.pieces += 1
+      if (pauseMs > 0) await vi.advanceTimersByTimeAsync(pauseMs)
+    }
+    end.abort()
+  }
+  return { seen, ended: read() }
+}
+
+test("DownloadLimits: downloads share their process's rate, and waiting cuts none", async () => {
+  const limits = new DownloadLimits({ processCount: 2, bytesPerSecond: () => PIECE.length })
+  const both = [download(limits, 0).seen, download(limits, 0).seen]
+  await vi.advanceTimersByTimeAsync(399_000)
+  expect(both).toEqual([0, 1].map(() => ({ pieces: 100, isCut: false })))
+})
+
+test.each([
+  [1_000, { pieces: 200, isCut: false }],
+  [2_000, { pieces: 59, isCut: true }],
+  [BEHIND_MS + 1, { pieces: 1, isCut: true }],
+])('DownloadLimits: a client that takes %d ms for the bytes of a second', async (ms, expected) => {
+  const limits = new DownloadLimits({ processCount: 1, bytesPerSecond: () => 2 ** 40 })
+  const { seen, ended } = download(limits, ms)
+  await ended
+  expect(seen).toEqual(expected)
+})
+
+test('DownloadLimits: the addresses of one IPv6 network are one client', () => {
+  const limits = new DownloadLimits({ processCount: 4, bytesPerSecond: () => 1 })
+  const { signal } = new AbortController()
+  const admit = (address) => limits.admit({ address, signal, cut() {} })
+  const outcomes = ['2001:db8::1', '2001:db8::2', '2001:db8:1::1'].map(admit)
+  expect(outcomes).toEqual([undefined, 'client', undefined])
+})

@@ -1,0 +1,84 @@
+import { clientNetwork } from '../../../std/client-network.ts'
+
+/** Downloads at once, of a node and of one client. */
+export const DOWNLOADS_MAX = 32
+export const CLIENT_DOWNLOADS_MAX = 4
+
+/** A client may fall behind the lowest rate by `BEHIND_MS` at most. */
+export const BYTES_PER_SECOND_MIN = 8_192
+export const BEHIND_MS = 60_000
+
+const CATCH_UP_MS = 20
+
+export interface DownloadLimitsOptions {
+  /** Each process has its share of the node's limits. */
+  readonly processCount: number
+  readonly bytesPerSecond: () => number
+}
+
+/** One download, as its limits see it. */
+export interface Download {
+  readonly address: string
+  /** Ends when the last byte was sent, or the client is gone. */
+  readonly signal: AbortSignal
+  /** Ends the download of a client that reads too slowly. */
+  cut(): void
+}
+
+/** Keeps downloads, which need no token, from taking the bandwidth and memory of the traffic. */
+export class DownloadLimits {
+  private readonly options: DownloadLimitsOptions
+  private readonly running = new Set<Download>()
+  /** When the pieces that were let through so far have used up their time. */
+  private paidUntilMs = 0
+
+  constructor(options: DownloadLimitsOptions) {
+    this.options = options
+  }
+
+  /** Counts the download until its signal ends, or tells whose limit it would exceed. */
+  admit(download: Download): 'client' | 'node' | undefined {
+    const { running, options } = this
+    const client = clientNetwork(download.address)
+    const ofClient = [...running].filter(({ address }) => clientNetwork(address) === client)
+    if (ofClient.length >= Math.ceil(CLIENT_DOWNLOADS_MAX / options.processCount)) return 'client'
+    if (running.size >= Math.ceil(DOWNLOADS_MAX / options.processCount)) return 'node'
+    if (download.signal.aborted) return undefined
+    running.add(download)
+    download.signal.addEventListener('abort', () => running.delete(download))
+    return undefined
+  }
+
+  /**
+   * The pieces, each when the shared rate allows it. Only the time in which a piece waits for the
+   * client counts against the client. The last timer runs on until the last piece has left.
+   */
+  async *paced(
+    read: () => Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+    download: Download,
+  ): AsyncGenerator<Uint8Array> {
+    const { signal } = download
+    let timer: NodeJS.Timeout | undefined
+    let leftMs = BEHIND_MS
+    signal.addEventListener('abort', () => clearTimeout(timer))
+    for await (const piece of read()) {
+      clearTimeout(timer)
+      await this.turnFor(piece.length)
+      if (signal.aborted) return
+      const offeredMs = performance.now()
+      timer = setTimeout(() => download.cut(), leftMs)
+      yield piece
+      const earnedMs = (1_000 * piece.length) / BYTES_PER_SECOND_MIN
+      leftMs = Math.min(BEHIND_MS, leftMs + earnedMs - (performance.now() - offeredMs))
+    }
+  }
+
+  private async turnFor(byteCount: number): Promise<void> {
+    const { bytesPerSecond, processCount } = this.options
+    const nowMs = performance.now()
+    // Timers are late, and that time is made up for.
+    const dueMs = Math.max(this.paidUntilMs, nowMs - CATCH_UP_MS)
+    this.paidUntilMs = dueMs + (1_000 * byteCount * processCount) / bytesPerSecond()
+    if (dueMs > nowMs) await new Promise((resolve) => setTimeout(resolve, dueMs - nowMs))
+  }
+}
