@@ -75,6 +75,13 @@ test('a node with a silent address is not ready, and its ports are closed', asyn
   })
 })
 
+test('a lone node does not wait for the address that it had before', async () => {
+  const flags = flagsOf(await freeAddress(), [await silentAddress()])
+  const alone = ['--no-cluster.wait-for-silent', '--no-cluster.abort-if-join-fails']
+  const node = await startMember('n1', [...flags, ...alone])
+  expect(await metricOf(node, 'piko_node_uninformed')).toBe(0)
+})
+
 test('after the timeout a node begins, and says so while an address is silent', async () => {
   const own = await freeAddress()
   const silent = await silentAddress()

@@ -135,7 +135,7 @@ export class Membership implements GossipHost {
     const visits = this.createVisits(gossiper)
     const join = new ClusterJoin({
       config,
-      needsRecords: this.options.needsRecords?.() ?? config.secret.isSet,
+      needsRecords: config.waitForSilent && (this.options.needsRecords?.() ?? config.secret.isSet),
       place,
       visit: async (visited) => visits.visit(visited),
       contact: (addresses, nowMs) => gossiper.contact(addresses, nowMs),

@@ -51,6 +51,14 @@ export const clusterSection = section(
       required: true,
       help: 'How long a starting node waits for the records and endpoints of the nodes to join.',
     }),
+    waitForSilent: flag({
+      default: true,
+      variable: 'PIKO_WAIT_FOR_SILENT',
+      help:
+        'Whether a starting node waits for addresses that do not answer, since they may hide ' +
+        'nodes with records that it lacks. Turn it off only in a cluster of one node, where ' +
+        'DNS may still give the address that this node had before.',
+    }),
     abortIfJoinFails: flag({
       default: true,
       help:
