@@ -67,6 +67,20 @@ test.each(['piko', 'piko-agent'])('pods of %s are restricted, and have time to e
   }
 })
 
+test("the monitors drop the operator's label, which would hide Piko's endpoint", () => {
+  const monitors = manifests('monitoring').filter(({ kind }) => kind === 'PodMonitor')
+  const relabelings = [{ action: 'labeldrop', regex: 'endpoint' }]
+  const monitor = { spec: { podMetricsEndpoints: [{ relabelings }] } }
+  expect(monitors).toMatchObject([monitor, monitor])
+})
+
+test.each(CHARTS)('the manifests have the alerts of chart $name as they are now', ({ name }) => {
+  const alerts = parse(readFileSync(`deploy/helm/${name}/files/alerts.yaml`, 'utf8')) as object
+  const rules = manifests('monitoring').filter(({ kind }) => kind === 'PrometheusRule')
+  const rendered = rules.find(({ metadata }) => metadata.name === name)?.spec
+  expect(rendered, 'run make chart').toEqual(alerts)
+})
+
 test('the settings that the chart gives a node are valid', () => {
   const [text = ''] = manifests('piko').flatMap(({ data }) => data?.['server.yaml'] ?? [])
   const folder = mkdtempSync(join(tmpdir(), 'piko-chart-'))

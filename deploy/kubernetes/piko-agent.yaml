@@ -61,7 +61,7 @@ data:
       bind_addr: :5000
       enabled: true
 ---
-# Source: piko-agent/templates/deployment.yaml
+# Source: piko-agent/templates/agents.yaml
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -128,6 +128,12 @@ spec:
             - name: http
               containerPort: 5000
               protocol: TCP
+          startupProbe:
+            httpGet:
+              path: /health
+              port: http
+            failureThreshold: 60
+            periodSeconds: 2
           readinessProbe:
             httpGet:
               path: /ready

@@ -46,6 +46,15 @@ spec:
     - ports:
         - port: proxy
           protocol: TCP
+    # For `helm test`.
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: piko-test
+              app.kubernetes.io/instance: piko
+      ports:
+        - port: proxy
+          protocol: TCP
 ---
 # Source: piko/templates/availability.yaml
 apiVersion: policy/v1
@@ -113,6 +122,9 @@ data:
       bind_addr: :8001
       rebalance:
         threshold: 0.2
+  # A lone node would wait for its own old address, which DNS still gives after the pod is replaced.
+  # Pods read this as a variable when they start, so a change of replicaCount replaces none of them.
+  wait-for-silent: "true"
 ---
 # Source: piko/templates/services.yaml
 # How the nodes find each other, before they are ready.
@@ -292,6 +304,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            - name: PIKO_WAIT_FOR_SILENT
+              valueFrom:
+                configMapKeyRef:
+                  name: piko
+                  key: wait-for-silent
+                  # After a rollback, the ConfigMap of an older chart lacks the key.
+                  optional: true
           ports:
             - name: proxy
               containerPort: 8000

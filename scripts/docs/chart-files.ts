@@ -28,6 +28,7 @@ const OPEN = /(resources|Probe|annotations|Annotations|labels|Labels|nodeSelecto
 
 const CHOICES: Readonly<Record<string, readonly string[]>> = {
   pullPolicy: ['Always', 'IfNotPresent', 'Never'],
+  externalTrafficPolicy: ['', 'Cluster', 'Local'],
   type: ['ClusterIP', 'NodePort', 'LoadBalancer'],
 }
 

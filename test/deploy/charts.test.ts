@@ -3,9 +3,10 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { parseAllDocuments } from 'yaml'
+import { parse, parseAllDocuments } from 'yaml'
 import { CHARTS } from '../../scripts/docs/chart-files.ts'
 import { loadConfig } from '../../src/config/read/load-config.ts'
+import { releases } from '../releases/releases.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
 
 skipTestsIf(whyNoHelm())
@@ -51,6 +52,9 @@ test.each([
   ['piko', 'config.admin.ui=maybe', 'ui'],
   ['piko', 'config.workers=many', 'workers'],
   ['piko', 'config.grace_period=$GRACE', 'set terminationGracePeriodSeconds'],
+  ['piko', 'service.proxy.externalTrafficPolicy=local', 'externalTrafficPolicy'],
+  ['piko-agent', 'enrollment.existingSecret=a,token.existingSecret=b', 'are both set'],
+  ['piko-agent', 'enrollment.existingSecret=a,config.connect.name=b', 'all replicas one name'],
   ['piko', 'service.proxy.appProtocol=kubernetes.io/h2c,tls.proxySecret=a', 'h2c has no TLS'],
 ])('chart %s refuses %s', (name, value, reason) => {
   expect(() => template(name, '--set', value)).toThrow(reason)
@@ -69,7 +73,8 @@ function render(name: string, values: string) {
   const objects = parseAllDocuments(template(name, '--values', file)).map((one) => one.toJS())
   const ofKind = (...kinds) => objects.filter((object) => kinds.includes(object?.kind))
   const pod = ofKind('StatefulSet', 'Deployment')[0].spec.template.spec
-  const [settings] = Object.values(ofKind('ConfigMap')[0].data)
+  const { data } = ofKind('ConfigMap')[0]
+  const settings = data['server.yaml'] ?? data['agent.yaml']
   return { ofKind, pod, container: pod.containers[0], settings }
 }
 
@@ -144,6 +149,97 @@ test('clients and agents have routes of their own, and gateways may speak h2c', 
   expect(settings).toContain('websocket: true')
 })
 
+const valuesOf = (name: string, file: string) =>
+  readFileSync(`deploy/helm/${name}/tests/values/${file}.yaml`, 'utf8')
+
+test.each(CHARTS)('chart $name passes values on to its pods', ({ name }) => {
+  const { envFrom, lifecycle, ...ofPod } = parse(valuesOf(name, 'pod'))
+  const { pod, container } = render(name, valuesOf(name, 'pod'))
+  expect(pod).toMatchObject(ofPod)
+  expect(container).toMatchObject({ envFrom, lifecycle })
+})
+
+test('Services take the values of a load balancer', () => {
+  const [, proxy, upstream] = render('piko', valuesOf('piko', 'balancer'))
+    .ofKind('Service')
+    .map(({ spec }) => spec)
+  expect(proxy).toMatchObject({
+    externalTrafficPolicy: 'Local',
+    loadBalancerClass: 'example.com/balancer',
+    loadBalancerSourceRanges: ['192.0.2.0/24'],
+    ports: [30_443, 30_080, 30_053, 30_053].map((nodePort) => ({ nodePort })),
+  })
+  expect(upstream).toMatchObject({ externalTrafficPolicy: 'Local', ports: [{ nodePort: 30_001 }] })
+})
+
+test('agents that enroll have a volume each, and the names of their pods', () => {
+  const { ofKind, pod, settings } = render('piko-agent', valuesOf('piko-agent', 'enrollment'))
+  expect(ofKind('Deployment')).toEqual([])
+  expect(ofKind('StatefulSet')[0].spec.volumeClaimTemplates).toMatchObject([
+    { spec: { storageClassName: 'fast', resources: { requests: { storage: '2Gi' } } } },
+  ])
+  expect(pod.volumes[1].secret).toMatchObject({ secretName: 'acme-key', items: [{ key: 'key' }] })
+  expect(parse(settings).state_dir).toBe('/var/lib/piko')
+  expect(parse(settings).connect).not.toHaveProperty('name')
+})
+
+test('the monitor of the nodes sends a token', () => {
+  const [{ spec }] = render('piko', valuesOf('piko', 'monitoring')).ofKind('PodMonitor')
+  const credentials = { name: 'scraper', key: 'jwt' }
+  expect(spec.podMetricsEndpoints[0].authorization).toEqual({ type: 'Bearer', credentials })
+})
+
+test('the test pod runs where the nodes do, and nothing takes it for a node', () => {
+  const values = `${valuesOf('piko', 'placement')}imagePullSecrets: [{ name: a }]`
+  const { ofKind, pod, container } = render('piko', values)
+  const [{ metadata, spec }] = ofKind('Pod')
+  const { imagePullSecrets, tolerations, nodeSelector } = pod
+  expect(spec).toMatchObject({ imagePullSecrets, tolerations, nodeSelector })
+  expect(spec.containers[0].resources).toEqual(container.resources)
+  expect(metadata.labels).not.toMatchObject(ofKind('Service')[0].spec.selector)
+  const [admitted] = ofKind('NetworkPolicy')[0].spec.ingress.at(-1).from
+  expect(metadata.labels).toMatchObject(admitted.podSelector.matchLabels)
+})
+
+test.each([
+  ['replicaCount: 1', 'false'],
+  ['replicaCount: 2', 'true'],
+  ['{ replicaCount: 1, autoscaling: { enabled: true } }', 'true'],
+])('with %s, a node waits for silent addresses: %s', (values, waits) => {
+  const { ofKind, container } = render('piko', values)
+  const { name, valueFrom } = container.env.at(-1)
+  const env = { [name]: ofKind('ConfigMap')[0].data[valueFrom.configMapKeyRef.key] }
+  expect(String(loadConfig(CHARTS[0].config, { env }).cluster.waitForSilent)).toBe(waits)
+})
+
+/** `helm template` leaves out the notes, so a copy of the chart renders them as an object. */
+function notes(values: string): string {
+  const chart = join(scratchFolder(), 'piko')
+  cpSync('deploy/helm/piko', chart, { recursive: true })
+  const object = 'notes: {{ include "piko/templates/NOTES.txt" . | quote }}'
+  writeFileSync(join(chart, 'templates/notes.yaml'), object)
+  const only = ['--show-only', 'templates/notes.yaml', '--kube-version', '1.31.0']
+  return helm('template', 'release', chart, '--set', values, ...only)
+}
+
+const ADMIN_KEY = 'config.admin.auth.ecdsa_public_key_file=a'
+
+test.each([
+  ['httpRoute.enabled=true', 'config.proxy.trusted_proxies', '{10.0.0.0/8}'],
+  ['ingress.enabled=true', 'config.proxy.trusted_proxies', '{10.0.0.0/8}'],
+  ['upstreamHttpRoute.enabled=true', 'config.upstream.trusted_proxies', '{10.0.0.0/8}'],
+  ['upstreamIngress.enabled=true', 'config.upstream.trusted_proxies', '{10.0.0.0/8}'],
+  [`podMonitor.enabled=true,${ADMIN_KEY}`, 'podMonitor.token.existingSecret', 'a'],
+])('with %s, the notes ask for %s until it is set', (values, name, value) => {
+  expect(notes(values)).toContain(name)
+  expect(notes(`${values},${name}=${value}`)).not.toContain(name)
+})
+
+test('the notes say that an admin port without keys takes no changes', () => {
+  expect(notes('replicaCount=3')).toContain('takes no changes')
+  expect(notes(ADMIN_KEY)).not.toContain('takes no changes')
+})
+
 test('the secret of a cluster follows from no name or value', () => {
   const secret = () => render('piko', '{}').ofKind('Secret')[0].data['cluster-secret']
   expect(secret()).not.toBe(secret())
@@ -151,10 +247,14 @@ test('the secret of a cluster follows from no name or value', () => {
 })
 
 // `helm upgrade --reuse-values` puts the values of the old chart in place of the new defaults.
-test.each(CHARTS)('chart $name renders the same with the values of 0.2.0', ({ name }) => {
+test.each(
+  releases()
+    .filter(({ version }) => version !== '0.1.0')
+    .flatMap(({ version, commit }) => CHARTS.map(({ name }) => [name, version, commit])),
+)('chart %s renders the same with the values of %s', (name, _, commit) => {
   const chart = join(scratchFolder(), name)
   cpSync(`deploy/helm/${name}`, chart, { recursive: true })
-  const old = execFileSync('git', ['show', `0fc9a1b:deploy/helm/${name}/values.yaml`])
+  const old = execFileSync('git', ['show', `${commit}:deploy/helm/${name}/values.yaml`])
   writeFileSync(join(chart, 'values.yaml'), old)
   const flags = name === 'piko' ? ['--set', 'clusterSecret.existingSecret=a'] : []
   const rendered = helm('template', 'release', chart, '--kube-version', '1.31.0', ...flags)

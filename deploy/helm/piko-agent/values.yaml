@@ -30,6 +30,16 @@ token:
   # -- The key of the token in it.
   key: token
 
+enrollment:
+  # -- A Secret with a join key, in place of a token. The agents then form a StatefulSet: each enrolls under the name of its pod, and keeps its identity on a volume.
+  existingSecret: ''
+  # -- The key of the join key in it.
+  key: join-key
+  # -- Size of each volume.
+  size: 1Gi
+  # -- Its storage class; the default one when empty.
+  storageClass: ''
+
 # -- A Secret with certificates, mounted at /etc/piko/secrets: for `config.connect.tls.root_cas` and the like.
 existingSecret: ''
 
@@ -57,6 +67,10 @@ livenessProbe:
   periodSeconds: 10
   failureThreshold: 3
   timeoutSeconds: 5
+# -- How long a pod may take to start.
+startupProbe:
+  periodSeconds: 2
+  failureThreshold: 60
 
 serviceAccount:
   # -- Make a service account of its own. Its token is never mounted.
@@ -125,6 +139,16 @@ dashboards:
 extraArgs: []
 # -- More environment variables.
 extraEnv: []
+# -- Secrets and ConfigMaps whose keys become environment variables.
+envFrom: []
+# -- Hooks of the container. The time of a `preStop` hook counts against `terminationGracePeriodSeconds`.
+lifecycle: {}
+# -- Containers that run before Piko starts.
+initContainers: []
+# -- Name servers, search domains and options of the resolver.
+dnsConfig: {}
+# -- More entries for /etc/hosts.
+hostAliases: []
 # -- More volumes.
 extraVolumes: []
 # -- Where these are mounted.

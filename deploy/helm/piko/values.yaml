@@ -146,11 +146,31 @@ service:
     port: 0
     # -- The protocol that gateways speak to it: `kubernetes.io/h2c` for gRPC. When empty `http`, or `https` if the port has TLS.
     appProtocol: ''
+    # -- `Local` lets Piko see the addresses that connect to a LoadBalancer or NodePort; `Cluster` when empty.
+    externalTrafficPolicy: ''
+    # -- Networks that a LoadBalancer admits; all when empty.
+    loadBalancerSourceRanges: []
+    # -- Class of a LoadBalancer; the default one when empty.
+    loadBalancerClass: ''
+    # -- Its port on each host; Kubernetes chooses one with 0.
+    nodePort: 0
+    # -- The same for `server.redirectPort`.
+    redirectNodePort: 0
+    # -- The same for `server.dnsPort`, over UDP and TCP.
+    dnsNodePort: 0
     # -- Its annotations.
     annotations: {}
   upstream:
     # -- Type of the Service for agents.
     type: ClusterIP
+    # -- `Local` lets Piko see the addresses that connect to a LoadBalancer or NodePort; `Cluster` when empty.
+    externalTrafficPolicy: ''
+    # -- Networks that a LoadBalancer admits; all when empty.
+    loadBalancerSourceRanges: []
+    # -- Class of a LoadBalancer; the default one when empty.
+    loadBalancerClass: ''
+    # -- Its port on each host; Kubernetes chooses one with 0.
+    nodePort: 0
     # -- Its annotations.
     annotations: {}
   admin:
@@ -214,6 +234,11 @@ podMonitor:
   labels: {}
   # -- How often.
   interval: 15s
+  token:
+    # -- A Secret with a token that may read the admin port; needed with `config.admin.auth`.
+    existingSecret: ''
+    # -- The key of the token in it.
+    key: token
 
 prometheusRule:
   # -- Give the alerts about nodes to the Prometheus operator.
@@ -235,6 +260,16 @@ dashboards:
 extraArgs: []
 # -- More environment variables.
 extraEnv: []
+# -- Secrets and ConfigMaps whose keys become environment variables.
+envFrom: []
+# -- Hooks of the container. The time of a `preStop` hook counts against `terminationGracePeriodSeconds`.
+lifecycle: {}
+# -- Containers that run before Piko starts.
+initContainers: []
+# -- Name servers, search domains and options of the resolver.
+dnsConfig: {}
+# -- More entries for /etc/hosts.
+hostAliases: []
 # -- More volumes.
 extraVolumes: []
 # -- Where these are mounted.

@@ -66,7 +66,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- end -}}
 
-{{/* The settings of an agent: its port and its token, and then what the values say. */}}
+{{/* The Secret with the join key; empty without enrollment. With --reuse-values, newer values are missing. */}}
+{{- define "piko.joinSecret" -}}
+{{- (.Values.enrollment | default dict).existingSecret | default "" -}}
+{{- end -}}
+
+{{/* The settings of an agent: its port and its token or join key, and then what the values say. */}}
 {{- define "piko.config" -}}
 {{- $own := dict
   "server" (dict "enabled" true "bind_addr" (printf ":%d" (int .Values.port)))
@@ -77,6 +82,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- $given := deepCopy (.Values.config | default dict) -}}
 {{- include "piko.dropNulls" $given -}}
+{{- if include "piko.joinSecret" . -}}
+{{- if .Values.token.existingSecret -}}
+{{- fail "token.existingSecret and enrollment.existingSecret are both set: an agent that enrolls gets its tokens from the nodes" -}}
+{{- end -}}
+{{- if and (dig "connect" "name" "" $given) (gt (int .Values.replicaCount) 1) (not (contains "$" (toString $given.connect.name))) -}}
+{{- fail "config.connect.name would give all replicas one name, and only one could enroll: they take the names of their pods, which fullnameOverride sets" -}}
+{{- end -}}
+{{- $_ := set $own "connect" (dict "join_key_file" "/etc/piko/enrollment/join-key") -}}
+{{- $_ := set $own "state_dir" "/var/lib/piko" -}}
+{{- end -}}
 {{- toYaml (mergeOverwrite $own $given) -}}
 {{- end -}}
 

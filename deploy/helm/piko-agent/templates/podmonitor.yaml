@@ -17,4 +17,8 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.podMonitor.interval }}
+      relabelings:
+        # The operator puts the name of the port into this label, in place of Piko's endpoint.
+        - action: labeldrop
+          regex: endpoint
 {{- end }}

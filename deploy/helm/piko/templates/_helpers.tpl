@@ -17,6 +17,12 @@ app.kubernetes.io/name: {{ include "piko.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{/* The test pod is no node: Services, budgets and monitors must not select it. */}}
+{{- define "piko.testSelector" -}}
+app.kubernetes.io/name: {{ include "piko.name" . }}-test
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end -}}
+
 {{- define "piko.labels" -}}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{ include "piko.selector" . }}
@@ -111,6 +117,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{/* The port of the Service for clients. */}}
 {{- define "piko.proxyServicePort" -}}
 {{- int (.Values.service.proxy.port | default .Values.server.proxyPort) -}}
+{{- end -}}
+
+{{/* How a Service is reached from outside, given its values. */}}
+{{- define "piko.exposure" -}}
+type: {{ .type }}
+{{- range $name := list "externalTrafficPolicy" "loadBalancerClass" "loadBalancerSourceRanges" }}
+{{- with get $ $name }}
+{{ $name }}: {{ toJson . }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
 {{/* Not empty if the proxy port has automatic certificates. */}}

@@ -9,3 +9,6 @@ data:
   server.yaml: |
     # piko server
     {{- include "piko.config" . | nindent 4 }}
+  # A lone node would wait for its own old address, which DNS still gives after the pod is replaced.
+  # Pods read this as a variable when they start, so a change of replicaCount replaces none of them.
+  wait-for-silent: {{ or .Values.autoscaling.enabled (ne (int .Values.replicaCount) 1) | quote }}

@@ -51,6 +51,14 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    # For `helm test`.
+    - from:
+        - podSelector:
+            matchLabels:
+              {{- include "piko.testSelector" . | nindent 14 }}
+      ports:
+        - port: {{ if include "piko.proxyAcme" . }}admin{{ else }}proxy{{ end }}
+          protocol: TCP
     {{- if .Values.server.dnsPort }}
     # The resolvers of a certificate authority have no known addresses.
     - ports:

@@ -17,6 +17,17 @@ spec:
     - port: admin
       path: /metrics
       interval: {{ .Values.podMonitor.interval }}
+      relabelings:
+        # The operator puts the name of the port into this label, in place of Piko's endpoint.
+        - action: labeldrop
+          regex: endpoint
+      {{- with dig "token" "existingSecret" "" .Values.podMonitor }}
+      authorization:
+        type: Bearer
+        credentials:
+          name: {{ . }}
+          key: {{ $.Values.podMonitor.token.key | default "token" }}
+      {{- end }}
       {{- if .Values.tls.adminSecret }}
       scheme: https
       tlsConfig:

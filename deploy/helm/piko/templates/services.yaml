@@ -35,19 +35,25 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.service.proxy.type }}
+  {{- include "piko.exposure" .Values.service.proxy | nindent 2 }}
   selector:
     {{- include "piko.selector" . | nindent 4 }}
   ports:
     - name: proxy
       port: {{ include "piko.proxyServicePort" . }}
       targetPort: proxy
+      {{- with .Values.service.proxy.nodePort }}
+      nodePort: {{ . }}
+      {{- end }}
       protocol: TCP
       appProtocol: {{ .Values.service.proxy.appProtocol | default (ternary "http" "https" (empty (or .Values.tls.proxySecret (include "piko.proxyAcme" .)))) }}
     {{- if .Values.server.redirectPort }}
     - name: redirect
       port: 80
       targetPort: redirect
+      {{- with .Values.service.proxy.redirectNodePort }}
+      nodePort: {{ . }}
+      {{- end }}
       protocol: TCP
       appProtocol: http
     {{- end }}
@@ -55,11 +61,17 @@ spec:
     - name: dns
       port: 53
       targetPort: dns
+      {{- with .Values.service.proxy.dnsNodePort }}
+      nodePort: {{ . }}
+      {{- end }}
       protocol: TCP
       appProtocol: tcp
     - name: dns-udp
       port: 53
       targetPort: dns-udp
+      {{- with .Values.service.proxy.dnsNodePort }}
+      nodePort: {{ . }}
+      {{- end }}
       protocol: UDP
     {{- end }}
 ---
@@ -76,13 +88,16 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.service.upstream.type }}
+  {{- include "piko.exposure" .Values.service.upstream | nindent 2 }}
   selector:
     {{- include "piko.selector" . | nindent 4 }}
   ports:
     - name: upstream
       port: {{ .Values.server.upstreamPort }}
       targetPort: upstream
+      {{- with .Values.service.upstream.nodePort }}
+      nodePort: {{ . }}
+      {{- end }}
       protocol: TCP
       appProtocol: {{ ternary "kubernetes.io/wss" "kubernetes.io/ws" (ne .Values.tls.upstreamSecret "") }}
 ---

@@ -79,6 +79,18 @@ spec:
               {{- include "piko.selector" . | nindent 14 }}
         {{- end }}
       {{- end }}
+      {{- with .Values.dnsConfig }}
+      dnsConfig:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.hostAliases }}
+      hostAliases:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: piko
           image: {{ include "piko.image" . | quote }}
@@ -108,9 +120,24 @@ spec:
                 fieldRef:
                   fieldPath: status.podIP
             {{- end }}
+            - name: PIKO_WAIT_FOR_SILENT
+              valueFrom:
+                configMapKeyRef:
+                  name: {{ include "piko.fullname" . }}
+                  key: wait-for-silent
+                  # After a rollback, the ConfigMap of an older chart lacks the key.
+                  optional: true
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- with .Values.envFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+          {{- with .Values.lifecycle }}
+          lifecycle:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - name: proxy
               containerPort: {{ .Values.server.proxyPort }}

@@ -6,16 +6,29 @@ metadata:
   name: {{ include "piko.fullname" . }}-test
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "piko.labels" . | nindent 4 }}
+    {{- include "piko.labels" . | replace (include "piko.selector" .) (include "piko.testSelector" .) | nindent 4 }}
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   restartPolicy: Never
+  serviceAccountName: {{ include "piko.serviceAccount" . }}
   automountServiceAccountToken: false
   securityContext:
     {{- include "piko.podSecurity" . | nindent 4 }}
+  {{- with .Values.imagePullSecrets }}
+  imagePullSecrets:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with .Values.nodeSelector }}
+  nodeSelector:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with .Values.tolerations }}
+  tolerations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   containers:
     - name: request
       image: {{ include "piko.image" . | quote }}
@@ -47,3 +60,7 @@ spec:
         {{- end }}
       securityContext:
         {{- include "piko.containerSecurity" . | nindent 8 }}
+      {{- with .Values.resources }}
+      resources:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}

@@ -1,5 +1,6 @@
+{{- $joinSecret := include "piko.joinSecret" . -}}
 apiVersion: apps/v1
-kind: Deployment
+kind: {{ if $joinSecret }}StatefulSet{{ else }}Deployment{{ end }}
 metadata:
   name: {{ include "piko.fullname" . }}
   namespace: {{ .Release.Namespace }}
@@ -7,12 +8,21 @@ metadata:
     {{- include "piko.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicaCount }}
+  {{- if $joinSecret }}
+  # Nothing connects to an agent, so there is no Service of this name.
+  serviceName: {{ include "piko.fullname" . }}
+  # An agent that waits for approval does not hold up the start of the others.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  {{- else }}
   strategy:
     type: RollingUpdate
     rollingUpdate:
       # A new agent has its tunnels before an old one goes.
       maxUnavailable: 0
       maxSurge: 1
+  {{- end }}
   selector:
     matchLabels:
       {{- include "piko.selector" . | nindent 6 }}
@@ -74,6 +84,18 @@ spec:
               {{- include "piko.selector" . | nindent 14 }}
         {{- end }}
       {{- end }}
+      {{- with .Values.dnsConfig }}
+      dnsConfig:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.hostAliases }}
+      hostAliases:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: piko
           image: {{ include "piko.image" . | quote }}
@@ -89,10 +111,24 @@ spec:
           env:
             {{- toYaml . | nindent 12 }}
           {{- end }}
+          {{- with .Values.envFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+          {{- with .Values.lifecycle }}
+          lifecycle:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - name: http
               containerPort: {{ .Values.port }}
               protocol: TCP
+          startupProbe:
+            httpGet:
+              path: /health
+              port: http
+            {{- /* With --reuse-values, newer values are missing. */}}
+            {{- merge (deepCopy (.Values.startupProbe | default dict)) (dict "periodSeconds" 2 "failureThreshold" 60) | toYaml | nindent 12 }}
           readinessProbe:
             httpGet:
               path: /ready
@@ -118,6 +154,13 @@ spec:
               mountPath: /etc/piko/token
               readOnly: true
             {{- end }}
+            {{- if $joinSecret }}
+            - name: enrollment
+              mountPath: /etc/piko/enrollment
+              readOnly: true
+            - name: state
+              mountPath: /var/lib/piko
+            {{- end }}
             {{- if .Values.existingSecret }}
             - name: secrets
               mountPath: /etc/piko/secrets
@@ -139,6 +182,17 @@ spec:
               - key: {{ $.Values.token.key }}
                 path: token
         {{- end }}
+        {{- with $joinSecret }}
+        - name: enrollment
+          secret:
+            secretName: {{ . }}
+            defaultMode: 0440
+            # Agents that have enrolled need no join key, so the Secret may be deleted.
+            optional: true
+            items:
+              - key: {{ $.Values.enrollment.key | default "join-key" }}
+                path: join-key
+        {{- end }}
         {{- with .Values.existingSecret }}
         - name: secrets
           secret:
@@ -148,3 +202,16 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+  {{- if $joinSecret }}
+  volumeClaimTemplates:
+    - metadata:
+        name: state
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.enrollment.storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.enrollment.size | default "1Gi" }}
+  {{- end }}
