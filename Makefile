@@ -15,7 +15,7 @@ MAIN_JOB := --project system $(addsuffix .test.ts,$(addprefix test/system/, \
 SHIPPED_NODES := node --import tsx scripts/shipped-nodes.ts
 
 .PHONY: help piko pico image release chart check test test-rest test-programs test-load \
-	test-shipped test-all test-deploy demo bench sim soak clean
+	test-shipped test-all test-deploy test-kubernetes demo bench sim soak clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' Makefile
@@ -80,6 +80,9 @@ release: $(INSTALLED) ## Build everything of a release: make release VERSION=1.2
 
 test-deploy: $(INSTALLED) ## Test image, demo, charts and executables; needs root and Debian packages
 	@scripts/test-deploy.sh
+
+test-kubernetes: bin/piko ## Follow the guide to Kubernetes with real pods; needs root
+	@scripts/test-kubernetes.sh
 
 clean: ## Remove everything that was built or installed
 	rm -rf bin build dist coverage node_modules

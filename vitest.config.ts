@@ -70,6 +70,8 @@ export default defineConfig({
       project('load', ['test/load/*.test.ts'], alone(2)),
       // make test-all. They share the ports of one network namespace.
       project('deploy', ['test/deploy/**/*.test.ts'], alone(3)),
+      // make test-kubernetes, which starts the cluster.
+      project('kubernetes', ['test/kubernetes/*.test.ts'], alone(4)),
     ],
   },
 })

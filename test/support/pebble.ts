@@ -30,7 +30,9 @@ export interface PebbleOptions {
   /** The ports of 127.0.0.1 that it validates HTTP-01 and TLS-ALPN-01 at; free ones by default. */
   readonly httpPort?: number
   readonly tlsPort?: number
-  /** A DNS server on loopback that it asks in place of its own. */
+  /** The address of the directory, for clients in other network namespaces of the test. */
+  readonly address?: string
+  /** A DNS server of the test that it asks in place of its own. */
   readonly dnsServer?: string
   /** Accounts need `binding`. */
   readonly requiresBinding?: boolean
@@ -109,7 +111,7 @@ export class Pebble {
     pebble.tlsPort = options.tlsPort ?? (await reservedPort())
     pebble.dnsServer = options.dnsServer ?? (await pebble.startDns())
     await pebble.startAuthority(options)
-    await pebble.startProxy()
+    await pebble.startProxy(options.address ?? '127.0.0.1')
     return pebble
   }
 
@@ -189,13 +191,14 @@ export class Pebble {
     writeFileSync(this.rootFile, this.rootPem)
   }
 
-  private async startProxy(): Promise<void> {
-    const server = createHttpsServer(readCertificate(this.files), (incoming, response) => {
+  private async startProxy(address: string): Promise<void> {
+    const files = this.authority.issue({ names: ['DNS:localhost', `IP:${address}`] })
+    const server = createHttpsServer(readCertificate(files), (incoming, response) => {
       this.serve(incoming, response).catch(() => response.destroy())
     })
-    await once(server.listen(0, '127.0.0.1'), 'listening')
+    await once(server.listen(0, address), 'listening')
     cleanUp(async () => server.close().closeAllConnections())
-    this.directory = `https://127.0.0.1:${(server.address() as AddressInfo).port}/dir`
+    this.directory = `https://${address}:${(server.address() as AddressInfo).port}/dir`
   }
 
   private async serve(incoming: IncomingMessage, response: ServerResponse): Promise<void> {

@@ -23,6 +23,8 @@ export function whyNoPrometheus(): string | undefined {
 export interface PrometheusOptions {
   /** What it scrapes every second, by the name of the job. */
   readonly jobs: Readonly<Record<string, readonly HostPort[]>>
+  /** Further entries of `scrape_configs`. */
+  readonly scrapeConfigs?: readonly object[]
   readonly ruleFiles: readonly string[]
 }
 
@@ -34,7 +36,8 @@ export class Prometheus {
     this.url = `http://127.0.0.1:${port}`
   }
 
-  static async start({ jobs, ruleFiles }: PrometheusOptions): Promise<Prometheus> {
+  static async start(options: PrometheusOptions): Promise<Prometheus> {
+    const { jobs, scrapeConfigs = [], ruleFiles } = options
     const folder = mkdtempSync(join(tmpdir(), 'piko-prometheus-'))
     const config = join(folder, 'prometheus.yml')
     const scrapes = Object.entries(jobs).map(([name, targets]) => ({
@@ -43,7 +46,8 @@ export class Prometheus {
     }))
     const everySecond = { scrape_interval: '1s', evaluation_interval: '1s' }
     const files = ruleFiles.map((path) => resolve(path))
-    const settings = { global: everySecond, rule_files: files, scrape_configs: scrapes }
+    const all = [...scrapes, ...scrapeConfigs]
+    const settings = { global: everySecond, rule_files: files, scrape_configs: all }
     writeFileSync(config, JSON.stringify(settings))
     const { port } = await freePorts('port')
     const program = spawn(
@@ -74,15 +78,20 @@ export class Prometheus {
 
   /** How many series a query returns now. */
   async count(query: string): Promise<number> {
+    return (await this.labels(query)).length
+  }
+
+  /** The labels of each series that a query returns now. */
+  async labels(query: string): Promise<Record<string, string>[]> {
     const response = await fetch(`${this.url}/api/v1/query`, {
       method: 'POST',
       body: new URLSearchParams({ query }),
     })
     const { data, error } = (await response.json()) as {
-      data?: { result: readonly unknown[] }
+      data?: { result: readonly { metric: Record<string, string> }[] }
       error?: string
     }
     if (data === undefined) throw new Error(`${query}: ${error}`)
-    return data.result.length
+    return data.result.map(({ metric }) => metric)
   }
 }

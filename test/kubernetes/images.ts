@@ -1,0 +1,25 @@
+import { mkdirSync, rmSync, symlinkSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { buildImage } from '../../scripts/release/image.ts'
+import { outputOf, packageVersion, runScript } from '../../scripts/release/tools.ts'
+import { releases } from '../releases/releases.ts'
+
+/**
+ * Writes the images of this clone and of the latest release to `<folder>/images`, as `make image`
+ * builds them. The files of that release, with its charts, stay in `<folder>/previous`.
+ */
+const folder = process.argv[2]
+
+await runScript(() => {
+  const { version, commit } = releases().findLast((it) => it.version !== packageVersion())
+  const [previous, out, work] = ['previous', 'images', 'roots'].map((name) => join(folder, name))
+  for (const path of [previous, out, work]) mkdirSync(path)
+  outputOf('git', ['archive', '--output', `${previous}.tar`, commit])
+  outputOf('tar', ['-xf', `${previous}.tar`], previous)
+  symlinkSync(resolve('node_modules'), join(previous, 'node_modules'))
+  outputOf('npm', ['run', '--silent', 'build'], previous)
+  const about = { work, out, architectures: [process.arch === 'arm64' ? 'arm64' : 'x64'] } as const
+  buildImage({ ...about, version, bundle: join(previous, 'build/piko.cjs') })
+  buildImage({ ...about, version: packageVersion(), bundle: 'build/piko.cjs' })
+  rmSync(work, { recursive: true })
+})

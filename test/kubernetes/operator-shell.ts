@@ -1,0 +1,94 @@
+import { execFile } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
+import { vi } from 'vitest'
+import { parse, stringify } from 'yaml'
+import { stepsOf } from '../manual/page-steps.ts'
+import { PATIENCE_MS } from '../support/eventually.ts'
+
+const GUIDE = 'docs/manage/kubernetes.md'
+
+/** Only ends commands that hang, such as the wait for a pod that never becomes ready. */
+const COMMAND_MS = 300_000
+
+type Values = Record<string, unknown>
+
+/** An operator's folder with `piko`, `kubectl` and `helm`. Commands keep what they export. */
+export class OperatorShell {
+  readonly folder = mkdtempSync(join(tmpdir(), 'piko-operator-'))
+  /** What the test adds to the guide's files of values, by their names. */
+  readonly values: Record<string, Values[]> = {}
+  private readonly prepare: (namespace: string) => Promise<void>
+
+  /** `prepare` is called for each namespace that the guide creates. */
+  constructor(prepare: (namespace: string) => Promise<void>) {
+    this.prepare = prepare
+    this.save('exports', '')
+    this.useCharts('.')
+  }
+
+  /** Makes `deploy/helm` lead to the charts of a clone. */
+  useCharts(clone: string): void {
+    rmSync(join(this.folder, 'deploy'), { force: true })
+    symlinkSync(resolve(clone, 'deploy'), join(this.folder, 'deploy'))
+  }
+
+  save(name: string, text: string): void {
+    writeFileSync(join(this.folder, name), text)
+  }
+
+  /** Resolves with the output, and rejects if the command fails. */
+  async run(command: string): Promise<string> {
+    const line = command.replace(/ &$/, ' >>background.log 2>&1 & echo $! >>background.pids')
+    const script = `set -eo pipefail; . ./exports\n${line}\nexport -p >exports`
+    const env = { ...process.env, PATH: `${resolve('bin')}:${process.env['PATH']}` }
+    const options = { cwd: this.folder, env, timeout: COMMAND_MS, maxBuffer: 2 ** 26 }
+    return (await promisify(execFile)('bash', ['-c', script], options)).stdout.trim()
+  }
+
+  /** The objects that `kubectl get` finds. */
+  async get(what: string) {
+    return JSON.parse(await this.run(`kubectl get ${what} --output json`)).items
+  }
+
+  async apply(...objects: object[]): Promise<void> {
+    this.save('objects.json', JSON.stringify({ apiVersion: 'v1', kind: 'List', items: objects }))
+    await this.run('kubectl apply --filename objects.json')
+  }
+
+  /** Does what the guide says below a heading. */
+  async follow(heading: string): Promise<void> {
+    const section = readFileSync(GUIDE, 'utf8').split(`\n## ${heading}\n`)[1].split('\n## ')[0]
+    for (const step of stepsOf(section)) {
+      if (step.kind === 'save') {
+        const all = [parse(step.text), ...(this.values[step.name] ?? [])]
+        this.save(step.name, stringify(all.reduce(merged)))
+      } else if (step.command.startsWith('piko status ')) {
+        // A reader is slower than the forward that they have just started.
+        await vi.waitFor(() => this.run(step.command), { timeout: PATIENCE_MS, interval: 1_000 })
+      } else {
+        await this.run(step.command)
+        const namespace = /^kubectl create namespace (\S+)/.exec(step.command)?.[1]
+        if (namespace !== undefined) await this.prepare(namespace)
+      }
+    }
+  }
+
+  /** Ends the commands that run in the background, unless they have ended. */
+  async endJobs(): Promise<void> {
+    await this.run('kill $(cat background.pids) || true; rm -f background.pids')
+  }
+}
+
+/** As Helm merges two files of values. */
+function merged(first: unknown, second: unknown): unknown {
+  if (!isMap(first) || !isMap(second)) return second
+  const both = Object.entries(second).map(([key, value]) => [key, merged(first[key], value)])
+  return { ...first, ...Object.fromEntries(both) }
+}
+
+function isMap(value: unknown): value is Values {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
