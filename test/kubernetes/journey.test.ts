@@ -145,7 +145,7 @@ function internetValues(pebble: Pebble): Record<string, unknown>[] {
   const page = readFileSync('docs/manage/internet.md', 'utf8')
   const [, values] = /^On \[Kubernetes\][^]*?^```\n([^]*?)^```/m.exec(page)
   const acme = { directory: pebble.directory, root_cas: '/etc/pebble/ca.pem' }
-  const proxy = { externalTrafficPolicy: 'Local', nodePort: 30_443 }
+  const proxy = { nodePort: 30_443 }
   return [parse(values), { config: { acme }, service: { proxy }, ...trusting(pebble.directoryCa) }]
 }
 
