@@ -15,7 +15,7 @@ import { countOf } from '../parts/quantities.ts'
 import { Failure, State } from '../parts/state.tsx'
 import { Until } from '../parts/time.tsx'
 import { AgentState } from './agent-parts.tsx'
-import { ClientCommands } from './client-commands.ts'
+import { ClientCommands, SAVE_JOIN_KEY } from './client-commands.ts'
 
 const LIFETIMES = { '1h': 'an hour', '24h': 'a day', '168h': 'a week', '2160h': '90 days' } as const
 
@@ -160,19 +160,34 @@ function NewKey(props: { joinKey: CreatedJoinKeyDocument; isNetwork: boolean; do
   useEffect(() => done.current?.focus(), [])
   return (
     <div class="steps">
-      <p>
-        Run this on the machine, with{' '}
-        {props.isNetwork
-          ? `the targets that it may reach in place of ${EXAMPLE_ENTRY}.`
-          : 'the port of its service in place of 3000.'}
-        {name !== names && ` Give each machine a name of its own in place of ${name}.`}
-      </p>
-      <Failure failure={failure} />
-      <Command text={commands?.enrollingAgent({ name, endpointId, joinKey: key, serves }) ?? key} />
+      <p>1. Run this on the machine. It keeps the key out of the shell’s history.</p>
+      <Command text={SAVE_JOIN_KEY} />
+      <p>2. Paste the key, and press Enter.</p>
+      <Command text={key} />
       <p class="label">
         The key is shown only now. It admits {countOf(uses, 'machine')}, and ends{' '}
         <Until time={end} />. Its id is <code>{id}</code>.
       </p>
+      <p>
+        3. Run this, with{' '}
+        {props.isNetwork
+          ? `the targets that the agent may reach in place of ${EXAMPLE_ENTRY}.`
+          : 'the port of the service in place of 3000.'}
+        {name !== names && ` Give each machine a name of its own in place of ${name}.`}
+      </p>
+      <Failure failure={failure} />
+      {commands && <Command text={commands.enrollingAgent({ name, endpointId, serves })} />}
+      {addresses?.downloads === true && (
+        <p class="label">
+          This installs Piko as a service of systemd, and trusts this node with root.
+        </p>
+      )}
+      {addresses && addresses.downloads !== true && (
+        <p class="label">
+          The machine needs Piko. With the setting <code>downloads.enabled</code>, this command
+          would fetch it and install a service.
+        </p>
+      )}
       <div class="row">
         <Arrival name={name} joinKey={props.joinKey} />
         <button type="button" ref={done} onClick={props.done}>

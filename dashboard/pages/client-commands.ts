@@ -13,10 +13,14 @@ export interface CommandEndpoint {
 interface EnrollingAgent {
   readonly name: string
   readonly endpointId: string
-  readonly joinKey: string
   /** A web service at a port of its machine, or a network with this entry in its allow-list. */
   readonly serves: { readonly port: number } | { readonly allow: string }
 }
+
+const JOIN_KEY_FILE = 'join.key'
+
+/** Reads a join key from the terminal, so that no list of processes and no history has it. */
+export const SAVE_JOIN_KEY = `(umask 077; printf 'Join key: '; head -n 1 > ${JOIN_KEY_FILE})`
 
 /** Commands for clients and agents of this cluster, ready to be copied to a POSIX shell. */
 export class ClientCommands {
@@ -65,26 +69,35 @@ export class ClientCommands {
     return commandParts('piko agent http', [id, String(port)], flags).join(' ')
   }
 
-  /** An agent that enrolls. The join key decides its tenant. */
-  enrollingAgent({ name, endpointId, joinKey, serves }: EnrollingAgent): string {
-    const flags = [
-      `--connect.url ${shellWord(this.urlOf(this.addresses.upstream))}`,
-      `--connect.join-key ${shellWord(joinKey)}`,
-      `--connect.name ${shellWord(name)}`,
-      `--state-dir ~/.local/state/piko/${shellWord(name)}`,
-    ]
-    const parts =
+  /**
+   * An agent that enrolls with the key of SAVE_JOIN_KEY, which decides its tenant. If the node
+   * hands out the program, the command fetches it and installs a service.
+   */
+  enrollingAgent({ name, endpointId, serves }: EnrollingAgent): string {
+    const url = this.urlOf(this.addresses.upstream)
+    const installs = this.addresses.downloads === true
+    const [kind, operands, allow] =
       'port' in serves
-        ? commandParts('piko agent http', [endpointId, String(serves.port)], flags)
-        : commandParts(
-            'piko agent network',
-            [endpointId],
-            [`--allow ${shellWord(serves.allow)}`, ...flags],
-          )
-    return parts.join(' \\\n  ')
+        ? ['http', [endpointId, String(serves.port)], []]
+        : ['network', [endpointId], [`--allow ${shellWord(serves.allow)}`]]
+    const flags = [
+      ...allow,
+      `--connect.name ${shellWord(name)}`,
+      `--connect.join-key-file ${JOIN_KEY_FILE}`,
+    ]
+    if (installs) {
+      const script = shellWord(`${url.replace(/\/+$/, '')}/piko/v1/install.sh`)
+      const start = `curl -fsSL ${script} | sudo sh -s --`
+      return [start, ...commandParts(kind, operands, flags)].join(' \\\n  ')
+    }
+    flags.push(
+      `--connect.url ${shellWord(url)}`,
+      `--state-dir ~/.local/state/piko/${shellWord(name)}`,
+    )
+    return commandParts(`piko agent ${kind}`, operands, flags).join(' \\\n  ')
   }
 
-  private connectFlags(name: keyof AddressesDocument, tenantId = ''): string[] {
+  private connectFlags(name: 'proxy' | 'upstream', tenantId = ''): string[] {
     const port = this.addresses[name]
     return [
       `--connect.url ${shellWord(this.urlOf(port).replace('*.', ''))}`,

@@ -1,3 +1,4 @@
+import { resolve } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../support/api-client.ts'
 import { whyNoChromium } from '../support/browser.ts'
@@ -39,7 +40,9 @@ test('An agent is added with the command of the page, approved, removed and clea
   await page.keyboard.press('Enter')
 
   const command = await page.locator('.command code', { hasText: 'piko agent' }).textContent()
-  const script = `exec ${command.replace(/^piko/, `"${process.execPath}" ${BUNDLE}`)}`
+  const [save, key] = await page.locator('.command code').allTextContents()
+  const start = command.replace(/^piko/, `"${process.execPath}" "${resolve(BUNDLE)}"`)
+  const script = `cd; echo ${key} | ${save}; exec ${start}`
   const agent = new RunningProgram([], { HOME: stateFolder() }, ['sh', '-c', script])
   await page.getByText('pump-1 has enrolled.').waitFor()
   await page.keyboard.press('Escape')
@@ -64,6 +67,22 @@ test('An agent is added with the command of the page, approved, removed and clea
   await button('Clear').click()
   await page.getByText('No agent has this name.').waitFor()
   expect(dashboard.faults).toEqual([])
+})
+
+test('A node that hands out the program shows the line that installs a network', async () => {
+  const flags = ['--downloads.enabled', '--upstream.public-url=https://piko.example.com/']
+  const dashboard = await openAgents(await startEnrollingNode('n1', flags))
+  const { page } = dashboard
+  await page.getByRole('button', { name: 'Add an agent' }).click()
+  await page.locator('[name=serves]').selectOption('network')
+  await page.locator('[name=names]').fill('acme')
+  await page.keyboard.press('Enter')
+  const line = await page.locator('.command code', { hasText: 'curl' }).textContent()
+  expect(line.replaceAll('\\\n  ', '')).toBe(
+    'curl -fsSL https://piko.example.com/piko/v1/install.sh | sudo sh -s -- network acme ' +
+      '--allow 192.0.2.7:5432 --connect.name acme --connect.join-key-file join.key',
+  )
+  expect(await dashboard.findAccessibilityFaults()).toEqual([])
 })
 
 test('What an agent claims stays text, and its label finds it and its endpoint', async () => {

@@ -3,6 +3,14 @@ import type { Fault } from './fault.ts'
 /** Faults in the rules of access. */
 export const ACCESS_FAULTS: readonly Fault[] = [
   {
+    name: 'install-script-without-tls',
+    file: 'src/server/features/downloads/downloads.ts',
+    search: 'if (!client.isSecure) {',
+    replace: 'if (false) {',
+    why: 'A script for root travels where others can change it.',
+    tests: ['test/system/downloads.test.ts'],
+  },
+  {
     name: 'forward-connection-outlasts-trust',
     file: 'src/server/features/forward-auth/forward-client.ts',
     search: 'if (tls === this.secure.tls) return this.secure',

@@ -13,13 +13,15 @@ const port = object('PortAddress', 'How programs connect to a port.', {
 const bothPorts = object('Addresses', 'Where agents and clients connect.', {
   proxy: port,
   upstream: port,
+  downloads: optional(flag('Whether the node hands out the program at the URL of `upstream`.')),
 })
 
 export type PortAddressDocument = ValueOf<typeof port>
 export type AddressesDocument = ValueOf<typeof bothPorts>
 
 interface Source {
-  readonly addressOf: (name: keyof AddressesDocument) => PortAddressDocument
+  readonly addressOf: (name: 'proxy' | 'upstream') => PortAddressDocument
+  readonly hasDownloads: () => boolean
 }
 
 const getAddresses = operation({
@@ -29,9 +31,10 @@ const getAddresses = operation({
   scope: 'read',
   summary: 'Where agents and clients connect.',
   response: bothPorts,
-  respond: ({ addressOf }: Source) => ({
+  respond: ({ addressOf, hasDownloads }: Source) => ({
     proxy: addressOf('proxy'),
     upstream: addressOf('upstream'),
+    downloads: hasDownloads(),
   }),
 })
 
@@ -39,6 +42,7 @@ const getAddresses = operation({
 export const addresses = definePrimaryFeature({
   operations: [getAddresses],
   build: (node, { configuration }) => ({
+    hasDownloads: () => configuration.inForce.downloads.enabled,
     addressOf: (name) => {
       const { inForce } = configuration
       const { publicUrl } = inForce[name]
