@@ -25,6 +25,7 @@ import type { Section } from '../src/config/schema/section.ts'
 import { allCommands } from '../src/cli/commands.ts'
 import { findCommand } from '../src/cli/find-command.ts'
 import { serverConfig } from '../src/server/settings.ts'
+import { ADDED_SETTINGS, pagesUnder } from './manual/page-steps.ts'
 
 /** What the documents promise, held against the program. */
 
@@ -146,7 +147,13 @@ test('flags that the documents name exist', () => {
 test('configuration files in the documents are valid', () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-docs-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
-  const files = [...pages.values()].flatMap((page) => codeBlocks(page, 'yaml'))
+  // test/manual checks these together with the file of `piko init`.
+  const pasted = new Set(pagesUnder('Operate').map((path) => join('docs', path)))
+  const files = [...pages].flatMap(([path, page]) =>
+    codeBlocks(page, 'yaml').filter(
+      (text) => !(pasted.has(path) && text.includes(ADDED_SETTINGS) && text.includes('_file:')),
+    ),
+  )
   const secret = `whsec_${Buffer.alloc(32).toString('base64')}`
   const variables = files.join('').matchAll(/\$\{(\w*(?:SECRET|KEY|TOKEN|PASSWORD))\}/g)
   const env = Object.fromEntries(Array.from(variables, ([, name]) => [name as string, secret]))

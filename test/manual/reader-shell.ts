@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline'
 import { onTestFinished, vi } from 'vitest'
 import { PATIENCE_MS } from '../support/eventually.ts'
 import { BUNDLE } from '../support/running-program.ts'
+import { outputPattern, type Step } from './page-steps.ts'
 
 /** Inside of this package, so that a page's programs find it and the packages that it has. */
 const FOLDER = 'build/manual'
@@ -19,6 +20,12 @@ for name; do
   [ -d "${resolve('node_modules')}/$name" ] || { echo "no $name"; exit 1; }
 done
 `
+
+/** A reader is slower than the programs that they start; the test repeats a command instead. */
+const AS_A_READER = {
+  timeout: Number(process.env['PIKO_PATIENCE_MS'] ?? PATIENCE_MS),
+  interval: 200,
+}
 
 export interface Outcome {
   readonly code: number
@@ -67,6 +74,23 @@ export class ReaderShell {
     this.bash.stdin.write(`{ ${command}\n} >${log} 2>&1 </dev/null; echo $?\n`)
     const { value } = (await this.codes.next()) as { value?: string }
     return { code: Number(value), output: readFileSync(log, 'utf8').replaceAll('\r', '') }
+  }
+
+  /** Does a step of a page. Rejects if its command fails, or prints something else. */
+  async paste(step: Step): Promise<void> {
+    if (step.kind === 'save') return this.save(step.name, step.text)
+    const { command, shown = '' } = step
+    const inBackground = /^([^]*) &(?: +#.*)?$/.exec(command)?.[1]
+    const printed = inBackground === undefined ? undefined : await this.begin(inBackground)
+    // The next command would fail, or wait before its next dial, while this program starts.
+    if (printed && command.startsWith('piko ')) await vi.waitUntil(printed, AS_A_READER)
+    return vi.waitFor(async () => {
+      const { code, output } = printed ? { code: 0, output: printed() } : await this.run(command)
+      if (shown === '' ? code === 0 : outputPattern(shown).test(output)) return
+      const wanted = shown === '' ? 'exit code 0' : shown
+      const got = `got, with exit code ${code}:\n${output}\n${this.jobLogs()}`
+      throw new Error(`$ ${command}\nexpected:\n${wanted}\n${got}`)
+    }, AS_A_READER)
   }
 
   /** Repeats a command until it succeeds and prints `wanted`. Resolves with its output. */

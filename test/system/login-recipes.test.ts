@@ -21,6 +21,7 @@ async function start(heading: string, habits: Habits, more = {}) {
   const provider = await ImitatedProvider.start(habits)
   const scene = await LoginScene.with(provider)
   const issuer = provider.origin + new URL(proxy.login.issuer).pathname
+  delete proxy.login.client_secret_file
   const login = { ...proxy.login, issuer, client_secret: CLIENT_SECRET, ...more }
   // The scene has an agent for www.
   for (const rule of proxy.access) rule.endpoint = rule.endpoint.replace('tools', 'www')

@@ -34,8 +34,9 @@ export async function startRealmSetup(script: string): Promise<RealmSetup> {
   const file = join(folder, 'server.yaml')
   const settings = blocks('yaml')[0]
     .replace('https://id.example.com', origin)
-    .replace(/\$\{OIDC_SECRET\}/, secret)
-    .replace(/\$\{CLUSTER_SECRET\}/, randomBytes(32).toString('hex'))
+    .replace(/client_secret_file: .*/, `client_secret: ${secret}`)
+    .replace('proxy:\n', `cluster: { secret: ${randomBytes(32).toString('hex')} }\n$&`)
+    .replace('proxy:\n', '$&  public_url: https://*.piko.example.com\n')
   writeFileSync(file, settings)
   const { port } = await startHeaderService()
   const services = { wiki: port, grafana: port, billing: port, tools: port }

@@ -1,0 +1,180 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test, vi } from 'vitest'
+import { parse, stringify } from 'yaml'
+import { PATIENCE_MS } from '../support/eventually.ts'
+import { whyNoNamespaces } from '../support/network-namespaces.ts'
+import { PEBBLE_OBSTACLE } from '../support/pebble.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import {
+  ADDED_SETTINGS,
+  type Block,
+  blocksOf,
+  pagesUnder,
+  type Step,
+  stepsOfBlock,
+} from './page-steps.ts'
+import { DOMAIN, publicMachine } from './public-machine.ts'
+import type { ReaderShell } from './reader-shell.ts'
+
+/**
+ * internet.md makes a cluster of three machines, and each page under "Operate" is pasted on the
+ * first. A new page or block is pasted too, unless one of the tables below names it.
+ */
+
+skipTestsIf(whyNoNamespaces() ?? PEBBLE_OBSTACLE)
+
+/** The commands that need another kind of host, and the pages that are about that host alone. */
+const LEFT_TO = {
+  'make test-systemd': {
+    commands: /^(sudo )?(systemctl|journalctl|piko (un)?install) /,
+    pages: ['deploy/systemd.md'],
+  },
+  'make test-kubernetes': { commands: /^(kubectl|helm) /, pages: ['manage/kubernetes.md'] },
+  'make test-deploy': { commands: /^docker /, pages: ['deploy/docker.md', 'deploy/compose.md'] },
+}
+
+/** The other blocks that nothing here pastes or checks, by their first words. */
+const NOT_PASTED = [
+  'manage/configure.md: server.yaml:2:3:', // output
+  'manage/providers.md: {', // the campaign "keycloak" imports both
+  'manage/providers.md: {',
+  'manage/backup.md: pg_dump', // test/infrastructure restores dumps
+  'manage/sizing.md: memory', // formulas
+  'manage/sizing.md: relayed',
+  'manage/links.md: sysctl', // it would load a module into the kernel
+]
+
+const OTHER_HOSTS = Object.values(LEFT_TO)
+const PAGES = pagesUnder('Operate').filter((page) =>
+  OTHER_HOSTS.every(({ pages }) => !pages.includes(page)),
+)
+
+function blocksIn(page: string): Block[] {
+  return blocksOf(readFileSync(join('docs', page), 'utf8'))
+}
+
+function isSettings({ text }: Block): boolean {
+  return text.startsWith(`# piko server\n${ADDED_SETTINGS}\n`)
+}
+
+/** Adds to the sections that `settings` has already, as a reader does. */
+function withAdded(settings, added) {
+  if (added?.constructor !== Object) return added
+  const merged = Object.keys(added).map((key) => [key, withAdded(settings?.[key], added[key])])
+  return { ...settings, ...Object.fromEntries(merged) }
+}
+
+async function saveSettings(shell: ReaderShell, { text }: Block, name: string): Promise<void> {
+  const settings = parse(await shell.until('cat piko/server.yaml'))
+  shell.save(name, stringify(withAdded(settings, parse(text))))
+}
+
+/** Adds a machine with a network and a working directory of its own. Runs commands there. */
+async function addMachine(shell: ReaderShell, host: number): Promise<(line: string) => string> {
+  const home = `$HOME/machine-${host}`
+  await shell.until(`mkdir ${home} && cp root.pem piko/node.tar ${home}`)
+  const setUp = `mount --bind ${home} $PWD && echo ready && exec sleep infinity`
+  const printed = await shell.begin(`unshare --net --mount sh -c "${setUp}"`)
+  const pid = (await shell.until('echo $!')).trim()
+  await vi.waitUntil(() => printed().includes('ready'), PATIENCE_MS)
+  const there = (line: string) => `nsenter -t ${pid} -n -m bash -c 'cd "$0" && ${line}' "$PWD"`
+  await shell.until(`ip link add to-${host} up master lan type veth peer name eth0 netns ${pid}`)
+  const address = `ip address add 10.0.0.${host}/24 dev eth0`
+  await shell.until(there(`${address} && ip link set eth0 up && ip link set lo up`))
+  return there
+}
+
+/** These machines have no systemd, so the programs that it would run are jobs of the shell. */
+function withoutSystemd(command: string): string | undefined {
+  const ofServer = /^sudo piko install (server .*)/.exec(command)?.[1]
+  if (ofServer !== undefined) return `piko ${ofServer}`
+  const [, key, name, port] =
+    /install\.sh .* --join-key-file (\S+) http (\S+) (\d+)$/.exec(command) ?? []
+  const connect = `--connect.url https://${DOMAIN} --connect.join-key-file ${key}`
+  return (
+    key && `piko agent http ${name} ${port} ${connect} --connect.name ${name} --state-dir agent`
+  )
+}
+
+async function pasteOnOthers(shell: ReaderShell, block: Block): Promise<void> {
+  for (const host of [2, 3]) {
+    const there = await addMachine(shell, host)
+    for (const step of stepsOfBlock(block).filter((each) => each.kind === 'run')) {
+      const job = withoutSystemd(step.command)
+      await (job === undefined ? shell.until(there(step.command)) : shell.begin(there(job)))
+    }
+  }
+}
+
+async function pasteOnFirst(shell: ReaderShell, step: Step, pebble: string): Promise<void> {
+  if (step.kind === 'save') return shell.paste(step)
+  const job = withoutSystemd(step.command)
+  if (job === undefined) {
+    return shell.paste({ ...step, command: step.command.replace(/^piko init .*/, `$& ${pebble}`) })
+  }
+  const isNode = job.startsWith('piko server')
+  if (isNode) await shell.run('[ -z "$first" ] || { kill $first; wait $first; }')
+  await shell.begin(job)
+  if (isNode) await shell.run('first=$!')
+}
+
+async function pasteInternet(shell: ReaderShell, pebble: string): Promise<void> {
+  for (const block of blocksIn('manage/internet.md')) {
+    if (isSettings(block)) await saveSettings(shell, block, 'piko/server.yaml')
+    else if (block.above.endsWith('Run there:')) await pasteOnOthers(shell, block)
+    else for (const step of stepsOfBlock(block)) await pasteOnFirst(shell, step, pebble)
+  }
+}
+
+async function pasteStep(shell: ReaderShell, step: Step): Promise<void> {
+  if (step.kind === 'save') return shell.paste(step)
+  if (OTHER_HOSTS.some(({ commands }) => commands.test(step.command))) return
+  if (!/^piko (agent|forward) /.test(step.command)) return shell.paste(step)
+  const works = step.command.startsWith('piko agent') ? 'connected' : 'forwarding'
+  await shell.paste({ ...step, command: `${step.command} &`, shown: `…"msg":"${works}"…` })
+  await shell.run('kill $!; wait $!')
+}
+
+async function pastePage(shell: ReaderShell, page: string): Promise<void> {
+  for (const block of blocksIn(page)) {
+    if (isSettings(block)) {
+      await saveSettings(shell, block, 'changed.yaml')
+      await shell.until('piko config check changed.yaml')
+    }
+    for (const step of stepsOfBlock(block)) await pasteStep(shell, step)
+  }
+}
+
+test('no block under "Operate" is left out without a row in a table', () => {
+  expect(PAGES).toContain('manage/hardening.md')
+  const leftOut = PAGES.flatMap((page) =>
+    blocksIn(page)
+      .filter((block) => !isSettings(block) && stepsOfBlock(block).length === 0)
+      .map(({ text }) => `${page}: ${text.split(/\s/)[0]}`),
+  )
+  expect(leftOut).toEqual(NOT_PASTED)
+  for (const { commands, pages } of OTHER_HOSTS) {
+    for (const page of pages) {
+      const lines = blocksIn(page).flatMap(({ text }) => text.split('\n'))
+      expect(lines).toContainEqual(expect.stringMatching(commands))
+    }
+  }
+})
+
+test('internet.md ends in a clean cluster, on which the pages under "Operate" work', async () => {
+  const { shell, pebble } = await publicMachine()
+  await pasteInternet(shell, pebble)
+  expect(await shell.until('piko server doctor')).not.toMatch(/^(warning|error|skipped) /m)
+
+  const nodes = 'piko status cluster nodes --output json'
+  const other = `$(${nodes} | jq -r '.nodes[] | select(.proxy_addr == "10.0.0.2:443") | .id')`
+  const forwarded = await shell.run(`piko status cluster node local --forward ${other}`)
+  expect(forwarded).toEqual({ code: 1, output: expect.stringContaining('leads to another node') })
+
+  const failures: string[] = []
+  for (const page of PAGES) {
+    await pastePage(shell, page).catch((error) => failures.push(`${page}: ${error.message}`))
+  }
+  expect(failures).toEqual([])
+}, 600_000)
