@@ -15,7 +15,7 @@ MAIN_JOB := --project system $(addsuffix .test.ts,$(addprefix test/system/, \
 SHIPPED_NODES := node --import tsx scripts/shipped-nodes.ts
 
 .PHONY: help piko pico image release chart check test test-rest test-programs test-load \
-	test-shipped test-all test-deploy test-kubernetes demo bench sim soak clean
+	test-shipped test-all test-deploy test-kubernetes test-systemd demo bench sim soak clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' Makefile
@@ -77,6 +77,9 @@ chart: $(INSTALLED) ## Check the Helm charts and render the manifests
 
 release: $(INSTALLED) ## Build everything of a release: make release VERSION=1.2.3
 	@node --import tsx scripts/release.ts $(VERSION)
+
+test-systemd: bin/piko ## Follow the guide to services under a real systemd; needs root
+	@scripts/test-systemd.sh
 
 test-deploy: $(INSTALLED) ## Test image, demo, charts and executables; needs root and Debian packages
 	@scripts/test-deploy.sh

@@ -68,6 +68,8 @@ export default defineConfig({
       // Their clients send at a fixed rate and allow no failure: a service without processor time
       // accepts connections more slowly than they arrive.
       project('load', ['test/load/*.test.ts'], alone(2)),
+      // make test-systemd, which prepares the machines.
+      project('systemd', ['test/systemd/*.test.ts'], alone(5)),
       // make test-all. They share the ports of one network namespace.
       project('deploy', ['test/deploy/**/*.test.ts'], alone(3)),
       // make test-kubernetes, which starts the cluster.

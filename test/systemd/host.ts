@@ -1,0 +1,98 @@
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { expect } from 'vitest'
+import { eventually } from '../support/eventually.ts'
+
+const { PIKO_SYSTEMD_ROOT = '', PIKO_SYSTEMD_GROUPS = '' } = process.env
+
+/** The test's own address, which the node's machine shares. */
+export const NODE_ADDRESS = '198.18.0.1'
+
+const ip = (line: string) => execFileSync('ip', line.split(' '))
+
+export function makeNetwork(): void {
+  ip('link add lan type bridge')
+  ip(`address add ${NODE_ADDRESS}/24 dev lan`)
+  ip('link set lan up')
+}
+
+/** A machine with Debian and its systemd, in a container. scripts/test-systemd.sh prepares it. */
+export class Host {
+  readonly root = join(mkdtempSync(join(tmpdir(), 'piko-host-')), 'root')
+  private readonly name: string
+  private readonly network: string[] = []
+  private container: ChildProcess | undefined
+  private systemdPid = ''
+
+  /** Without `number`, the last of its address, the machine is in the network of the test. */
+  constructor(name: string, number?: number) {
+    this.name = name
+    execFileSync('cp', ['-a', '--reflink=auto', PIKO_SYSTEMD_ROOT, this.root])
+    this.save('/etc/hostname', `${name}\n`)
+    if (number === undefined) return
+    ip(`netns add ${name}`)
+    ip(`link add to-${number} master lan up type veth peer eth0 netns ${name}`)
+    ip(`-n ${name} address add 198.18.0.${number}/24 dev eth0`)
+    ip(`-n ${name} link set eth0 up`)
+    this.network.push(`--network-namespace-path=/run/netns/${name}`)
+  }
+
+  save(path: string, content: string): void {
+    mkdirSync(dirname(join(this.root, path)), { recursive: true })
+    writeFileSync(join(this.root, path), content)
+  }
+
+  copy(from: string, path: string): void {
+    cpSync(from, join(this.root, path), { recursive: true, dereference: true })
+  }
+
+  async boot(): Promise<void> {
+    const groups = PIKO_SYSTEMD_GROUPS.split(' ').map(
+      (top) => `group=$(mktemp -d ${top}/XXXXXX); echo $$ > $group/cgroup.procs`,
+    )
+    const flags = `--boot --register=no --keep-unit --console=passive --link-journal=no --quiet
+      --resolv-conf=off --machine=${this.name}`.split(/\s+/)
+    const nspawn = ['systemd-nspawn', '-D', this.root, ...flags, ...this.network]
+    const script = [...groups, 'exec unshare --mount "$@"'].join('; ')
+    const container = spawn('sh', ['-ec', script, '-', ...nspawn], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    })
+    this.container = container
+    await eventually(async () => {
+      const children = `/proc/${container.pid}/task/${container.pid}/children`
+      this.systemdPid = readFileSync(children, 'utf8').trim()
+      // Before that, the process may still be in the namespaces of the test.
+      expect(readFileSync(`/proc/${this.systemdPid}/comm`, 'utf8')).toBe('systemd\n')
+      expect((await this.run('systemctl is-system-running')).output).toMatch(/running|degraded/)
+    })
+  }
+
+  async powerOff(): Promise<void> {
+    const { container } = this
+    if (container === undefined || container.exitCode !== null) return
+    // systemd-nspawn then asks its systemd for an orderly end.
+    container.kill('SIGTERM')
+    await once(container, 'exit')
+  }
+
+  /** Runs a script as root, in root's home folder, after the lines of its .profile. */
+  async run(script: string): Promise<{ code: number; output: string }> {
+    const shell = ['bash', '--login', '-o', 'pipefail', '-ec', `exec 2>&1; cd; ${script}`]
+    const child = spawn('nsenter', ['--all', '--target', this.systemdPid, ...shell], {
+      env: { HOME: '/root', PATH: '/usr/local/bin:/usr/sbin:/usr/bin' },
+      stdio: ['ignore', 'pipe', 'ignore'],
+    })
+    const [chunks, [code]] = await Promise.all([child.stdout.toArray(), once(child, 'exit')])
+    return { code, output: chunks.join('').trim() }
+  }
+
+  /** The output of a script that has to succeed. */
+  async must(script: string): Promise<string> {
+    const { code, output } = await this.run(script)
+    if (code !== 0) throw new Error(`${this.name}: ${script}\nended with ${code}:\n${output}`)
+    return output
+  }
+}
