@@ -77,3 +77,36 @@ test.each(Object.keys(PROGRAMS))('%s ignores SIGUSR1 and SIGUSR2', async (name) 
   expect([null, 'SIGTERM']).toContain(signal)
   expect(stderr).not.toContain('Debugger')
 })
+
+/** The program signals itself as soon as it has its first handlers, before it loads a command. */
+function signalledEarly(signal: string, args: readonly string[], env = {}): RunningProgram {
+  const send = `queueMicrotask(() => process.kill(process.pid, '${signal}'))`
+  const hook = `process.on('newListener', (name) => name === 'SIGUSR2' && ${send})`
+  return new RunningProgram(['--import', `data:text/javascript,${hook}`, BUNDLE, ...args], env)
+}
+
+const SERVER = ['server', ...LOOPBACK, '--cluster.gossip.bind-addr=127.0.0.1:0']
+
+test('a SIGTERM while a node is loaded ends it before it serves', async () => {
+  const { code, stderr } = await signalledEarly('SIGTERM', SERVER).ended
+  expect(code).toBe(0)
+  expect(stderr).not.toContain('node started')
+})
+
+test('a SIGHUP while a node is loaded becomes a reload after the start', async () => {
+  const program = signalledEarly('SIGHUP', SERVER)
+  await program.line(/configuration reloaded/)
+  expect(await program.stop('SIGTERM')).toMatchObject({ code: 0 })
+})
+
+test('a command that does not last still ends by the signal', async () => {
+  const { url } = await silentServer()
+  const program = signalledEarly('SIGHUP', ['server', 'doctor', '--server.url', url])
+  expect(await program.ended).toMatchObject({ signal: 'SIGHUP' })
+})
+
+test.each(['SIGHUP', 'SIGTERM'])('a worker that is loaded ignores %s', async (signal) => {
+  // Without the process that started it, a worker ends by itself.
+  const worker = signalledEarly(signal, ['agent'], { PIKO_WORKER: 'agent' })
+  expect(await worker.ended).toMatchObject({ code: 0 })
+})

@@ -1,0 +1,181 @@
+import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { run } from '../run.ts'
+import type { Machine } from './machine.ts'
+import { agentNames, installPlan, SERVER_NAMES, type Service } from './service-plan.ts'
+import { uninstallPlan } from './service-plan.ts'
+import { stepsText } from './systemd.ts'
+import { INSTALL_MARK } from './unit-file.ts'
+
+const UNIT = '/etc/systemd/system/piko-server.service'
+
+/** Files by their paths: a mode, a mode with a group, or a text that all may read. */
+function machineOf(files: Record<string, number | string | [number, number]>): Machine {
+  return {
+    stat(path) {
+      const file = files[path]
+      const [mode, gid = 0] = typeof file === 'string' ? [0o644] : [file].flat()
+      return file === undefined ? undefined : { mode, uid: 0, gid }
+    },
+    real: (path) => path,
+    list: (folder) =>
+      Object.keys(files).flatMap((path) =>
+        path.startsWith(`${folder}/`) ? [path.slice(folder.length + 1)] : [],
+      ),
+    read: (path) => (typeof files[path] === 'string' ? Buffer.from(files[path]) : undefined),
+  }
+}
+
+/** The plan for a node of `piko init` in `dir`, as text. */
+function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = '/usr/bin/node') {
+  const names = ['server.yaml', 'public.pem', 'signing.pem', 'admin.pem', 'admin.token']
+  const ofInit = Object.fromEntries(names.map((name) => [`${dir}/${name}`, 0o600]))
+  const service: Service = {
+    names: SERVER_NAMES,
+    argv: ['server'],
+    copies: new Map(),
+    variables: new Map(),
+    cwd: '/',
+    configFile: `${dir}/server.yaml`,
+    named: [`${dir}/public.pem`],
+    stateDir: `${dir}/state`,
+    gracePeriodMs: 120_000,
+    ...changes,
+  }
+  const machine = machineOf({ '/root': 0o700, [dir]: 0o700, ...ofInit, ...files })
+  const { steps, notes } = installPlan(service, { file: '/root/piko.cjs', node }, machine)
+  const changed = steps.flatMap((step) =>
+    'command' in step && step.command[0].startsWith('ch') ? [step.command.at(-1)] : [],
+  )
+  return { text: stepsText(steps), changed: [...new Set(changed)], notes }
+}
+
+describe('the plan for a node', () => {
+  test.each([
+    ['/root/piko', ['BindReadOnlyPaths="-/root/piko"']],
+    ['/home/ann/100%', ['BindReadOnlyPaths="-/home/ann/100%%"']],
+    ['/srv/closed/piko', ['TemporaryFileSystem="/srv/closed:ro"', '"-/srv/closed/piko"']],
+    ['/etc/piko', ['BindPaths="/etc/piko/state"', 'TimeoutStopSec=130s']],
+  ])('in %s it opens only what the settings name', (dir, lines) => {
+    const { text, changed, notes } = planOf(dir, { '/srv/closed': 0o700 })
+    expect(changed).toEqual(['', '/server.yaml', '/public.pem', '/state'].map((end) => dir + end))
+    for (const line of lines) expect(text).toContain(line)
+    expect(text.match(/InaccessiblePaths=.*(signing\.pem|admin\.pem|admin\.token)/g)).toHaveLength(
+      3,
+    )
+    expect(notes).toEqual([])
+  })
+
+  test('a home folder itself is neither opened nor mounted', () => {
+    const { text, changed, notes } = planOf('/root')
+    expect(changed).toEqual(['/root/server.yaml', '/root/public.pem', '/root/state'])
+    expect(text).not.toContain('"-/root"')
+    expect(notes[0]).toContain('/root/server.yaml is mounted alone')
+  })
+
+  test('files elsewhere, and those of another group, keep their permissions', () => {
+    const files = { '/etc/ssl/key': 0o600, '/etc/piko/tls.key': [0o640, 77] }
+    const { changed, notes } = planOf('/etc/piko', files, { named: Object.keys(files) })
+    expect(changed).toEqual(['/etc/piko', '/etc/piko/server.yaml', '/etc/piko/state'])
+    expect(notes).toHaveLength(2)
+  })
+
+  test('the service is stopped before owners change', () => {
+    const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARK })
+    expect(text).toMatch(/systemctl stop [^]*chown -R -P -h [^]*systemctl start/)
+    expect(text).not.toContain('before-install')
+  })
+
+  test('a unit that was made by hand is kept, and its state is not left behind', () => {
+    const files = { [UNIT]: '--state-dir ${STATE_DIRECTORY}', '/var/lib/piko/records.json': '' }
+    expect(() => planOf('/etc/piko', files)).toThrow('set state_dir to /var/lib/piko')
+    const { text } = planOf('/etc/piko', files, { stateDir: '/var/lib/piko' })
+    expect(text).toMatch(/^mv .*before-install\n[^]*StateDirectory=piko\n/m)
+  })
+
+  test.each(['/etc/piko', '/etc', '/var/lib'])('%s does not become its state', (stateDir) => {
+    const files = { '/var/lib/dpkg': 0o755, '/etc/piko/records.json': '' }
+    expect(() => planOf('/etc/piko', files, { stateDir })).toThrow('a folder of its own')
+  })
+
+  test('a path cannot add a line to the unit', () => {
+    expect(() => planOf('/root/a\nUser=root')).toThrow('a unit cannot name')
+  })
+
+  test.each([
+    ['/usr/bin/node', 'ln -sf /usr/bin/node /usr/local/lib/piko/node'],
+    ['/root/.nvm/node', 'install -D -m 755 /root/.nvm/node /usr/local/lib/piko/node.new'],
+  ])('the service finds a Node at %s', (node, step) => {
+    expect(planOf('/etc/piko', {}, {}, node).text).toContain(step)
+  })
+
+  test('uninstall removes only a unit of its own, and no state', () => {
+    const { steps } = uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: INSTALL_MARK }))
+    expect(stepsText(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
+    expect(() => uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: '' }))).toThrow('has not made')
+  })
+})
+
+test('each name of an agent gives a valid user of its own', () => {
+  const users = ['a.b', 'a-b', 'a'.repeat(63), 'a'.repeat(64)].map((name) => agentNames(name).user)
+  expect(new Set(users).size).toBe(4)
+  for (const user of users) expect(user).toMatch(/^[\w-]{1,31}$/)
+})
+
+describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'piko-install-'))
+  const file = (name: string, content: string): string => {
+    writeFileSync(join(folder, name), content, { mode: 0o600 })
+    return join(folder, name)
+  }
+  async function dryRun(argv: readonly string[], env = {}) {
+    let text = ''
+    const print = (more: string) => (text += more)
+    const code = await run(['install', ...argv, '--dry-run'], { env, print, warn: print })
+    return { code, text }
+  }
+  const HTTP = ['agent', 'http', 'planned--ssh', '8080']
+  const config = file('agent-planned.yaml', 'listeners: [{ endpoint_id: a, addr: $PORT }]')
+
+  test.each([
+    [[...HTTP, '--connect.token', 's3cret'], {}, '--connect.token-file=/etc/piko-agent-'],
+    [[...HTTP], { PIKO_TOKEN: 's3cret' }, 'EnvironmentFile='],
+    [[...HTTP], { PIKO_JOIN_KEY: 's3cret' }, '--state-dir=/var/lib/piko-agent-planned--ssh'],
+    [[...HTTP], { https_proxy: 'http://me:s3cret@proxy' }, 'EnvironmentFile='],
+    [[...HTTP, '--connect.proxy-url', 'http://me:s3cret@proxy'], {}, 'a unit would show'],
+    [[...HTTP, '--request-headers.set', 'Authorization: s3cret'], {}, 'a unit would show'],
+    [[...HTTP, '--join-key-file', file('key', 's3cret')], {}, '--connect.name=planned '],
+    [['agent', '--labels', 'a=%n $b "c"', 'tcp', 'a', '1'], {}, String.raw`=a=%%n $$b \"c\""`],
+    [['agent', 'network', 'a', '--allow', '10.0.0.0/8:80'], {}, 'agent network a --allow='],
+    [['agent', '--config.path', config, '--config.expand-env'], { PORT: '1' }, '@planned.service'],
+    [['server', '--cluster.secret', 's3cret'.repeat(8)], {}, '--cluster.secret-file=/etc/'],
+  ])('%j with %j shows no secret', async (argv, env, expected) => {
+    const { text } = await dryRun(argv, env)
+    expect(text).toContain(expected)
+    expect(text).not.toContain('s3cret')
+  })
+
+  test.each([
+    [['agent'], 'or --config.path'],
+    [['agent', 'tcp', 'a'], '<addr> is missing'],
+    [['agent', 'http', 'a', 'no address'], 'is not an address'],
+    [['agent', 'http', '../a', '1'], 'give --name'],
+    [[...HTTP, '--join-key-file', join(folder, 'missing')], 'has no join key'],
+    [[...HTTP, '--join-key-file', '/dev/null'], 'has no join key'],
+    [['server', '--config.path', file('wrong.yaml', 'prox: 1')], 'unknown key "prox"'],
+  ])('%j is refused before anything changes', async (argv, text) => {
+    expect(await dryRun(argv)).toEqual({ code: 2, text: expect.stringContaining(text) })
+  })
+
+  test('a link in the state gives the service no other file', async () => {
+    mkdirSync(join(folder, 'state'))
+    file('state/records.json', '')
+    symlinkSync(file('private', 'x'.repeat(40)), join(folder, 'state/secret'))
+    const yaml = `state_dir: ${folder}/state\ncluster: { secret_file: ${folder}/state/secret }`
+    const { code, text } = await dryRun(['server', '--config.path', file('server.yaml', yaml)])
+    expect(code).toBe(0)
+    expect(text).not.toMatch(/\/(private|secret)$/m)
+  })
+})
