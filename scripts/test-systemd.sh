@@ -38,4 +38,4 @@ export PIKO_SYSTEMD_GROUPS="${groups[*]}"
 unshare --net --mount --pid --fork --kill-child --mount-proc bash -ec '
   mount -t tmpfs tmpfs /run
   ip link set lo up
-  node node_modules/vitest/vitest.mjs run --project systemd "$@"; exit' - "$@"
+  node node_modules/vitest/vitest.mjs run --project systemd --bail 1 "$@"; exit' - "$@"

@@ -36,7 +36,7 @@ export class Host {
     ip(`netns add ${name}`)
     ip(`link add to-${number} master lan up type veth peer eth0 netns ${name}`)
     ip(`-n ${name} address add 198.18.0.${number}/24 dev eth0`)
-    ip(`-n ${name} link set eth0 up`)
+    for (const link of ['lo', 'eth0']) ip(`-n ${name} link set ${link} up`)
     this.network.push(`--network-namespace-path=/run/netns/${name}`)
   }
 

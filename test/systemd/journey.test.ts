@@ -112,6 +112,7 @@ describe('a node of piko init, and agents from one line', () => {
     const printed = await server.must(`${ofGuide('piko init')} ${authority}`)
     const install = ofGuide('sudo piko install server')
     expect(printed).toContain(install)
+    await server.must('chmod -R a+rX /opt/piko')
     await server.must(`sed -i 's|^downloads:|&\\n  dir: /opt/piko|' piko/server.yaml`)
     expect(await server.must(install)).toContain('edit /root/piko/server.yaml')
     expect(await userOf(server, 'piko-server')).toBe('piko-server')
@@ -203,7 +204,10 @@ describe('a node of piko init, and agents from one line', () => {
 
   test('an agent that waits for approval says so, and connects after it', async () => {
     const pump = pumps['pump-18']
-    pump.save('/root/key', await admin('piko admin join-key create --approve 2>/dev/null'))
+    pump.save(
+      '/root/key',
+      await admin('piko admin join-key create --names valve --approve 2>/dev/null'),
+    )
     const line = `sudo piko install agent http valve 8080 --connect.url https://${DOMAIN}`
     const waiting = await pump.run(`${line} --join-key-file key --workers 2`)
     expect(waiting).toMatchObject({ code: 1, output: expect.stringContaining('fingerprint') })

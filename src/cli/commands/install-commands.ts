@@ -1,4 +1,5 @@
 import { realpathSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { isSea } from 'node:sea'
 import { agentConfig } from '../../agent/settings.ts'
 import { parseFlags } from '../../config/read/flags.ts'
@@ -84,7 +85,7 @@ async function report(service: Service, startMs: number, context: CommandContext
     configFile === undefined
       ? 'run this command again to change them'
       : `edit ${configFile}, then: systemctl reload ${unit}`
-  const state = stateDir === '' ? '' : `  State:     ${stateDir}\n`
+  const state = stateDir === '' ? '' : `  State:     ${resolve(stateDir)}\n`
   context.print(`It is ready, and starts with the machine.
   Settings:  ${settings}
 ${state}  Log:       journalctl -u ${unit}

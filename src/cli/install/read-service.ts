@@ -1,4 +1,6 @@
+import { constants } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
+import { rewriteSettings } from '../../agent/rewrite-settings.ts'
 import {
   agentConfig,
   agentHttpConfig,
@@ -45,6 +47,7 @@ const PASSED_FILES = new Set(['NODE_EXTRA_CA_CERTS', 'SSL_CERT_FILE'])
 interface Settings {
   readonly stateDir: string
   readonly gracePeriodMs: number
+  readonly listeners?: readonly Parameters<typeof rewriteSettings>[0][]
   readonly connect?: {
     readonly name: string
     readonly token: SecretText
@@ -113,7 +116,7 @@ function serviceOf({ names, words, root, added }: Called, call: InstallCall): Se
   const { own, env, cwd, machine } = call
   const argv = [...added, ...call.argv]
   const { config, file, files } = loadCommand({ root, own, argv, env })
-  const { stateDir, gracePeriodMs } = config as unknown as Settings
+  const { stateDir, gracePeriodMs, listeners = [] } = config as unknown as Settings
   const line = parseFlags([root, own, configFlags], argv)
   const copies = new Map<string, string | Buffer>()
   const copy = (name: string, content: string | Buffer): string => {
@@ -122,7 +125,7 @@ function serviceOf({ names, words, root, added }: Called, call: InstallCall): Se
   }
   const flags = [...publicFlags(line, call, root, copy)]
   const configFile = file === undefined ? undefined : machine.real(resolve(cwd, file))
-  const text = configFile === undefined ? '' : String(machine.read(configFile))
+  const text = file === undefined ? '' : String(contentOf(file, call))
   const expands = (line.flags.get('config.expand-env')?.at(-1)?.text ?? 'false') !== 'false'
   const variables = new Map<string, string>()
   for (const [name, value = ''] of Object.entries(env)) {
@@ -135,15 +138,28 @@ function serviceOf({ names, words, root, added }: Called, call: InstallCall): Se
   if (configFile !== undefined) flags.unshift(`--config.path=${configFile}`)
   if (expands) flags.push('--config.expand-env')
   const ofFlags = new Set([...line.flags.values()].flat().map((use) => use.text))
-  const named = files.filter((path) => !ofFlags.has(path))
+  const ofHeaders = listeners
+    .map(rewriteSettings)
+    .flatMap(({ requestHeaders, responseHeaders }) => [requestHeaders, responseHeaders])
+    .flatMap(({ setFromFile }) => setFromFile.map(([, path]) => path))
+  const named = [...files.filter((path) => !ofFlags.has(path)), ...ofHeaders]
   const service = { names, copies, variables, cwd, configFile, named, stateDir, gracePeriodMs }
   return { ...service, argv: [...words, ...flags] }
+}
+
+/** A pipe would be empty by now: the settings were read from it. */
+function contentOf(path: string, { cwd, machine }: InstallCall): Buffer {
+  const file = resolve(cwd, path)
+  const isFile = ((machine.stat(file)?.mode ?? 0) & constants.S_IFMT) === constants.S_IFREG
+  const content = isFile ? machine.read(file) : undefined
+  if (content !== undefined) return content
+  throw new UsageError(`${path} is not an ordinary file that can be read`)
 }
 
 /** The given flags of `root`. Every user can read a unit, so secrets and files become copies. */
 function* publicFlags(
   line: CommandLine,
-  { cwd, machine }: InstallCall,
+  call: InstallCall,
   root: Section,
   copy: (name: string, content: string | Buffer) => string,
 ): Generator<string> {
@@ -152,13 +168,16 @@ function* publicFlags(
     if (setting.node === 'items') continue
     const field = setting.node === 'list' ? setting.of : setting
     const uses = line.flags.get(flag) ?? []
-    for (const { text } of setting.node === 'list' ? uses : uses.slice(-1)) {
+    for (const [index, { text }] of (setting.node === 'list' ? uses : uses.slice(-1)).entries()) {
       if (text === '') {
         yield `--${flag}=`
       } else if (field.file === true) {
-        const content = machine.read(resolve(cwd, text))
-        if (content !== undefined) yield `--${flag}=${copy(flag, content)}`
-        else if (field.options.mayBeWiped !== true) throw new UsageError(`cannot read ${text}`)
+        const isGone = call.machine.stat(resolve(call.cwd, text)) === undefined
+        if (isGone && field.options.mayBeWiped === true) continue
+        yield `--${flag}=${copy(flag, contentOf(text, call))}`
+      } else if (flag.endsWith('.set-from-file')) {
+        const [name = '', path = ''] = text.split(/:(.*)/s)
+        yield `--${flag}=${name}:${copy(`${flag}.${index}`, contentOf(path.trim(), call))}`
       } else if (field.secret !== true && (field.mask ?? maskUrls)(text) === text) {
         yield `--${flag}=${text}`
       } else if (leaves.some((leaf) => leaf.flag === `${flag}-file`)) {

@@ -147,6 +147,7 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [[...HTTP, '--connect.proxy-url', 'http://me:s3cret@proxy'], {}, 'a unit would show'],
     [[...HTTP, '--request-headers.set', 'Authorization: s3cret'], {}, 'a unit would show'],
     [[...HTTP, '--join-key-file', file('key', 's3cret')], {}, '--connect.name=planned '],
+    [[...HTTP, `--request-headers.set-from-file=A: ${file('a', 's3cret')}`], {}, 'file=A:/etc/'],
     [['agent', '--labels', 'a=%n $b "c"', 'tcp', 'a', '1'], {}, String.raw`=a=%%n $$b \"c\""`],
     [['agent', 'network', 'a', '--allow', '10.0.0.0/8:80'], {}, 'agent network a --allow='],
     [['agent', '--config.path', config, '--config.expand-env'], { PORT: '1' }, '@planned.service'],
@@ -163,7 +164,7 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [['agent', 'http', 'a', 'no address'], 'is not an address'],
     [['agent', 'http', '../a', '1'], 'give --name'],
     [[...HTTP, '--join-key-file', join(folder, 'missing')], 'has no join key'],
-    [[...HTTP, '--join-key-file', '/dev/null'], 'has no join key'],
+    [[...HTTP, '--connect.tls.root-cas', '/dev/null'], 'not an ordinary file'],
     [['server', '--config.path', file('wrong.yaml', 'prox: 1')], 'unknown key "prox"'],
   ])('%j is refused before anything changes', async (argv, text) => {
     expect(await dryRun(argv)).toEqual({ code: 2, text: expect.stringContaining(text) })
