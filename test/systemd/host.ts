@@ -1,9 +1,9 @@
+import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { expect } from 'vitest'
 import { eventually } from '../support/eventually.ts'
 
 const { PIKO_SYSTEMD_ROOT = '', PIKO_SYSTEMD_GROUPS = '' } = process.env
@@ -65,8 +65,8 @@ export class Host {
       const children = `/proc/${container.pid}/task/${container.pid}/children`
       this.systemdPid = readFileSync(children, 'utf8').trim()
       // Before that, the process may still be in the namespaces of the test.
-      expect(readFileSync(`/proc/${this.systemdPid}/comm`, 'utf8')).toBe('systemd\n')
-      expect((await this.run('systemctl is-system-running')).output).toMatch(/running|degraded/)
+      assert.equal(readFileSync(`/proc/${this.systemdPid}/comm`, 'utf8'), 'systemd\n')
+      assert.match((await this.run('systemctl is-system-running')).output, /running|degraded/)
     })
   }
 

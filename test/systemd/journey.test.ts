@@ -17,6 +17,8 @@ import { Host, makeNetwork, NODE_ADDRESS } from './host.ts'
 /** From `piko init` to services that outlast a reboot. Each test goes on from the one before. */
 
 const DOMAIN = 'piko.example.com'
+/** The home folders of root and of another user. */
+const [ROOT, HOME] = ['/root', join('/home', 'ann')]
 const GUIDE = readFileSync('docs/deploy/systemd.md', 'utf8')
 /** Root's Node comes from nvm, in a folder that a service does not see. */
 const NVM = '/root/.nvm/bin'
@@ -30,8 +32,8 @@ const hosts = () => [server, ...Object.values(pumps)]
 /** The command of the guide that begins so. */
 function ofGuide(beginning: string): string {
   const line = GUIDE.split('\n').find((each) => each.startsWith(beginning))
-  expect(line, beginning).toBeDefined()
-  return line!
+  if (line === undefined) throw new Error(`the guide has no command ${beginning}`)
+  return line
 }
 
 /** The folder of a release, with the executable for this machine. */
@@ -67,7 +69,7 @@ beforeAll(async () => {
   server.copy(process.execPath, `${NVM}/node`)
   server.copy(BUNDLE, `${NVM}/piko`)
   server.copy(await release(), '/opt/piko')
-  server.copy(pebble.directoryCa, '/root/pebble.pem')
+  server.copy(pebble.directoryCa, `${ROOT}/pebble.pem`)
   server.save('/root/.profile', `PATH=${NVM}:$PATH\n`)
   server.save('/etc/sudoers.d/path', 'Defaults !secure_path\n')
   pumps['pump-17'].copy(process.execPath, '/usr/bin/node')
@@ -95,7 +97,8 @@ const admin = async (line: string) =>
 const request = async (endpoint: string, flags = '') =>
   server.must(`curl -sS -w ' %{http_code}' ${flags} https://${endpoint}.${DOMAIN}`)
 
-async function expectHello(): Promise<void> {
+/** Waits until both endpoints answer a client with a token. */
+async function untilHello(): Promise<void> {
   const token = '-H "Authorization: Bearer $(cat client.token)"'
   await eventually(async () => {
     expect(await request('pump-17', token)).toBe('hello from with-node 200')
@@ -114,7 +117,7 @@ describe('a node of piko init, and agents from one line', () => {
     expect(printed).toContain(install)
     await server.must('chmod -R a+rX /opt/piko')
     await server.must(`sed -i 's|^downloads:|&\\n  dir: /opt/piko|' piko/server.yaml`)
-    expect(await server.must(install)).toContain('edit /root/piko/server.yaml')
+    expect(await server.must(install)).toContain(`edit ${ROOT}/piko/server.yaml`)
     expect(await userOf(server, 'piko-server')).toBe('piko-server')
     await eventually(async () =>
       expect(await admin('piko server doctor')).toContain('No problem was found.'),
@@ -140,7 +143,7 @@ describe('a node of piko init, and agents from one line', () => {
   ])('the one line installs %s', async (name, beginning) => {
     const pump = pumps[name]
     const key = await admin(`piko admin join-key create --names 'pump-*' 2>/dev/null`)
-    pump.save('/root/key', key)
+    pump.save(`${ROOT}/key`, key)
     const line = ofGuide('curl -fsSL').replace('pump-17', name)
     expect(await pump.must(line)).toContain('It is ready')
     expect(await pump.must('head -c 4 /usr/local/bin/piko')).toBe(beginning)
@@ -154,7 +157,7 @@ describe('a node of piko init, and agents from one line', () => {
   test('a verified request, a rule, a block and a backup', async () => {
     const token = `piko token create --key-file piko/signing.pem --sub me --connect 'pump-*'`
     await server.must(`${token} > client.token`)
-    await expectHello()
+    await untilHello()
     expect(await request('pump-17')).toMatch(/ 401$/)
     await admin('piko admin set-rule pump-17 --endpoint pump-17 --allow public')
     expect(await request('pump-17')).toBe('hello from with-node 200')
@@ -173,7 +176,7 @@ describe('a node of piko init, and agents from one line', () => {
       'Status: "not connected"',
     )
     await server.boot()
-    await expectHello()
+    await untilHello()
     expect(await request('pump-17')).toBe('hello from with-node 200')
     expect(await admin('piko status blocks')).toContain('orders')
     expect(pebble.orders).toHaveLength(orders)
@@ -181,7 +184,8 @@ describe('a node of piko init, and agents from one line', () => {
 
   test('an edit is reloaded, also right after a restart', async () => {
     await server.must(`systemctl restart piko-server
-      printf 'grace_period: 30s\\n' | cat piko/server.yaml - > piko/new; mv piko/new piko/server.yaml
+      printf 'grace_period: 30s\\n' | cat piko/server.yaml - > piko/new
+      mv piko/new piko/server.yaml
       systemctl reload piko-server`)
     await eventually(async () =>
       expect(await server.must('journalctl -u piko-server')).toMatch(/reloaded.*grace_period/),
@@ -191,7 +195,7 @@ describe('a node of piko init, and agents from one line', () => {
 
   test('an upgrade follows no link in the state, and one that fails says why', async () => {
     const install = ofGuide('sudo piko install server')
-    await server.must('ln -s /root/piko/signing.pem piko/state/a; ln -s /etc piko/state/b')
+    await server.must(`ln -s ${ROOT}/piko/signing.pem piko/state/a; ln -s /etc piko/state/b`)
     const failed = await server.run(`${install} --admin.bind-addr :8080`)
     expect(failed).toMatchObject({
       code: 1,
@@ -199,13 +203,13 @@ describe('a node of piko init, and agents from one line', () => {
     })
     await server.must(install)
     expect(await server.must('stat -c %U piko/signing.pem /etc/passwd')).toBe('root\nroot')
-    await expectHello()
+    await untilHello()
   })
 
   test('an agent that waits for approval says so, and connects after it', async () => {
     const pump = pumps['pump-18']
     pump.save(
-      '/root/key',
+      `${ROOT}/key`,
       await admin('piko admin join-key create --names valve --approve 2>/dev/null'),
     )
     const line = `sudo piko install agent http valve 8080 --connect.url https://${DOMAIN}`
@@ -223,12 +227,13 @@ describe('a node of piko init, and agents from one line', () => {
     await server.must(`${ofGuide('sudo piko uninstall server')}; ! pgrep -u piko-server`)
     await server.must(ofGuide('sudo piko install server'))
     await pump.must(`sudo piko install agent http pump-17 8080 --connect.url https://${DOMAIN}`)
-    await expectHello()
+    expect(await admin('piko status blocks')).toContain('orders')
+    await untilHello()
   })
 })
 
 describe('other ways to a service', () => {
-  test.each([`/srv/closed/it's 100% $HOME`, '/home/ann/piko'])('a node in %s', async (dir) => {
+  test.each([`/srv/closed/it's 100% $HOME`, `${HOME}/piko`])('a node in %s', async (dir) => {
     const host = pumps['pump-17']
     const label = String.raw`a=%n $PATH "b" \n;`
     const output = await host.must(`dir=${shellWord(dir)}

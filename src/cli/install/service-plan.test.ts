@@ -9,6 +9,8 @@ import { uninstallPlan } from './service-plan.ts'
 import { stepsText } from './systemd.ts'
 import { INSTALL_MARK } from './unit-file.ts'
 
+/** The home folders of root and of another user. */
+const [ROOT, HOME] = ['/root', join('/home', 'ann')]
 const UNIT = '/etc/systemd/system/piko-server.service'
 
 /** Files by their paths: a mode, a mode with a group, or a text that all may read. */
@@ -45,7 +47,7 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
     ...changes,
   }
   const machine = machineOf({ '/root': 0o700, [dir]: 0o700, ...ofInit, ...files })
-  const { steps, notes } = installPlan(service, { file: '/root/piko.cjs', node }, machine)
+  const { steps, notes } = installPlan(service, { file: `${ROOT}/piko.cjs`, node }, machine)
   const changed = steps.flatMap((step) =>
     'command' in step && step.command[0].startsWith('ch') ? [step.command.at(-1)] : [],
   )
@@ -54,8 +56,8 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
 
 describe('the plan for a node', () => {
   test.each([
-    ['/root/piko', ['BindReadOnlyPaths="-/root/piko"']],
-    ['/home/ann/100%', ['BindReadOnlyPaths="-/home/ann/100%%"']],
+    [`${ROOT}/piko`, [`BindReadOnlyPaths="-${ROOT}/piko"`]],
+    [`${HOME}/100%`, [`BindReadOnlyPaths="-${HOME}/100%%"`]],
     ['/srv/closed/piko', ['TemporaryFileSystem="/srv/closed:ro"', '"-/srv/closed/piko"']],
     ['/etc/piko', ['BindPaths="/etc/piko/state"', 'TimeoutStopSec=130s']],
   ])('in %s it opens only what the settings name', (dir, lines) => {
@@ -70,9 +72,9 @@ describe('the plan for a node', () => {
 
   test('a home folder itself is neither opened nor mounted', () => {
     const { text, changed, notes } = planOf('/root')
-    expect(changed).toEqual(['/root/server.yaml', '/root/public.pem', '/root/state'])
+    expect(changed).toEqual([`${ROOT}/server.yaml`, `${ROOT}/public.pem`, `${ROOT}/state`])
     expect(text).not.toContain('"-/root"')
-    expect(notes[0]).toContain('/root/server.yaml is mounted alone')
+    expect(notes[0]).toContain(`${ROOT}/server.yaml is mounted alone`)
   })
 
   test('files elsewhere, and those of another group, keep their permissions', () => {
@@ -101,7 +103,7 @@ describe('the plan for a node', () => {
   })
 
   test('a path cannot add a line to the unit', () => {
-    expect(() => planOf('/root/a\nUser=root')).toThrow('a unit cannot name')
+    expect(() => planOf(`${ROOT}/a\nUser=root`)).toThrow('a unit cannot name')
   })
 
   test.each([
