@@ -12,7 +12,7 @@ metadata:
   labels:
     helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
-    app.kubernetes.io/instance: piko-agent
+    app.kubernetes.io/instance: "piko-agent"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
@@ -20,7 +20,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: piko-agent
-      app.kubernetes.io/instance: piko-agent
+      app.kubernetes.io/instance: "piko-agent"
 ---
 # Source: piko-agent/templates/serviceaccount.yaml
 apiVersion: v1
@@ -31,7 +31,7 @@ metadata:
   labels:
     helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
-    app.kubernetes.io/instance: piko-agent
+    app.kubernetes.io/instance: "piko-agent"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
@@ -45,7 +45,7 @@ metadata:
   labels:
     helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
-    app.kubernetes.io/instance: piko-agent
+    app.kubernetes.io/instance: "piko-agent"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 data:
@@ -70,7 +70,7 @@ metadata:
   labels:
     helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
-    app.kubernetes.io/instance: piko-agent
+    app.kubernetes.io/instance: "piko-agent"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
@@ -84,13 +84,13 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: piko-agent
-      app.kubernetes.io/instance: piko-agent
+      app.kubernetes.io/instance: "piko-agent"
   template:
     metadata:
       labels:
         helm.sh/chart: piko-agent-0.4.0
         app.kubernetes.io/name: piko-agent
-        app.kubernetes.io/instance: piko-agent
+        app.kubernetes.io/instance: "piko-agent"
         app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
@@ -115,7 +115,7 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: piko-agent
-              app.kubernetes.io/instance: piko-agent
+              app.kubernetes.io/instance: "piko-agent"
       containers:
         - name: piko
           image: "piko:0.4.0"

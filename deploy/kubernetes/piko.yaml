@@ -12,21 +12,21 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
     matchLabels:
       app.kubernetes.io/name: piko
-      app.kubernetes.io/instance: piko
+      app.kubernetes.io/instance: "piko"
   policyTypes: [Ingress]
   ingress:
     - from:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: piko
-              app.kubernetes.io/instance: piko
+              app.kubernetes.io/instance: "piko"
       ports:
         - port: gossip
           protocol: TCP
@@ -51,7 +51,7 @@ spec:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: piko-test
-              app.kubernetes.io/instance: piko
+              app.kubernetes.io/instance: "piko"
       ports:
         - port: proxy
           protocol: TCP
@@ -65,7 +65,7 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
@@ -73,7 +73,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: piko
-      app.kubernetes.io/instance: piko
+      app.kubernetes.io/instance: "piko"
 ---
 # Source: piko/templates/serviceaccount.yaml
 apiVersion: v1
@@ -84,7 +84,7 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
@@ -98,7 +98,7 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 data:
@@ -136,7 +136,7 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
@@ -144,7 +144,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
   ports:
     - name: gossip
       port: 8003
@@ -166,14 +166,14 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
   selector:
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
   ports:
     - name: proxy
       port: 8000
@@ -191,14 +191,14 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
   selector:
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
   ports:
     - name: upstream
       port: 8001
@@ -216,14 +216,14 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
   selector:
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
   ports:
     - name: admin
       port: 8002
@@ -240,7 +240,7 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
@@ -253,13 +253,13 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: piko
-      app.kubernetes.io/instance: piko
+      app.kubernetes.io/instance: "piko"
   template:
     metadata:
       labels:
         helm.sh/chart: piko-0.4.0
         app.kubernetes.io/name: piko
-        app.kubernetes.io/instance: piko
+        app.kubernetes.io/instance: "piko"
         app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
@@ -284,7 +284,7 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: piko
-              app.kubernetes.io/instance: piko
+              app.kubernetes.io/instance: "piko"
       containers:
         - name: piko
           image: "piko:0.4.0"

@@ -1,4 +1,5 @@
 import { AGENT_NAME_RULE, isAgentName } from '../announcement/enrollment.ts'
+import { PikoError } from '../client/connect/piko-error.ts'
 import { hasIdentityKey } from '../client/enrollment/agent-folder.ts'
 import { EnrolledAgent } from '../client/enrollment/enrolled-agent.ts'
 import { orFile } from '../config/schema/file-fields.ts'
@@ -61,6 +62,10 @@ export function enrolledAgentOf(
   { tls, signal }: { readonly tls: () => ClientTls; readonly signal?: AbortSignal },
 ): EnrolledAgent {
   const { url, name, joinKey, timeoutMs, proxyUrl } = connect
+  if ([...missingJoinKey({ stateDir, connect })].length > 0) {
+    const text = `${connect.joinKeyFile} is missing or has no key: enroll with a join key first`
+    throw new PikoError('invalid-option', text)
+  }
   return new EnrolledAgent({
     url,
     stateDir,

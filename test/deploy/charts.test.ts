@@ -55,6 +55,9 @@ test.each([
   ['piko', 'service.proxy.externalTrafficPolicy=local', 'externalTrafficPolicy'],
   ['piko-agent', 'enrollment.existingSecret=a,token.existingSecret=b', 'are both set'],
   ['piko-agent', 'enrollment.existingSecret=a,config.connect.name=b', 'all replicas one name'],
+  ['piko-agent', 'enrollment.existingSecret=a,fullnameOverride=a--b', 'no double hyphens'],
+  ['piko', 'service.proxy.redirectNodePort=30080', 'needs server.redirectPort'],
+  ['piko', 'service.proxy.dnsNodePort=30053', 'needs server.dnsPort'],
   ['piko', 'service.proxy.appProtocol=kubernetes.io/h2c,tls.proxySecret=a', 'h2c has no TLS'],
 ])('chart %s refuses %s', (name, value, reason) => {
   expect(() => template(name, '--set', value)).toThrow(reason)

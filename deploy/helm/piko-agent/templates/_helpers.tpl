@@ -14,7 +14,7 @@
 
 {{- define "piko.selector" -}}
 app.kubernetes.io/name: {{ include "piko.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{- define "piko.labels" -}}
@@ -88,6 +88,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- if and (dig "connect" "name" "" $given) (gt (int .Values.replicaCount) 1) (not (contains "$" (toString $given.connect.name))) -}}
 {{- fail "config.connect.name would give all replicas one name, and only one could enroll: they take the names of their pods, which fullnameOverride sets" -}}
+{{- end -}}
+{{- if and (not (dig "connect" "name" "" $given)) (not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" (include "piko.fullname" .))) -}}
+{{- fail "agents enroll under the names of their pods, which may have no dots and no double hyphens: set fullnameOverride" -}}
 {{- end -}}
 {{- $_ := set $own "connect" (dict "join_key_file" "/etc/piko/enrollment/join-key") -}}
 {{- $_ := set $own "state_dir" "/var/lib/piko" -}}

@@ -14,13 +14,13 @@
 
 {{- define "piko.selector" -}}
 app.kubernetes.io/name: {{ include "piko.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{/* The test pod is no node: Services, budgets and monitors must not select it. */}}
 {{- define "piko.testSelector" -}}
 app.kubernetes.io/name: {{ include "piko.name" . }}-test
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
 {{- define "piko.labels" -}}

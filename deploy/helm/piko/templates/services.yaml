@@ -47,6 +47,12 @@ spec:
       {{- end }}
       protocol: TCP
       appProtocol: {{ .Values.service.proxy.appProtocol | default (ternary "http" "https" (empty (or .Values.tls.proxySecret (include "piko.proxyAcme" .)))) }}
+    {{- if and .Values.service.proxy.redirectNodePort (not .Values.server.redirectPort) }}
+    {{- fail "service.proxy.redirectNodePort needs server.redirectPort" }}
+    {{- end }}
+    {{- if and .Values.service.proxy.dnsNodePort (not .Values.server.dnsPort) }}
+    {{- fail "service.proxy.dnsNodePort needs server.dnsPort" }}
+    {{- end }}
     {{- if .Values.server.redirectPort }}
     - name: redirect
       port: 80
