@@ -152,6 +152,8 @@ describe('a node of piko init, and agents from one line', () => {
     expect(shown).not.toContain(key)
     // A second run upgrades, and needs no key.
     expect(await pump.must(`rm key; ${line}`)).toContain('It is ready')
+    const other = await pump.run(`${line} --connect.name pump-0`)
+    expect(other.output).toContain('give another one its own --name')
   })
 
   test('a verified request, a rule, a block and a backup', async () => {

@@ -22,7 +22,14 @@ import {
   UNIT_FOLDER,
   uninstallPlan,
 } from '../install/service-plan.ts'
-import { applySteps, checkSystemd, logOf, outcomeOf, stepsText } from '../install/systemd.ts'
+import {
+  applySteps,
+  checkSystemd,
+  logOf,
+  outcomeOf,
+  stateOf,
+  stepsText,
+} from '../install/systemd.ts'
 import { UsageError } from '../usage.ts'
 
 const dryRun = flag({ basic: true, help: 'Print every step, and change nothing.' })
@@ -47,16 +54,17 @@ function installCommand({ own, root, read, ...texts }: InstallOptions): Command 
       const isDry = asked !== 'false'
       if (!isDry) checkSystemd()
       const service = read({ argv, own, env: context.env, cwd: process.cwd(), machine })
-      const { steps, notes } = installPlan(service, runningProgram(), machine)
+      const { steps, notes, isConfigAlone } = installPlan(service, runningProgram(), machine)
       for (const note of notes) context.warn(`note: ${note}\n`)
       if (isDry) {
         context.print(stepsText(steps))
         return ExitCode.ok
       }
       applySteps(steps.slice(0, -1))
+      const earlier = stateOf(service.names.unit)['InvocationID']
       const startMs = Date.now()
       applySteps(steps.slice(-1))
-      return report(service, startMs, context)
+      return report(service, { startMs, earlier, isConfigAlone }, context)
     },
   }
 }
@@ -68,11 +76,19 @@ function runningProgram(): ProgramFiles {
   return { file, node: process.execPath }
 }
 
-async function report(service: Service, startMs: number, context: CommandContext): Promise<number> {
+interface Start {
+  readonly isConfigAlone: boolean
+  readonly startMs: number
+  /** The invocation of the unit that the start replaces. */
+  readonly earlier: string | undefined
+}
+
+async function report(service: Service, start: Start, context: CommandContext): Promise<number> {
+  const { startMs, earlier, isConfigAlone } = start
   const { names, configFile, stateDir } = service
   const { unit, user } = names
   context.print(`Starting ${unit} as the user ${user}.\n`)
-  const outcome = await outcomeOf(unit)
+  const outcome = await outcomeOf(unit, earlier)
   if (outcome !== 'ready') {
     const what =
       outcome === 'ended'
@@ -84,7 +100,7 @@ async function report(service: Service, startMs: number, context: CommandContext
   const settings =
     configFile === undefined
       ? 'run this command again to change them'
-      : `edit ${configFile}, then: systemctl reload ${unit}`
+      : `edit ${configFile}, then: systemctl ${isConfigAlone ? 'restart' : 'reload'} ${unit}`
   const state = stateDir === '' ? '' : `  State:     ${resolve(stateDir)}\n`
   context.print(`It is ready, and starts with the machine.
   Settings:  ${settings}

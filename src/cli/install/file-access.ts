@@ -26,6 +26,10 @@ export interface ServiceFiles {
 
 export interface FileAccess {
   readonly steps: readonly Step[]
+  /** The steps give files to the service's user, so the service must not run meanwhile. */
+  readonly changesOwners: boolean
+  /** The service sees a replaced configuration file only after a restart. */
+  readonly isConfigAlone: boolean
   /** Lines for the unit. */
   readonly directives: readonly string[]
   /** What the operator has to know. */
@@ -80,10 +84,16 @@ export function fileAccess(files: ServiceFiles, machine: Machine): FileAccess {
     .filter((path) => machine.stat(path) !== undefined && !read.includes(path))
     .map((path) => `InaccessiblePaths="-${unitPath(path)}"`)
   const isRelative = [...files.named, files.stateDir].some((path) => /^[^/]/.test(path))
+  const uid = idOf(user, '/etc/passwd', machine)
+  const foreign = written.filter((path) =>
+    ['', ...machine.list(path)].some((name) => machine.stat(join(path, name))?.uid !== uid),
+  )
   return {
+    changesOwners: foreign.length > 0,
+    isConfigAlone: config !== undefined && singles.includes(config),
     steps: [
       ...steps,
-      ...written.flatMap((path) => [
+      ...foreign.flatMap((path) => [
         command('mkdir', '-p', '-m', '700', path),
         // With -P and -h, chown follows no link that the service has left in its folder.
         command('chown', '-R', '-P', '-h', `${user}:${user}`, path),
@@ -113,8 +123,7 @@ interface Wanted {
 
 /** Gives files to the service's group, unless that takes them from another group. */
 function grants({ user, folders, beside, read }: Wanted, machine: Machine) {
-  const groups = String(machine.read('/etc/group') ?? '').split('\n')
-  const ownGid = Number(groups.find((line) => line.startsWith(`${user}:`))?.split(':')[2])
+  const ownGid = idOf(user, '/etc/group', machine)
   const steps: Step[] = []
   const notes: string[] = []
   for (const path of [...folders, ...read]) {
@@ -131,6 +140,12 @@ function grants({ user, folders, beside, read }: Wanted, machine: Machine) {
     }
   }
   return { steps, notes }
+}
+
+/** The number of a user or a group; NaN if the file has none of that name. */
+function idOf(name: string, file: string, machine: Machine): number {
+  const lines = String(machine.read(file) ?? '').split('\n')
+  return Number(lines.find((line) => line.startsWith(`${name}:`))?.split(':')[2])
 }
 
 function checkStateDir(state: string, config: string | undefined, machine: Machine): void {

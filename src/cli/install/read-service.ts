@@ -79,11 +79,16 @@ export function readAgent(call: InstallCall): Service {
   const ofFile = basename(file ?? '').replaceAll(/^agent-|\.ya?ml$/g, '')
   const names = agentNames(flags.get('name')?.at(-1)?.text ?? endpoint ?? ofFile)
   const { stateDir, connect } = peek(root, call) as Required<Settings>
-  const kept = call.machine.list(stateDir || defaultStateDir(names))
+  const folder = stateDir || defaultStateDir(names)
+  const kept = call.machine.list(folder)
   const hasJoinKey = connect.joinKey.isSet || connect.joinKeyFile !== ''
   const enrolls = stateDir !== '' || hasJoinKey || (kept.length > 0 && !connect.token.isSet)
   if (enrolls && !connect.joinKey.isSet && !kept.includes('agent.key')) {
     throw new UsageError('this agent has not enrolled yet, and has no join key that can be read')
+  }
+  const keptName = String(call.machine.read(join(folder, 'agent.name')) ?? '').trim()
+  if (enrolls && keptName !== '' && ![keptName, ''].includes(connect.name)) {
+    throw new UsageError(`${names.unit} is the agent ${keptName}; give another one its own --name`)
   }
   // By default a join key permits the endpoints <name> and <name>--*.
   const [name = ''] = endpoint?.split('--') ?? []

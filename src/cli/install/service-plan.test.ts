@@ -86,8 +86,25 @@ describe('the plan for a node', () => {
 
   test('the service is stopped before owners change', () => {
     const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARK })
-    expect(text).toMatch(/systemctl stop [^]*chown -R -P -h [^]*systemctl start/)
+    expect(text).toMatch(/systemctl stop [^]*chown -R -P -h [^]*systemctl restart/)
     expect(text).not.toContain('before-install')
+  })
+
+  test('an upgrade leaves the stop and the start to systemd', () => {
+    const owned = { '/etc/passwd': 'piko-server:x:0:0', '/etc/piko/state': 0o700 }
+    const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARK, ...owned })
+    expect(text).not.toMatch(/systemctl stop|chown/)
+    expect(text).toMatch(/systemctl restart --no-block piko-server.service\n$/)
+  })
+
+  test.each([
+    ['connect.token-file', '', '--connect.token-file'],
+    ['environment', 'PIKO_JOIN_KEY="a"\nHTTPS_PROXY="b"\n', 'HTTPS_PROXY'],
+  ])('a second run does not lose the copy %s', (name, content, lost) => {
+    const files = { [UNIT]: INSTALL_MARK, [`/etc/piko-server.d/${name}`]: content }
+    expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; give`)
+    const again = { copies: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
+    expect(planOf('/etc/piko', files, again).text).toContain('restart')
   })
 
   test('a unit that was made by hand is kept, and its state is not left behind', () => {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { dirname, join } from 'node:path'
 import { UsageError } from '../usage.ts'
-import { closedFolderAbove, fileAccess, isHidden } from './file-access.ts'
+import { closedFolderAbove, type FileAccess, fileAccess, isHidden } from './file-access.ts'
 import { command, type Machine, type Step } from './machine.ts'
 import { commandWord, INSTALL_MARK, NODE_FOLDER, PROGRAM_PATH, unitFile } from './unit-file.ts'
 
@@ -79,8 +79,15 @@ export interface Plan {
   readonly notes: readonly string[]
 }
 
-/** The steps that make a service, or bring one up to date. The last one starts it. */
-export function installPlan(service: Service, program: ProgramFiles, machine: Machine): Plan {
+/**
+ * The steps that make a service, or bring one up to date. The last one has systemd restart it, so
+ * an upgrade is finished even if it cuts the connection over which the operator works.
+ */
+export function installPlan(
+  service: Service,
+  program: ProgramFiles,
+  machine: Machine,
+): Plan & Pick<FileAccess, 'isConfigAlone'> {
   const { names, argv, variables, stateDir, gracePeriodMs } = service
   const { unit, user } = names
   const unitPath = join(UNIT_FOLDER, unit)
@@ -88,8 +95,11 @@ export function installPlan(service: Service, program: ProgramFiles, machine: Ma
   const isByHand = earlier !== undefined && !earlier.startsWith(INSTALL_MARK)
   const hasDefaultState = stateDir === defaultStateDir(names)
   if (isByHand && !hasDefaultState) checkEarlierState(service, earlier, machine)
+  const isOwn = earlier !== undefined && !isByHand
+  if (isOwn) checkNothingLost(service, machine)
   const ownsStateDir = stateDir !== '' && !hasDefaultState
-  const { steps, directives, notes } = fileAccess({ ...service, user, ownsStateDir }, machine)
+  const files = fileAccess({ ...service, user, ownsStateDir }, machine)
+  const { steps, directives, notes, changesOwners, isConfigAlone } = files
   const access = [
     ...(hasDefaultState ? [`StateDirectory=${names.stateName}`] : []),
     ...(variables.size > 0 ? [`EnvironmentFile=${join(names.privateDir, 'environment')}`] : []),
@@ -105,7 +115,7 @@ export function installPlan(service: Service, program: ProgramFiles, machine: Ma
       ...programSteps(program, machine),
       // A running service could swap files while their owner changes, and its temporary user
       // would keep the lasting one from being made.
-      ...(mayRun ? [command('systemctl', 'stop', unit)] : []),
+      ...(mayRun && (!isOwn || changesOwners) ? [command('systemctl', 'stop', unit)] : []),
       command('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
       ...privateSteps(service),
       ...steps,
@@ -113,10 +123,26 @@ export function installPlan(service: Service, program: ProgramFiles, machine: Ma
       { file: unitPath, content: `${INSTALL_MARK}\n${text}`, mode: 0o644, isSecret: false },
       command('systemctl', 'daemon-reload'),
       command('systemctl', 'reenable', unit),
-      command('systemctl', 'start', '--no-block', unit),
+      command('systemctl', 'restart', '--no-block', unit),
     ],
+    isConfigAlone,
     notes: [...notes, ...(isByHand ? [`the earlier unit is kept as ${saved}`] : [])],
   }
+}
+
+/** A second run replaces the copies. Without its token or proxy, a working service would fail. */
+function checkNothingLost({ names, copies, variables }: Service, machine: Machine): void {
+  const { unit, privateDir, program } = names
+  const files = machine.list(privateDir).filter((name) => name !== 'environment')
+  const environment = String(machine.read(join(privateDir, 'environment')) ?? '')
+  const lost = [...files, ...(environment.match(/^\w+(?==")/gm) ?? [])]
+    .filter((name) => !copies.has(name) && !variables.has(name) && !/join.key/i.test(name))
+    .map((name) => (name.includes('-') ? `--${name}` : name))
+  if (lost.length === 0) return
+  throw new UsageError(
+    `${unit} was installed with ${[...new Set(lost)].join(', ')}; give that again (sudo passes ` +
+      `variables on with -E), or run "piko uninstall ${program}" first`,
+  )
 }
 
 /** The units of deploy/systemd overrule a node's state_dir, so its state is not in that folder. */

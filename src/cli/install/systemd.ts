@@ -48,20 +48,32 @@ export function applySteps(steps: readonly Step[]): void {
   }
 }
 
-/** Waits for a unit that was just started. systemd limits how long it may be activating. */
-export async function outcomeOf(unit: string): Promise<'ready' | 'ended' | 'waiting'> {
-  const show = ['systemctl', 'show', '--property=SubState,StatusText,NRestarts,Job', unit]
+/** What systemd says of a unit. `InvocationID` differs with each start. */
+export function stateOf(unit: string): Readonly<Record<string, string | undefined>> {
+  const show = ['systemctl', 'show', '--property=SubState,StatusText,InvocationID,Job', unit]
+  const pairs = [...outputOf(show).matchAll(/^(\w+)=(.*)$/gm)]
+  return Object.fromEntries(pairs.map(([, name = '', value]) => [name, value]))
+}
+
+/**
+ * Waits for the start of a unit that follows the invocation `earlier`. systemd limits how long the
+ * stop and the start may take.
+ */
+export async function outcomeOf(
+  unit: string,
+  earlier: string | undefined,
+): Promise<'ready' | 'ended' | 'waiting'> {
   let deadlineMs = Number.POSITIVE_INFINITY
-  while (performance.now() < deadlineMs) {
-    const state = outputOf(show).split('\n')
-    if (state.includes('SubState=running')) {
-      if (state.includes(`StatusText=${READY_STATUS}`)) return 'ready'
-      deadlineMs = Math.min(deadlineMs, performance.now() + CONNECT_MS)
-    }
-    const hasEnded = /^(SubState=(auto-restart|failed)|NRestarts=[1-9])/
-    if (state.some((line) => hasEnded.test(line))) return 'ended'
-    if (state.includes('SubState=dead') && state.includes('Job=')) return 'ended'
-    await wait(POLL_MS)
+  let started: string | undefined
+  for (; performance.now() < deadlineMs; await wait(POLL_MS)) {
+    const { SubState: state = '', StatusText, InvocationID, Job } = stateOf(unit)
+    if (Job === '' && /^(dead|failed|auto-restart)/.test(state)) return 'ended'
+    if (InvocationID === earlier || InvocationID === '') continue
+    started ??= InvocationID
+    if (started !== InvocationID) return 'ended'
+    if (state !== 'running') continue
+    if (StatusText === READY_STATUS) return 'ready'
+    deadlineMs = Math.min(deadlineMs, performance.now() + CONNECT_MS)
   }
   return 'waiting'
 }
