@@ -28,8 +28,8 @@ test('nodes count what they tell each other', async () => {
           node,
           `piko_gossip_entries{node_id="${id}",deleted="${deleted}",internal="${internal}"}`,
         )
-      // Its addresses, features and version of the relay; where gossip reaches it.
-      expect(await entries(false, false)).toBe(4)
+      // Its addresses, two lists of features and version of the relay; where gossip reaches it.
+      expect(await entries(false, false)).toBe(5)
       expect(await entries(false, true)).toBe(1)
       expect(await entries(true, false)).toBe(0)
     }
