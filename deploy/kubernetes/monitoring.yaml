@@ -10,14 +10,14 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: piko
-      app.kubernetes.io/instance: piko
+      app.kubernetes.io/instance: "piko"
   podMetricsEndpoints:
     - port: admin
       path: /metrics
@@ -36,7 +36,7 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
@@ -129,7 +129,7 @@ spec:
         # It leaves to PikoNodeUninformed, PikoNodeNotReady and PikoDatabaseDown what they report.
         - alert: PikoNodeHasProblem
           expr: |
-            piko_problem{code!~"uninformed|isolated|certificate-.*"} == 1
+            piko_problem{code!~"uninformed|isolated|config-not-reloaded|certificate-.*"} == 1
               unless (piko_problem{code="database-unwritable"} and on (job, instance) piko_database_up == 0)
           for: 15s
           labels: { severity: warning }
@@ -284,7 +284,7 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
@@ -301,7 +301,7 @@ metadata:
   labels:
     helm.sh/chart: piko-0.4.0
     app.kubernetes.io/name: piko
-    app.kubernetes.io/instance: piko
+    app.kubernetes.io/instance: "piko"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
@@ -318,14 +318,14 @@ metadata:
   labels:
     helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
-    app.kubernetes.io/instance: piko-agent
+    app.kubernetes.io/instance: "piko-agent"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: piko-agent
-      app.kubernetes.io/instance: piko-agent
+      app.kubernetes.io/instance: "piko-agent"
   podMetricsEndpoints:
     - port: http
       path: /metrics
@@ -344,7 +344,7 @@ metadata:
   labels:
     helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
-    app.kubernetes.io/instance: piko-agent
+    app.kubernetes.io/instance: "piko-agent"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
@@ -398,7 +398,7 @@ metadata:
   labels:
     helm.sh/chart: piko-agent-0.4.0
     app.kubernetes.io/name: piko-agent
-    app.kubernetes.io/instance: piko-agent
+    app.kubernetes.io/instance: "piko-agent"
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"

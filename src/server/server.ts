@@ -148,6 +148,7 @@ export class Server implements Reloadable<ServerConfig> {
 
   /** Reports what became of a changed configuration file. */
   reloaded(outcome: ReloadOutcome): void {
+    this.parts.reloadFailure = 'reason' in outcome ? outcome.reason : undefined
     const type = 'reason' in outcome ? 'config.rejected' : 'config.reloaded'
     this.parts.events.emit({ type, subject: this.nodeId, data: outcome })
   }

@@ -1,4 +1,7 @@
-import { expect, test } from 'vitest'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { metricOf, startCluster, startMember, startNodeProcess } from '../support/cluster.ts'
@@ -53,11 +56,26 @@ test('a problem shows in the API, commands, metric, log and webhooks, and clears
   expect((await runPiko(`server doctor ${at(n1)}`)).code).toBe(0)
 })
 
+test('a key file that cannot be read again is a problem until it can', async () => {
+  const key = join(mkdtempSync(join(tmpdir(), 'piko-problems-')), 'key')
+  onTestFinished(() => rmSync(dirname(key), { recursive: true }))
+  writeFileSync(key, 'k'.repeat(32))
+  const node = await startNodeProcess('n1', [`--proxy.auth.hmac-secret-key-file=${key}`])
+  const codes = async () => {
+    const response = await fetch(`http://${formatHostPort(node.admin)}/api/v1/problems`)
+    return (await response.json()).problems.map(({ code }) => code)
+  }
+  writeFileSync(key, '')
+  await expect.poll(codes).toEqual(['config-not-reloaded'])
+  writeFileSync(key, 'l'.repeat(32))
+  await expect.poll(codes).toEqual([])
+})
+
 test('a node that does not respond is named, and one that left is not', async () => {
   const n1 = await startMember('n1')
-  const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
-  const victim = await startNodeProcess('victim', [join])
-  const leaver = await startMember('leaver', [join])
+  const joins = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
+  const victim = await startNodeProcess('victim', [joins])
+  const leaver = await startMember('leaver', [joins])
   await n1.log.logged('node told its address', 4)
   await leaver.stop()
   await victim.program.stop('SIGKILL')

@@ -16,7 +16,7 @@ import { measureCluster } from '../peers/cluster-metrics.ts'
 import { ClusterStatus } from '../peers/cluster-status.ts'
 import { StreamKind } from '../peers/gossip-port.ts'
 import { Membership, type Announcer } from '../peers/membership.ts'
-import { ProblemList, reportOf } from '../problems/problem-list.ts'
+import { type Fault, ProblemList, reportOf } from '../problems/problem-list.ts'
 import { measureRecords } from '../records/record-metrics.ts'
 import type { ServerConfig } from '../settings.ts'
 import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
@@ -42,6 +42,8 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly announcer: Announcer
   readonly order: NodeOrder
   readonly problems = new ProblemList(() => Date.now())
+  /** Why the configuration that was read last is not in force. */
+  reloadFailure: string | undefined
   readonly certificates = new CertificateList(() => this.tls.listed())
   readonly tunnels: NodeTunnels
   readonly traffic: Traffic
@@ -86,6 +88,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     this.problems.watch(() => membership.faults())
     this.problems.watch(() => this.accessRules.faults)
     this.problems.watch(() => this.certificates.faults())
+    this.problems.watch(() => reloadFaults(this.reloadFailure))
     this.certificates.measure(this.metrics)
     this.configuration = new EffectiveConfig(config, {
       valueSources,
@@ -190,4 +193,11 @@ function processesOf(pool: WorkerPool | undefined): NodeProcesses {
     take: pool.take,
     askWorkers: async (name, body) => pool.workers.ask('call', { name, body }, READ_MS),
   }
+}
+
+function reloadFaults(reason: string | undefined): Fault[] {
+  if (reason === undefined) return []
+  const text = `The old settings, keys and certificates stay in force: ${reason}.`
+  const remedy = "Mend the file that the node's log names, or its permissions, before a restart."
+  return [{ code: 'config-not-reloaded', text, remedy }]
 }
