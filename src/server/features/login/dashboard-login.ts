@@ -15,7 +15,7 @@ import {
   placeOf,
 } from './login-flow.ts'
 import type { SharedOptions, Site } from './login-flow.ts'
-import { canAct, isOfOtherOrigin, OTHER_ORIGIN } from './other-origins.ts'
+import { canAct, isOfOtherOrigin, OTHER_ORIGIN } from '../../access/other-origins.ts'
 import type { Session } from './sessions.ts'
 import { Demands } from './user.ts'
 

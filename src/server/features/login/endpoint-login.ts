@@ -12,7 +12,7 @@ import { unmetCondition } from '../../access/rules/claim-conditions.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import { isSecureUrl } from '../../access/login-settings.ts'
 import type { NodeServices } from '../feature.ts'
-import { keptPrivate, withoutForgedCookies, withoutOwnCookies } from './cookies.ts'
+import { keptPrivate, withoutForgedCookies, withoutOwnCookies } from '../../access/cookies.ts'
 import {
   CALLBACK_PATH,
   HAND_OFF_PATH,
@@ -22,8 +22,8 @@ import {
   placeOf,
 } from './login-flow.ts'
 import type { SharedOptions, Site } from './login-flow.ts'
-import { canAct, isOfOtherOrigin, OTHER_ORIGIN } from './other-origins.ts'
-import { pastWorker } from './service-workers.ts'
+import { canAct, isOfOtherOrigin, OTHER_ORIGIN } from '../../access/other-origins.ts'
+import { pastWorker } from '../../access/service-workers.ts'
 import type { Session } from './sessions.ts'
 import { Demands } from './user.ts'
 

@@ -1,7 +1,7 @@
 import type { Fields } from '../../../http/fields.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { LoginConfig } from '../../access/login-settings.ts'
-import { Cookie } from './cookies.ts'
+import { Cookie } from '../../access/cookies.ts'
 import { Seal } from './seal.ts'
 import type { User } from './user.ts'
 

@@ -1,6 +1,6 @@
-import { type Fields, fieldValue } from '../../../http/fields.ts'
-import { browserPage } from '../../../net/http/browser-page.ts'
-import { localReply, type LocalReply } from '../../../net/http/local-reply.ts'
+import { type Fields, fieldValue } from '../../http/fields.ts'
+import { browserPage } from '../../net/http/browser-page.ts'
+import { localReply, type LocalReply } from '../../net/http/local-reply.ts'
 
 /**
  * An app whose service worker serves its pages from a cache never loads one from Piko, so nothing

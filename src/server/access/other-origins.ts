@@ -1,5 +1,5 @@
-import { type Fields, fieldValue } from '../../../http/fields.ts'
-import { requestError } from '../../../net/http/local-reply.ts'
+import { type Fields, fieldValue } from '../../http/fields.ts'
+import { requestError } from '../../net/http/local-reply.ts'
 
 export const OTHER_ORIGIN = requestError(403, 'pages of other origins may not use this login')
 

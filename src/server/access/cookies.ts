@@ -1,4 +1,4 @@
-import { type Fields, isField } from '../../../http/fields.ts'
+import { type Fields, isField } from '../../http/fields.ts'
 
 /** Browsers take a cookie with `__Host-` from this very host only (RFC 6265bis §4.1.3.2). */
 const PREFIX = '__Host-piko-'
