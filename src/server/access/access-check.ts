@@ -3,6 +3,7 @@ import type { Denied } from '../../auth/denial.ts'
 import type { Identity } from '../../auth/port-gate.ts'
 import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
+import type { Mount } from '../hosts/host-paths.ts'
 import type { Proof } from './access-method.ts'
 import type { AccessRequest } from './access-request.ts'
 import type { Caller } from './caller.ts'
@@ -20,6 +21,7 @@ export interface ExaminedToken {
 export interface AccessCheck extends AccessRequest {
   /** As it was received; after the step `fields`, as the service gets it. */
   request: EdgeRequest
+  mount: Mount | undefined
   tenantId: string
   /** Tells the tenant from a later one with its id. */
   incarnation: string | undefined
@@ -46,6 +48,7 @@ const NO_PROOFS: readonly Proof[] = []
 export function newCheck(request: EdgeRequest, client: Client): AccessCheck {
   return {
     request,
+    mount: undefined,
     clientAddress: client.namedAddress,
     isDoubtful: client.isDoubtful,
     isSecure: client.isSecure,

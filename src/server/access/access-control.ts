@@ -9,6 +9,7 @@ import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { HostDirectory } from '../hosts/host-directory.ts'
+import { choosePath } from '../hosts/host-paths.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import { routeKeyOf, tenantPrefix } from '../tenants/route-key.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
@@ -142,13 +143,23 @@ export class AccessControl {
     return firstReply(this.options.ownHosts, (ownHost) => ownHost(check))
   }
 
-  /** A host that is a domain of its own names the endpoint, and perhaps its tenant. */
-  private followHost(check: AccessCheck): undefined {
+  /**
+   * A host that is a domain of its own names the endpoint, and perhaps its tenant. If it has paths,
+   * the port serves its TLS connections itself, since only their requests show a path.
+   */
+  private followHost(check: AccessCheck): Verdict {
     const { request } = check
-    const target = request.isNamedByHost ? this.options.hosts.find(request.host) : undefined
-    if (target === undefined) return
+    let target = request.isNamedByHost ? this.options.hosts.find(request.host) : undefined
+    if (target === undefined) return undefined
+    if (target.paths !== undefined) {
+      const chosen = request.isTcp ? MISDIRECTED : choosePath(target.paths, request.target)
+      if (!('mount' in chosen)) return chosen
+      target = chosen.endpoint
+      check.mount = chosen.mount
+    }
     check.request = { ...request, endpointId: target.endpointId, isNamedByHost: target.hasLabel }
     check.tenantId = target.tenantId
+    return undefined
   }
 
   /**
@@ -180,12 +191,12 @@ export class AccessControl {
   }
 
   private findRules(check: AccessCheck): Verdict {
-    const { request } = check
+    const { request, mount } = check
     const policy = this.options.policies.of(check.routeKey)
     check.policy = policy
     // The port serves such a connection itself, and its requests are judged one by one.
     if (request.protocol === 'TLS' && !policy.passesTls && !check.isAdmitted) return MISDIRECTED
-    check.choice = chooseRules(policy.rules, request)
+    check.choice = chooseRules(policy.rules, mount ? { ...request, target: mount.target } : request)
     return check.choice.why === 'http-only' ? HTTP_ONLY : undefined
   }
 

@@ -1,6 +1,7 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
+import type { Mount } from '../hosts/host-paths.ts'
 
 /**
  * What is asked: a request, upgrade, TCP or TLS connection for an endpoint. Methods and filters get
@@ -9,6 +10,8 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 export interface AccessRequest {
   /** `isTcp` is true for TCP and TLS connections; the `protocol` of the latter is `TLS`. */
   readonly request: EdgeRequest
+  /** Set under a host with paths. The target of `request` stays the client's, with the prefix. */
+  readonly mount?: Mount | undefined
   readonly routeKey: RouteKey
   /** '' without a tenant. */
   readonly tenantId: string

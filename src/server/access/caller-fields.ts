@@ -1,4 +1,5 @@
 import { type Fields, fieldValue, fieldValues } from '../../http/fields.ts'
+import { PATH_FIELDS } from '../../http/request-path.ts'
 import { beginsLike, isSpellingOf } from '../edge/identity-fields.ts'
 import type { Caller } from './caller.ts'
 import { hasPath } from './rules/rule-choice.ts'
@@ -27,9 +28,6 @@ const FORWARD_NAMES = FORWARD_SERVERS.flatMap(({ prefix, user, others }) =>
 
 /** At an endpoint with rules only Piko sets them. */
 const OWN_NAMES = ['x-forwarded-user', 'x-forwarded-email', 'x-forwarded-groups']
-
-/** IIS and some PHP frameworks serve the path in these fields in place of that of the request. */
-const PATH_NAMES = ['x-original-url', 'x-rewrite-url']
 
 /** A service checks these itself, so they pass wherever no forward server has replaced them. */
 const CREDENTIALS = new Set(['authorization', 'cookie'])
@@ -105,7 +103,7 @@ function reservedBy(rules: readonly AccessRule[]): (name: string) => boolean {
   const chosen = rules.flatMap((rule) => rule.forwardHeaders.map((name) => name.toLowerCase()))
   const names = [
     ...OWN_NAMES,
-    ...(rules.some(hasPath) ? PATH_NAMES : []),
+    ...(rules.some(hasPath) ? PATH_FIELDS : []),
     ...chosen.filter((name) => !CREDENTIALS.has(name)),
   ]
   const hasForward = rules.some(({ allow }) => allow.includes('forward'))

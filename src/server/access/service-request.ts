@@ -1,7 +1,8 @@
 import { type Fields, withoutField } from '../../http/fields.ts'
+import { PATH_FIELDS } from '../../http/request-path.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { AccessCheck } from './access-check.ts'
-import { callerFields, withoutReserved } from './caller-fields.ts'
+import { callerFields, withoutNamed, withoutReserved } from './caller-fields.ts'
 import { grantOf, isInAuthorization } from './port-token.ts'
 
 /**
@@ -43,6 +44,7 @@ function clientFields(check: AccessCheck): Readonly<Fields> {
     if (left !== undefined) fields = fields === request.fields ? left : inBoth(fields, left)
   }
   if (policy.rules.length > 0) fields = withoutReserved(fields, policy.rules)
+  if (check.mount !== undefined) fields = withoutNamed(fields, PATH_FIELDS)
   // forwardedHead removes the other field that can carry the token.
   if (isInAuthorization(check)) fields = withoutField(fields, 'authorization')
   for (const filter of policy.filters) fields = filter.hide?.(fields) ?? fields

@@ -8,11 +8,11 @@ const claims = new Map([
 ])
 const directory = new HostDirectory(
   [
-    { host: 'app.customer.com', endpoint: 'Shop', tenant: 'acme' },
-    { host: '*.eu.example.com', endpoint: '{1}', tenant: '' },
-    { host: '*.us.example.com', endpoint: 'us-{1}', tenant: '' },
-    { host: 'www.us.example.com', endpoint: 'site', tenant: '' },
-    { host: 'www.us.example.com', endpoint: 'second', tenant: '' },
+    { host: 'app.customer.com', endpoint: 'Shop', tenant: 'acme', path: '' },
+    { host: '*.eu.example.com', endpoint: '{1}', tenant: '', path: '' },
+    { host: '*.us.example.com', endpoint: 'us-{1}', tenant: '', path: '' },
+    { host: 'www.us.example.com', endpoint: 'site', tenant: '', path: '' },
+    { host: 'www.us.example.com', endpoint: 'second', tenant: '', path: '' },
   ],
   (name) => claims.get(name),
 )

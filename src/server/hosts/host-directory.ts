@@ -1,7 +1,7 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { findByHost, hostNameOf } from '../../std/host-name.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
-import { LABEL, type HostRule } from './host-settings.ts'
+import { type HostRule, LABEL, prefixOf } from './host-settings.ts'
 
 /** The endpoint that a host name leads to. */
 export interface HostTarget {
@@ -10,6 +10,17 @@ export interface HostTarget {
   readonly hasLabel: boolean
   /** The tenant of the endpoint; '' if a rule names none. */
   readonly tenantId: string
+  /** Of a host with paths: all of its endpoints, the longest path first. The last is this one. */
+  readonly paths?: readonly PathTarget[]
+}
+
+/** One of the endpoints of a host with paths. */
+export interface PathTarget extends HostTarget {
+  /** No slash at its end; '' for all paths that no other has. */
+  readonly prefix: string
+  readonly isStripped: boolean
+  /** Its pages may use the sessions of the others, although it is public. */
+  readonly sharesOrigin: boolean
 }
 
 /**
@@ -17,7 +28,8 @@ export interface HostTarget {
  * then by the claims of listeners. For all other hosts the first label is the endpoint.
  */
 export class HostDirectory {
-  private rules: ReadonlyMap<string, HostRule> = new Map()
+  /** By host, the longest path first. */
+  private readonly rules = new Map<string, HostRule[]>()
   private readonly claimantOf: (name: string) => RouteKey | undefined
 
   /** `claimantOf`: see ClusterTable. */
@@ -26,25 +38,41 @@ export class HostDirectory {
     this.configure(rules)
   }
 
-  /** Applies changed rules to later requests. Of two rules for a host the first counts. */
+  /** Applies changed rules to later requests. Of two for one host and path the first counts. */
   configure(rules: readonly HostRule[]): void {
-    this.rules = new Map(rules.toReversed().map((rule) => [rule.host, rule]))
+    this.rules.clear()
+    for (const rule of rules.toSorted((a, b) => prefixOf(b).length - prefixOf(a).length)) {
+      const others = this.rules.get(rule.host) ?? []
+      if (others.some((other) => prefixOf(other) === prefixOf(rule))) continue
+      this.rules.set(rule.host, [...others, rule])
+    }
   }
 
   /** As `find`, by the rules alone. */
   findConfigured(host: string): HostTarget | undefined {
-    const rule = findByHost(this.rules, hostNameOf(host))
-    return rule && targetOf(rule, host)
+    const rules = findByHost(this.rules, hostNameOf(host))
+    return rules && targetOfAll(rules, host)
   }
 
   /** `host` is the value of the Host field. */
   find(host: string): HostTarget | undefined {
     const name = hostNameOf(host)
-    const rule = findByHost(this.rules, name)
-    if (rule !== undefined) return targetOf(rule, host)
+    const rules = findByHost(this.rules, name)
+    if (rules !== undefined) return targetOfAll(rules, host)
     const routeKey = this.claimantOf(name)
     return routeKey === undefined ? undefined : { ...splitRouteKey(routeKey), hasLabel: false }
   }
+}
+
+function targetOfAll(rules: readonly HostRule[], host: string): HostTarget {
+  const last = rules.at(-1) as HostRule
+  if (rules.length === 1 && last.path.length <= 1) return targetOf(last, host)
+  const paths = rules.map((rule): PathTarget => {
+    const { endpointId, hasLabel, tenantId } = targetOf(rule, host)
+    const { stripPath: isStripped, shareOrigin: sharesOrigin } = rule
+    return { endpointId, hasLabel, tenantId, prefix: prefixOf(rule), isStripped, sharesOrigin }
+  })
+  return { ...targetOf(last, host), paths }
 }
 
 function targetOf({ endpoint, tenant: tenantId }: HostRule, host: string): HostTarget {

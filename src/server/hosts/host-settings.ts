@@ -1,11 +1,16 @@
 import type { ConfigOf, Diagnostic } from '../../config/schema/section.ts'
 import { items, section } from '../../config/schema/section.ts'
 import { hostPattern } from '../../net/http/host-settings.ts'
+import { flag } from '../../config/schema/number-fields.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 
 /** In `endpoint`: the label that the asterisk of the host matched. */
 export const LABEL = '{1}'
+
+/** Segments that need no escapes in a URL, and that every service reads alike. */
+const PATH = /^(?:\/[\w.~@+=,-]*[\w~@+=,-])*\/?$/
+const PATH_MAX = 200
 
 const ruleSection = section(
   {
@@ -14,6 +19,13 @@ const ruleSection = section(
       help:
         'The host name in the requests, on every port: app.example.com. *.example.com stands for ' +
         'the names directly below example.com; an exact name overrides it.',
+    }),
+    path: text({
+      ifEmpty: 'refused',
+      check: pathMistake,
+      help:
+        'The rule is for this path and those below it, such as /api. The longest path that ' +
+        'matches counts. Without it, the rule is for all other paths of the host.',
     }),
     endpoint: text({
       required: true,
@@ -25,9 +37,22 @@ const ruleSection = section(
       ifEmpty: 'deliberate',
       help: 'The tenant that the endpoint belongs to. Without it, the request names the tenant.',
     }),
+    stripPath: flag({
+      help:
+        'Whether the service gets requests without path at their beginning. X-Forwarded-Prefix ' +
+        'then names it, and redirects get it back.',
+    }),
+    shareOrigin: flag({
+      help:
+        'Whether this endpoint may be public while others of the host have sessions of a login ' +
+        'or a link. Its pages can then use these sessions.',
+    }),
   },
   {
-    *check({ host, endpoint, tenant }) {
+    *check({ host, path, endpoint, tenant, stripPath }) {
+      if (stripPath && prefixOf({ path }) === '') {
+        yield { at: 'stripPath', text: 'strip_path needs a path' }
+      }
       if (!host.startsWith('*') && endpoint.includes(LABEL)) {
         yield { at: 'endpoint', text: `endpoint has ${LABEL}, but host has no asterisk` }
       }
@@ -50,15 +75,46 @@ export const hostRules = items(ruleSection, {
     'endpoint by its first label.',
 })
 
+/** The path of a rule without a slash at its end. */
+export function prefixOf({ path }: { readonly path: string }): string {
+  return path.endsWith('/') ? path.slice(0, -1) : path
+}
+
+function pathMistake(path: string): string | undefined {
+  if (path.length > PATH_MAX) return `path has more than ${PATH_MAX} characters`
+  if (/\/_piko(?:\/|$)/i.test(path)) return 'path must not have the part _piko'
+  if (PATH.test(path)) return undefined
+  return 'path must be like /api/v1, of letters, digits and ._~@+=,- with no dot at the end of a part'
+}
+
+/** Rules that cannot stand beside an earlier one of their host. */
+export function* clashingRules(rules: readonly HostRule[]): Generator<Diagnostic> {
+  for (const rule of rules.filter((each) => prefixOf(each) !== '')) {
+    const { host, path, tenant } = rule
+    const others = rules.filter((other) => other.host === host)
+    if (others.some((other) => other.tenant !== tenant)) {
+      yield { at: 'hosts', text: `hosts: the endpoints of ${host} must have the same tenant` }
+      return
+    }
+    const own = prefixOf(rule)
+    const isTwin = (other: string): boolean =>
+      `${own}/`.toLowerCase().startsWith(`${other}/`.toLowerCase()) && !own.startsWith(other)
+    const twin = others.map((other) => prefixOf(other)).find((other) => isTwin(other))
+    if (twin === undefined) continue
+    yield { at: 'hosts', text: `hosts: ${path} and ${twin} of ${host} differ in case` }
+  }
+}
+
 /** Rules that no request reaches. */
 export function* unreachableRules(rules: readonly HostRule[]): Generator<Diagnostic> {
   const first = new Map<string, HostRule>()
   for (const rule of rules) {
-    const winner = first.get(rule.host)
-    if (winner === undefined) first.set(rule.host, rule)
+    const place = rule.host + prefixOf(rule)
+    const winner = first.get(place)
+    if (winner === undefined) first.set(place, rule)
     else {
       const advice =
-        `the second rule for ${rule.host} never applies: its requests go to the endpoint ` +
+        `the second rule for ${place} never applies: its requests go to the endpoint ` +
         `${winner.endpoint} of the first`
       yield { at: 'hosts', text: advice }
     }

@@ -5,7 +5,7 @@ import { PublicOrigins } from './public-origins.ts'
 
 const origins = new PublicOrigins({
   publicUrl: 'https://*.piko.test:8443',
-  hosts: new HostDirectory([{ host: 'shop.test', endpoint: 'Shop', tenant: '' }], () =>
+  hosts: new HostDirectory([{ host: 'shop.test', endpoint: 'Shop', tenant: '', path: '' }], () =>
     routeKeyOf('', 'wiki'),
   ),
   tenants: { routeKeyOf },

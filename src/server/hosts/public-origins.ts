@@ -3,6 +3,7 @@ import { hostNameOf, isHostOrWildcard } from '../../std/host-name.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { HostDirectory } from './host-directory.ts'
+import type { Mount } from './host-paths.ts'
 
 export interface PublicOriginsOptions {
   /** `proxy.public_url`; '' without one. */
@@ -29,11 +30,14 @@ export class PublicOrigins {
       publicUrl === '' ? { protocol: 'https:', hostname: '', port: '' } : new URL(publicUrl)
   }
 
-  /** `https://shop.piko.example.com`; undefined unless `host` is a host of this very endpoint. */
-  of(host: string, routeKey: RouteKey): string | undefined {
+  /**
+   * `https://shop.piko.example.com`; undefined unless `host` is a host of this very endpoint. A
+   * host with paths is that only for a request whose path has chosen the endpoint.
+   */
+  of(host: string, routeKey: RouteKey, mount?: Mount): string | undefined {
     const name = hostNameOf(host)
     if (name.includes('*') || !isHostOrWildcard(name)) return undefined
-    if (this.routeKeyOf(name)?.toLowerCase() !== routeKey.toLowerCase()) return undefined
+    if (this.routeKeyOf(name, mount)?.toLowerCase() !== routeKey.toLowerCase()) return undefined
     const { protocol, port } = this.url
     return `${protocol}//${name}${port === '' ? '' : `:${port}`}`
   }
@@ -46,13 +50,15 @@ export class PublicOrigins {
     )
   }
 
-  private routeKeyOf(name: string): RouteKey | undefined {
+  private routeKeyOf(name: string, mount: Mount | undefined): RouteKey | undefined {
     const { hosts, tenants, tenantOf } = this.options
     const dot = name.indexOf('.')
     const [label, domain] = [name.slice(0, Math.max(0, dot)), name.slice(dot + 1)]
-    const target = hosts.findConfigured(name)
-    if (target !== undefined) {
-      return tenants.routeKeyOf(target.tenantId || tenantOf(name), target.endpointId)
+    const ofHost = hosts.findConfigured(name)
+    if (ofHost !== undefined) {
+      const { paths } = ofHost
+      const target = paths ? paths.find(({ prefix }) => prefix === mount?.prefix) : ofHost
+      return target && tenants.routeKeyOf(target.tenantId || tenantOf(name), target.endpointId)
     }
     if (!isHostLabel(label)) return undefined
     const tenantId = tenantOf(name)

@@ -1,10 +1,12 @@
 import type { Socket } from 'node:net'
-import type { Fields } from '../../http/fields.ts'
+import { type Fields, fieldValues, withoutField } from '../../http/fields.ts'
 import { proxyHeaderFor } from '../../net/socket/peer-address.ts'
 import type { ListenerChoice } from '../balancing/listener-choice.ts'
 import type { ListenerChoices } from '../balancing/listener-choices.ts'
 import { withoutMcpTag } from '../balancing/session-fields.ts'
+import type { EdgeRequest } from '../edge/edge-request.ts'
 import { forwardedHead } from '../edge/forwarded-head.ts'
+import { type Mount, type ToldPlace, withPrefixedLocation } from '../hosts/host-paths.ts'
 import type { Route } from '../routing/attempts.ts'
 import type { Decision } from '../access/access-control.ts'
 import { type Client, speaksTls, type TrustedProxies } from '../access/client-address.ts'
@@ -49,14 +51,19 @@ export class RequestRoutes {
   of(client: Client, allowed: Allowed, upgrade: string | undefined): Route {
     const { pins, choices } = this.options
     const { request, routeKey, check, rate } = allowed
-    const { policy } = check
+    const { policy, mount } = check
     const added = check.proofs.find(({ responseFields }) => responseFields)?.responseFields
     const { fields, protocol, isTcp } = request
     const { socket } = client
     const choice = policy.balancing && choices.of(routeKey, policy.balancing, fields, client)
-    const sent = choice?.isBound === true ? { ...request, fields: withoutMcpTag(fields) } : request
+    let sent = choice?.isBound === true ? { ...request, fields: withoutMcpTag(fields) } : request
     const mayBind = upgrade === undefined && protocol !== 'HTTP/2.0'
-    const hook = responseHookOf(allowed, choice)
+    let hook = responseHookOf(allowed, choice)
+    if (mount?.isStripped === true) {
+      const [told, inner] = [toldPlace(sent, client, mount), hook]
+      sent = stripped(sent, mount, told)
+      hook = (got, status) => withPrefixedLocation(inner?.(got, status) ?? got, mount, told)
+    }
     return {
       routeKey,
       clientAddress: client.address,
@@ -76,6 +83,21 @@ export class RequestRoutes {
           : (received, status) => [...(hook?.(received, status) ?? received), ...added],
     }
   }
+}
+
+/** Only those who may send the other X-Forwarded-* fields may name a host or an outer prefix. */
+function toldPlace({ host, fields }: EdgeRequest, client: Client, mount: Mount): ToldPlace {
+  const isTrusted = client.isProxy || client.forwarded === 'trust'
+  const sent = (name: string): string | undefined =>
+    isTrusted ? fieldValues(fields, name).at(-1)?.split(',', 1)[0]?.trim() : undefined
+  const outer = sent('x-forwarded-prefix')?.replace(/\/$/, '') ?? ''
+  return { hosts: [host, sent('x-forwarded-host') || host], prefix: outer + mount.prefix }
+}
+
+function stripped(request: EdgeRequest, { target }: Mount, { prefix }: ToldPlace): EdgeRequest {
+  const fields = withoutField(request.fields, 'x-forwarded-prefix')
+  const vouched = [...(request.vouched ?? []), 'X-Forwarded-Prefix', prefix]
+  return { ...request, target, fields, vouched }
 }
 
 /** Filters see the response with the cookie or the session id that leads back to its listener. */

@@ -15,7 +15,7 @@ import { allowedOrigins } from '../../net/http/web-page-settings.ts'
 import { authSection, isAuthEnabled } from '../../auth/settings.ts'
 import { affinitySetting, routesSetting, unreachedRules } from '../balancing/settings.ts'
 import { accessSetting } from '../access/rules/settings.ts'
-import { hostRules, unreachableRules } from '../hosts/host-settings.ts'
+import { clashingRules, hostRules, unreachableRules } from '../hosts/host-settings.ts'
 import { keylessRules, unreachedAccessRules } from '../access/rules/rule-advice.ts'
 import { proxyLoginSection } from '../access/login-settings.ts'
 
@@ -253,7 +253,8 @@ export const proxySection = section(
       yield* unreachableRules(hosts)
       yield* unreachedRules({ affinity, routes })
     },
-    *check({ auth, access, tls, proxyProtocol, trustedProxies }) {
+    *check({ auth, access, hosts, tls, proxyProtocol, trustedProxies }) {
+      yield* clashingRules(hosts)
       if (!isAuthEnabled(auth)) yield* keylessRules(access)
       if (proxyProtocol && trustedProxies.length === 0) {
         yield { at: 'proxyProtocol', text: 'proxy protocol: missing trusted proxies' }

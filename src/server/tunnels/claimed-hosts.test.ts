@@ -18,7 +18,7 @@ function claimedHosts() {
   const claims = new HostClaims()
   const logger = new RecordingLogger()
   const leadsTo = (host: string): RouteKey | undefined => claims.find(host, () => true)
-  const rules = [{ host: 'ruled.example', endpoint: 'wiki', tenant: 'acme' }]
+  const rules = [{ host: 'ruled.example', endpoint: 'wiki', tenant: 'acme', path: '' }]
   const directory = new HostDirectory(rules, leadsTo)
   const hosts = new ClaimedHosts({
     advertise: (host, routeKey) =>

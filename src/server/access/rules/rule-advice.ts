@@ -2,7 +2,7 @@ import type { Diagnostic } from '../../../config/schema/section.ts'
 import { overlaps } from '../../../net/limits/network-set.ts'
 import { endpointPattern } from '../../balancing/endpoint-pattern.ts'
 import { type AccessRule, reachOf } from './settings.ts'
-import { isBelow, segmentsOf } from './request-path.ts'
+import { isBelow, segmentsOf } from '../../../http/request-path.ts'
 
 /** Rules that never apply, because an earlier one matches whatever they match. */
 export function* unreachedAccessRules(rules: readonly AccessRule[]): Generator<Diagnostic> {

@@ -1,7 +1,7 @@
 import { listMembers } from '../../../http/fields.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { AccessRule } from './settings.ts'
-import { ANY_PATH, isBelow, readPath, segmentsOf } from './request-path.ts'
+import { ANY_PATH, isBelow, readPath, segmentsOf } from '../../../http/request-path.ts'
 
 /** The rules that decide over a request, and why these. */
 export interface RuleChoice {

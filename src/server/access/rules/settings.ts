@@ -8,7 +8,7 @@ import { childrenOf, items, list, section } from '../../../config/schema/section
 import { choice, text, url } from '../../../config/schema/text-fields.ts'
 import { networks } from '../../../net/limits/settings.ts'
 import { conditionsOf, pairMistake } from './claim-conditions.ts'
-import { prefixError } from './request-path.ts'
+import { prefixError } from '../../../http/request-path.ts'
 import { endpointPatternError, tenantPatternError } from './rule-patterns.ts'
 
 /** The words of `allow`. */

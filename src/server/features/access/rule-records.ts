@@ -1,7 +1,7 @@
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
-import { prefixError } from '../../access/rules/request-path.ts'
+import { prefixError } from '../../../http/request-path.ts'
 import { URL_WITH_HOST } from '../../access/rules/rule-patterns.ts'
 import { endpointOfHost } from '../../edge/edge-request.ts'
 import { type AccessRule, accessRuleSection, type RuleReach } from '../../access/rules/settings.ts'

@@ -59,9 +59,9 @@ class ForwardAuth implements AccessMethod {
   }
 
   /** Never the client's word: a host that the server lets pass can lead to any endpoint. */
-  private hostOf({ request: { host, endpointId = '' }, routeKey }: AccessRequest): string {
+  private hostOf({ request: { host, endpointId = '' }, routeKey, mount }: AccessRequest): string {
     const { publicOrigins } = this.node
-    const origin = publicOrigins.of(host, routeKey) ?? publicOrigins.usualOf(routeKey)
+    const origin = publicOrigins.of(host, routeKey, mount) ?? publicOrigins.usualOf(routeKey)
     return origin === undefined ? encodeURIComponent(endpointId) : new URL(origin).host
   }
 }

@@ -13,7 +13,7 @@ import type { AccessMethod, Proof } from '../../access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../access/access-request.ts'
 import { type Caller, callerOf } from '../../access/caller.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
-import { isBelow, readPath, segmentsOf } from '../../access/rules/request-path.ts'
+import { isBelow, readPath, segmentsOf } from '../../../http/request-path.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import {
   describedTarget,

@@ -17,6 +17,9 @@ export interface RequestPath {
 /** A path that may be any path. */
 export const ANY_PATH: RequestPath = { segments: [], isOdd: true }
 
+/** IIS and some PHP frameworks serve the path in these fields in place of that of the request. */
+export const PATH_FIELDS = ['x-original-url', 'x-rewrite-url']
+
 /** Nearly all paths: nothing to decode, and no segment is empty or ends in a dot. */
 const PLAIN = /^(?:\/[\w.~@+=,-]*[\w~@+=,-])*\/?$/
 
