@@ -17,11 +17,12 @@ const BLOCK = /([^\n]*)\n+( *)```(.*)\n([^]*?)^\2```$/gm
 /** The second line of a block with settings for a node of `piko init`. */
 export const ADDED_SETTINGS = '# Add to piko/server.yaml'
 
-/** The pages that a section of the manual's index links, as paths below docs. */
+/** The pages that the list of a section of the manual's index links, as paths below docs. */
 export function pagesUnder(heading: string): string[] {
   const sections = readFileSync('docs/README.md', 'utf8').split(/^## /m)
   const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? ''
-  return [...new Set(Array.from(section.matchAll(/\]\(([^)#]+)/g), ([, to = '']) => to))]
+  const list = section.slice(section.indexOf('\n- '))
+  return [...new Set(Array.from(list.matchAll(/\]\(([^)#]+)/g), ([, to = '']) => to))]
 }
 
 export function blocksOf(page: string): Block[] {
