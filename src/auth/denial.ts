@@ -84,6 +84,11 @@ export function foreignTenant({ tenantId: found, subject }: Grant, expected: str
   }
 }
 
+/** The refusal of a link where it does not belong, or of another token in the place of one. */
+export function misplacedLink({ link: found, subject }: Grant, expected: string): Denied {
+  return { refused: 'invalid-token', failed: { claim: 'piko.link', found, expected, subject } }
+}
+
 /** The refusal of a token whose grant does not cover the endpoint. */
 export function notPermitted(grant: Grant, scope: Scope, expected: string): Denied {
   const claim = `piko.${scope} or piko.endpoints`

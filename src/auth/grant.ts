@@ -2,6 +2,7 @@ import { isObject } from '../std/shape.ts'
 import type { CallerSettings } from './caller-settings.ts'
 import { aliasesOf, type Claims } from './claims.ts'
 import { readHosts } from './host-grant.ts'
+import { isLink, readLink } from './link-claim.ts'
 
 /** The use of an endpoint: registering for it, or sending requests to it. */
 export type Scope = 'listen' | 'connect'
@@ -20,6 +21,8 @@ export interface Grant {
   readonly targets?: readonly string[] | undefined
   /** Undefined when the token has no such claim; AdminGate decides then. */
   readonly admin: AdminScope | undefined
+  /** Set in the token of a link: its host. Only `ProxyGate.examineLink` accepts such a token. */
+  readonly link?: string
   /** The permissions are those of a mapping of `auth.issuers`, and nothing is implied. */
   readonly isMapped?: true
   /** Set in the tokens that nodes give to an enrolled agent, whose name is `subject`. */
@@ -67,6 +70,7 @@ export interface GrantContext {
  * no endpoint. Other values of `admin` are ignored, as in the Go Piko.
  */
 export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
+  if (isLink(claims)) return linkGrant(claims, context)
   const { piko = {} } = claims
   if (!isObject(piko)) return undefined
   const { endpoints, listen, connect, hosts, targets, admin, tenant_id: tenantId } = piko
@@ -86,6 +90,15 @@ export function readGrant(claims: Claims, context: GrantContext): Grant | undefi
     tenantId: tenantId === '' ? undefined : tenantId,
     ...namesOf(claims, context),
   }
+}
+
+function linkGrant(claims: Claims, context: GrantContext): Grant | undefined {
+  const read = readLink(claims)
+  if (read === undefined) return undefined
+  const { host, endpointId, tenantId } = read
+  const nothingElse = { listen: [], hosts: [], targets: [], admin: undefined }
+  const names = namesOf(claims, context)
+  return { link: host, connect: [endpointId], tenantId, ...nothingElse, ...names }
 }
 
 /** The part of a grant that says whose token it is, and for how long. */

@@ -1,6 +1,6 @@
 import { unverifiedClaims } from '../net/http/token-claims.ts'
 import { ClaimMapping } from './claim-mapping.ts'
-import { namesOf } from './grant.ts'
+import { type Grant, namesOf } from './grant.ts'
 import { spellingsOf } from './issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import {
@@ -43,6 +43,10 @@ export class IssuerVerifiers implements TokenVerifier {
 
   knows(token: string): boolean {
     return (this.bySpelling.get(issuerOf(token)) ?? this.own)?.knows(token) === true
+  }
+
+  hasKey(grant: Grant): boolean {
+    return this.own?.hasKey(grant) === true
   }
 
   verify(token: string, address: string): Verdict | Promise<Verdict> {

@@ -7,6 +7,7 @@ import { FairQueue } from './fair-queue.ts'
 import type { Claims } from './claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
 import type { KeySource, LookOutcome } from './key-source.ts'
+import { isLink, LINK_FORM } from './link-claim.ts'
 import { hashToken, TokenCache } from './token-cache.ts'
 import type { VerificationKey } from './verification-key.ts'
 
@@ -17,7 +18,7 @@ type Jose = Pick<typeof Library, 'decodeProtectedHeader' | 'jwtVerify'>
 export type Verdict = Grant | Denied
 
 /** The verifier of a port or a tenant; JwtVerifier describes the methods. */
-export type TokenVerifier = Pick<JwtVerifier, 'start' | 'knows' | 'verify'>
+export type TokenVerifier = Pick<JwtVerifier, 'start' | 'knows' | 'hasKey' | 'verify'>
 
 /** Says what a well-signed token permits. */
 export type GrantReader = (
@@ -45,6 +46,10 @@ export interface JwtVerifierOptions {
 
 const INVALID: Denied = { refused: 'invalid-token' }
 const BUSY: Denied = { refused: 'busy' }
+const ISSUERS_LINK: Denied = {
+  refused: 'invalid-token',
+  failed: { claim: 'piko.link', found: 'a link', expected: 'none in the token of an issuer' },
+}
 
 /** The fields of a token's header that select a key. */
 interface Header {
@@ -108,6 +113,11 @@ export class JwtVerifier {
   /** Whether the token is cached, so that `verify` returns its verdict synchronously. */
   knows(token: string): boolean {
     return this.cache.get(hashToken(token), this.options.keys.version) !== undefined
+  }
+
+  /** Whether the key that verified the grant is still one of its keys. */
+  hasKey({ keyFingerprint }: Grant): boolean {
+    return this.options.keys.keys.some(({ fingerprint }) => fingerprint === keyFingerprint)
   }
 
   /**
@@ -215,6 +225,8 @@ export class JwtVerifier {
         ...(issuer !== '' && { issuer: typeof issuer === 'string' ? issuer : issuer() }),
         ...(read !== undefined && { requiredClaims: ['exp'] }),
       })
+      // Older releases ignore the claim `piko` of an issuer's token, so they would admit it.
+      if (read !== undefined && isLink(payload)) return ISSUERS_LINK
       const context = { requireEndpoints, keyFingerprint, leewayMs }
       const verdict = read?.(payload, context, protectedHeader) ?? readGrant(payload, context)
       return verdict ?? claimRefusal('piko', payload, this.options, nowMs)
@@ -323,6 +335,7 @@ function claimRefusal(
       typeof issuer === 'string' ? issuer : issuer().join(' or '),
     )
   }
+  if (claim === 'piko' && isLink(claims)) return denied('invalid-token', value, LINK_FORM)
   if (claim === 'piko') return denied('invalid-token', value, 'an object with lists of texts')
   if (typeof value !== 'number') return denied('invalid-token', value, 'a number of seconds')
   const valueMs = value * 1_000

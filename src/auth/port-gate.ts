@@ -5,7 +5,7 @@ import { RepeatFilter } from '../std/repeat-filter.ts'
 import type { Credentials, TokenField } from './credentials.ts'
 import type { Grant } from './grant.ts'
 import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
-import { type Denied, type FailedClaim, foreignTenant } from './denial.ts'
+import { type Denied, type FailedClaim, foreignTenant, misplacedLink } from './denial.ts'
 import type { RevokedTokens } from './revoked-tokens.ts'
 
 /** The identity of an admitted request or listener. */
@@ -82,7 +82,7 @@ export class PortGate {
     return whenKnown(responsible.verify(token, address), (verdict) => {
       // The tenant may have been deleted or replaced while its token was verified.
       if (!isOutside && tenants?.get(tenantId) !== responsible) return this.admit(credentials)
-      return this.refuse(this.unlessRevoked(identity(verdict, { field, tenantId })))
+      return this.refuse(this.unlessRevoked(unlessLink(identity(verdict, { field, tenantId }))))
     })
   }
 
@@ -160,6 +160,12 @@ function identity(
   if ('refused' in verdict) return verdict
   const isForeign = verdict.tenantId !== undefined && verdict.tenantId !== tenantId
   return isForeign ? foreignTenant(verdict, tenantId) : { grant: verdict, field, tenantId }
+}
+
+/** A link is in URLs and chats, so it is no bearer token. */
+export function unlessLink(outcome: Identity | Denied): Identity | Denied {
+  if ('refused' in outcome || outcome.grant?.link === undefined) return outcome
+  return misplacedLink(outcome.grant, 'none in a bearer token')
 }
 
 /** Applies `use` to a value, synchronously unless the value is a promise. */

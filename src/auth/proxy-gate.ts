@@ -1,9 +1,16 @@
 import type { Credentials } from './credentials.ts'
 import { UNKNOWN_ISSUER } from './issuer-verifiers.ts'
 import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
-import { type Identity, OPEN, PortGate, type PortGateOptions, whenKnown } from './port-gate.ts'
+import {
+  type Identity,
+  OPEN,
+  PortGate,
+  type PortGateOptions,
+  unlessLink,
+  whenKnown,
+} from './port-gate.ts'
 import { hostNameOf } from '../std/host-name.ts'
-import { type Denied, foreignTenant, type RefusalReason } from './denial.ts'
+import { type Denied, foreignTenant, misplacedLink, type RefusalReason } from './denial.ts'
 
 export interface ProxyGateOptions extends PortGateOptions {
   /** Tenants by domain: `acme.example.com` → `acme`. */
@@ -54,7 +61,30 @@ export class ProxyGate {
    * A refusal is not counted before `refuse`: a rule may admit the request in another way.
    */
   examine(credentials: Credentials, host: string): Identity | Denied | Promise<Identity | Denied> {
-    return whenKnown(this.decide(credentials, host), (outcome) => this.gate.unlessRevoked(outcome))
+    return whenKnown(this.decide(credentials, host), (outcome) =>
+      this.gate.unlessRevoked(unlessLink(outcome)),
+    )
+  }
+
+  /** As `examine`, but it accepts only the token of a link for this host and the host's tenant. */
+  examineLink(credentials: Credentials, host: string): ReturnType<ProxyGate['examine']> {
+    return whenKnown(this.decide(credentials, host), (outcome): Identity | Denied => {
+      if ('refused' in outcome) return outcome
+      const { grant, tenantId } = outcome
+      if (grant === undefined) return { refused: 'invalid-token' }
+      if (grant.link !== hostNameOf(host)) return misplacedLink(grant, hostNameOf(host))
+      // Otherwise the pages of two tenants would share an origin.
+      const ofHost = credentials.tenantId || this.tenantOf(host)
+      return tenantId === ofHost ? this.gate.unlessRevoked(outcome) : foreignTenant(grant, ofHost)
+    })
+  }
+
+  /** When a link ends, in milliseconds since 1970; 0 once its key has been removed. */
+  endOfLink({ grant, tenantId }: Identity): number {
+    const { verifier, tenants } = this.options
+    if (grant === undefined) return 0
+    const hasKey = [verifier, tenants?.get(tenantId)].some((each) => each?.hasKey(grant))
+    return hasKey ? grant.expiresAtMs : 0
   }
 
   /** The tenant of the host's domain; '' without one. */
@@ -62,8 +92,10 @@ export class ProxyGate {
     return this.options.tenantDomains.get(domainOf(host)) ?? ''
   }
 
-  /** The outcome of `examine` as it is now: the token may have been revoked since. */
-  unlessRevoked(outcome: Identity | Denied): Identity | Denied {
+  /** The outcome of `examine` as it is now: the token may be revoked, and a link may have ended. */
+  recall(outcome: Identity | Denied): Identity | Denied {
+    const isLink = 'grant' in outcome && outcome.grant?.link !== undefined
+    if (isLink && this.endOfLink(outcome) <= Date.now()) return { refused: 'expired-token' }
     return this.gate.unlessRevoked(outcome)
   }
 

@@ -8,6 +8,7 @@ import { EVENT_FAULTS } from './event-faults.ts'
 import { FEATURE_FAULTS } from './feature-faults.ts'
 import { GOSSIP_FAULTS } from './gossip-faults.ts'
 import { HTTP2_FAULTS } from './http2-faults.ts'
+import { LINK_FAULTS } from './link-faults.ts'
 import { LOGIN_FAULTS } from './login-faults.ts'
 import { NEIGHBOUR_FAULTS } from './neighbour-faults.ts'
 import { OAUTH_FAULTS } from './oauth-faults.ts'
@@ -34,6 +35,7 @@ export const FAULTS: readonly Fault[] = [
   ...ACCESS_FAULTS,
   ...ADDRESS_FAULTS,
   ...EMPTY_FAULTS,
+  ...LINK_FAULTS,
   ...LOGIN_FAULTS,
   ...OAUTH_FAULTS,
   ...ACME_FAULTS,

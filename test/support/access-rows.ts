@@ -3,6 +3,7 @@ import type { HostPort } from '../../src/std/host-port.ts'
 import { basic, HTPASSWD } from './htpasswd.ts'
 import { send } from './http-client.ts'
 import { HttpService } from './http-service.ts'
+import { linkToken, openLink } from './links.ts'
 import { OpenIdProvider } from './openid-provider.ts'
 import { settingsFile } from './piko.ts'
 import { makeSigningKey, secondsFromNow, signToken } from './token-keys.ts'
@@ -50,6 +51,7 @@ function rulesByEndpoint(forwardUrl: string): Record<string, readonly object[]> 
     basic: [{ allow: ['basic'], users_file: settingsFile(HTPASSWD.bob) }],
     forward: [{ allow: ['forward'], forward_url: forwardUrl }],
     oauth: [{ allow: ['oauth'], scopes: ['call'] }],
+    office: [{ allow: ['token'], networks: ['10.0.0.0/8'] }],
     shadowed: [{ allow: ['public'] }, { path: '/open', allow: [] }],
   }
 }
@@ -95,6 +97,14 @@ async function rows(proxy: HostPort, provider: OpenIdProvider): Promise<AccessRo
   const ops = await bearer({ sub: 'ann', groups: ['ops'] })
   const sales = await bearer({ sub: 'bob', groups: ['sales'] })
   const elsewhere = await bearer({ piko: { endpoints: ['another'] } })
+  const link = async (endpoint: string, claims = {}) => {
+    const host = `${endpoint}.piko.test`
+    const headers = await openLink(proxy, host, await linkToken(key, host, claims))
+    return { endpoint, name: `a link with ${JSON.stringify(claims)}`, headers }
+  }
+  const shown = await link('token')
+  const ofSibling = { ...shown.headers, origin: 'https://public.piko.test' }
+  const asBearer = { authorization: `Bearer ${shown.headers.cookie.split('=')[1]}` }
   return [
     { endpoint: 'public', name: 'anyone', status: 200, passesTls: true },
     { endpoint: 'nobody', name: 'a token', headers: ops, status: 403 },
@@ -129,6 +139,16 @@ async function rows(proxy: HostPort, provider: OpenIdProvider): Promise<AccessRo
       status: 403,
     },
     { endpoint: 'oauth', name: "Piko's token", headers: ops, status: 401, tcp: 403 },
+    { ...shown, status: 200, tcp: 401 },
+    { ...shown, name: 'a link, from a sibling', headers: ofSibling, status: 403 },
+    { ...shown, name: 'a link as a bearer token', headers: asBearer, status: 401 },
+    { ...shown, endpoint: 'claims', name: 'a link for another', status: 401 },
+    { ...(await link('claims', { groups: ['ops'] })), status: 200, tcp: 401 },
+    { ...(await link('claims', { groups: ['sales'] })), status: 403, tcp: 401 },
+    { ...(await link('office')), status: 403 },
+    { ...(await link('nobody')), status: 403 },
+    { ...(await link('basic')), status: 401, tcp: 403 },
+    { ...(await link('unruled')), status: 200, tcp: 401, passesTls: true },
     { endpoint: 'unruled', name: 'a token', headers: ops, status: 200, passesTls: true },
     { endpoint: 'unruled', name: 'no token', status: 401, passesTls: true },
   ]
@@ -154,6 +174,7 @@ export async function accessTable() {
     tls: { passthrough: 'unauthenticated' },
     trusted_proxies: [PROXIES.outer, PROXIES.inner],
     trusted_hops: 2,
+    links: true,
     proxy_protocol: true,
     public_url: 'https://*.piko.test',
     login: { issuer: provider.issuer, ...client },

@@ -13,6 +13,7 @@ import { basic, HTPASSWD } from '../support/htpasswd.ts'
 import { send } from '../support/http-client.ts'
 import { HttpService } from '../support/http-service.ts'
 import { connectHttp2, headOf, openStream } from '../support/http2-client.ts'
+import { linkToken, openLink } from '../support/links.ts'
 import { CLUSTER_SECRET } from '../support/login-scene.ts'
 import { OpenIdProvider } from '../support/openid-provider.ts'
 import { settingsFile, startAgentOf, startNetworkAgent } from '../support/piko.ts'
@@ -117,6 +118,7 @@ const settingsOf = (login, access = []) =>
       auth: { hmac_secret_key: key.verifier },
       tls: { passthrough: 'unauthenticated' },
       http2: { websocket: true },
+      links: true,
       public_url: 'https://*.piko.test',
       login: { client_id: 'piko', lifetime: `${LIFETIME_MS}ms`, ...login },
       access,
@@ -181,7 +183,7 @@ async function startScene(way) {
  * after which its connections are `lost` or `kept`. TLS connections go to a twin of the endpoint.
  */
 function rowsOf(scene) {
-  const { issuer, judge, call, rule, service, block, revoke, ask } = scene
+  const { ports, issuer, judge, call, rule, service, block, revoke, ask } = scene
   const tenantKey = makeSigningKey('HS256')
   const tenant = { auth: { hmac_secret_key: tenantKey.verifier }, domains: ['acme.test'] }
   const usersFile = settingsFile(HTPASSWD.bob)
@@ -201,6 +203,10 @@ function rowsOf(scene) {
   })
   const ofService = { kinds: WITH_TOKEN, before: service() }
   const token = (claims) => ({ kinds: WITH_TOKEN, credentials: async () => bearer(claims()) })
+  const link = (host, claims = () => ({}), signer = key) => ({
+    kinds: OF_HTTP,
+    credentials: async () => openLink(ports.proxy, host, await linkToken(signer, host, claims())),
+  })
   // The backup has the record of that name, which was undone before the connections opened.
   const restored = (make, undo) => {
     let records = []
@@ -236,6 +242,17 @@ function rowsOf(scene) {
       credentials: async () => bearer({}, tenantKey),
       change: async () => call('deleteTenant', { id: 'acme' }),
     },
+    'lifetime-link': link('lifetime-link.piko.test', () => ({ exp: secondsFromNow(3) })),
+    'link-sub': {
+      ...link('link-sub.piko.test', () => ({ sub: 'guest' })),
+      change: revoke('guest'),
+    },
+    'link-jti': {
+      ...link('link-jti.piko.test', () => ({ jti: 'one' })),
+      change: async () => call('revokeTokens', {}, { jti: 'one' }),
+    },
+    'link-rule': { ...link('link-rule.piko.test'), change: rule({ allow: ['login'] }) },
+    'link-tenant': { ...link('link-tenant.acme.test', undefined, tenantKey), domain: 'acme.test' },
     lifetime: login('lifetime', () => ({ issuedAtMs: Date.now() - LIFETIME_MS + 2_000 })),
     logout: {
       ...login('logout'),
@@ -284,6 +301,7 @@ function rowsOf(scene) {
       ...login('session'),
       change: rule({ allow: ['token', 'login'], claims: { groups: ['ops'] } }),
     },
+    guest: { ...link('guest.piko.test'), change: rule({ allow: ['token'] }) },
     reader: { ...oauth('reader'), change: rule({ allow: ['oauth'], scopes: ['read'] }) },
     password: {
       kinds: OF_HTTP,

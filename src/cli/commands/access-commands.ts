@@ -1,3 +1,4 @@
+import { LINK_PARAMETER } from '../../auth/link-claim.ts'
 import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import type { RuleDocument } from '../../server/features/access/rule-documents.ts'
@@ -84,7 +85,9 @@ const explain = defineCommand({
       help: 'Tenant of the request, unless its host names one.',
     }),
   }),
-  async run({ config, own, positionals: [url = ''], context }) {
+  async run({ config, own, positionals: [written = ''], context }) {
+    // Rules do not look at the query, and the token of a link is a secret.
+    const url = written.replace(new RegExp(`[?&]${LINK_PARAMETER}=.*`), '')
     const query = { url, ...own }
     const call = { what: `explain ${url}`, method: 'GET', path: 'access/explain', query } as const
     const value = (await callApi(config, call)) as ExplanationDocument

@@ -195,6 +195,8 @@ proxy:
   auth:
     ecdsa_public_key_file: ${file('public.pem')}
     require_endpoints: true
+  # Browsers may use the links of "piko token create --link".
+  links: true
   # access:
   #   - endpoint: www
   #     allow: [public]

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { LINK_CHARACTERS_MAX, LINK_PARAMETER, readLink } from '../../auth/link-claim.ts'
 import { orFile } from '../../config/schema/file-fields.ts'
 import { duration } from '../../config/schema/number-fields.ts'
 import { readValueFile } from '../../config/schema/secret-file.ts'
@@ -41,6 +42,10 @@ const tokenFlags = section({
     ifEmpty: 'refused',
     help: 'Endpoints that it may send requests to, instead of --endpoints.',
   }),
+  link: text({
+    ifEmpty: 'refused',
+    help: 'URL of the one endpoint in --connect. Prints a link that opens it in a browser.',
+  }),
   hosts: list({ ifEmpty: 'harmless', help: 'Hosts that listeners may claim with it.' }),
   targets: allowList({
     ifEmpty: 'refused',
@@ -66,6 +71,7 @@ const tokenCreate = definePlainCommand({
   examples: [
     'piko token create --key-file signing.pem --sub device-17 --endpoints orders',
     'piko token create --key-file admin.key --admin read --expires-in 1h',
+    'piko token create --key-file signing.pem --connect shop --link https://shop.piko.example.com/',
   ],
   own: tokenFlags,
   async run({ own, context }) {
@@ -73,8 +79,13 @@ const tokenCreate = definePlainCommand({
       throw new UsageError('a key is missing: give --key-file; "piko key generate" creates one')
     }
     const { readSigningKey, signToken } = await import('../tokens/signing-key.ts')
-    const token = await signToken(claimsOf(own, Date.now()), await readSigningKey(own.key.reveal()))
-    context.print(`${token}\n`)
+    const key = await readSigningKey(own.key.reveal())
+    const claims = claimsOf(own, Date.now())
+    if (own.link === '') context.print(`${await signToken(claims, key)}\n`)
+    else {
+      const url = linkUrl(own.link)
+      context.print(`${withToken(url, await signToken(asLink(claims, own, url), key))}\n`)
+    }
     return ExitCode.ok
   },
 })
@@ -101,6 +112,35 @@ function claimsOf(own: ConfigOf<typeof tokenFlags>, nowMs: number) {
   }
 }
 
+function linkUrl(written: string): URL {
+  const url = URL.canParse(written) ? new URL(written) : undefined
+  const isLocal = url?.protocol === 'http:' && url.hostname.endsWith('.localhost')
+  if (url === undefined || !(url.protocol === 'https:' || isLocal)) {
+    throw new UsageError('--link must be an https URL, such as https://shop.piko.example.com/')
+  }
+  if (url.searchParams.has(LINK_PARAMETER)) throw new UsageError('--link is a link already')
+  return url
+}
+
+function asLink(claims: ReturnType<typeof claimsOf>, own: ConfigOf<typeof tokenFlags>, url: URL) {
+  if (own.expiresInMs === 0) throw new UsageError('a link must expire: --expires-in cannot be 0')
+  const { piko } = claims as { piko?: object }
+  const link = { ...claims, piko: { ...piko, connect: own.connect[0], link: url.hostname } }
+  if (own.connect.length === 1 && readLink(link) !== undefined) return link
+  throw new UsageError(
+    'a link opens one endpoint at one host name: give --connect with that endpoint, no ' +
+      'asterisk, and no other permission',
+  )
+}
+
+function withToken(url: URL, token: string): string {
+  if (token.length > LINK_CHARACTERS_MAX) {
+    throw new UsageError(`a link's token has at most ${LINK_CHARACTERS_MAX} characters`)
+  }
+  url.search += `${url.search === '' ? '' : '&'}${LINK_PARAMETER}=${token}`
+  return url.href
+}
+
 function filled(values: Readonly<Record<string, object | string>>): Record<string, unknown> {
   const isFilled = (value: object | string) => Object.keys(value).length > 0
   return Object.fromEntries(Object.entries(values).filter(([, value]) => isFilled(value)))
@@ -111,8 +151,8 @@ const tokenInspect = definePlainCommand({
   arguments: '<token|file>',
   summary: 'Show what a token says, and until when it is valid',
   description:
-    'Takes a token or the file that holds it. With a key it checks the signature, too. The claim ' +
-    'piko says what the token permits.',
+    'Takes a token, a link or the file that holds it. With a key it checks the signature, too. ' +
+    'The claim piko says what the token permits.',
   examples: [
     'piko token inspect /run/secrets/piko-token',
     'piko token inspect agent.token --key-file signing.pem',
@@ -149,8 +189,10 @@ const TOKEN = /^[\w-]+\.[\w-]+\.[\w-]*$/
 /** The argument, or the content of the file that it names. */
 function tokenOf(argument: string): string {
   const content = readValueFile(argument)
-  if ('text' in content) return bareToken(content.text)
-  if (TOKEN.test(bareToken(argument))) return bareToken(argument)
+  const written = bareToken('text' in content ? content.text : argument)
+  const inLink = URL.canParse(written) ? new URL(written).searchParams.get(LINK_PARAMETER) : null
+  if (inLink !== null) return inLink
+  if ('text' in content || TOKEN.test(written)) return written
   throw new UsageError(`this is neither a token nor the path of a file with one`)
 }
 

@@ -54,9 +54,12 @@ export function isNavigation(fields: Readonly<Fields>): boolean {
 }
 
 /** The error as a page if the request with these fields is a browser's navigation. */
-export function forClient(reply: LocalReply, fields: Readonly<Fields>): LocalReply {
+export function forClient(
+  reply: LocalReply,
+  fields: Readonly<Fields>,
+  words = WORDS[reply.status],
+): LocalReply {
   const { status, error, kind, json, detail, showsDetail } = reply
-  const words = WORDS[status]
   if (words === undefined || kind === 'empty' || json !== undefined) return reply
   if (!isNavigation(fields)) return reply
   const reason = showsDetail === true && detail !== undefined ? ` (${detail})` : ''

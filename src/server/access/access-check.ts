@@ -2,6 +2,7 @@ import type { Credentials } from '../../auth/credentials.ts'
 import type { Denied } from '../../auth/denial.ts'
 import type { Identity } from '../../auth/port-gate.ts'
 import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { Mount } from '../hosts/host-paths.ts'
 import type { Proof } from './access-method.ts'
@@ -27,6 +28,8 @@ export interface AccessCheck extends AccessRequest {
   incarnation: string | undefined
   /** Undefined where none can be asked for: without keys and tenants, and for TLS connections. */
   token: ExaminedToken | undefined
+  /** Why the cookie of a link does not count. It is the reply where a token is missing. */
+  linkRefusal: { readonly reply: LocalReply; readonly denied?: Denied } | undefined
   routeKey: RouteKey
   policy: EndpointPolicy
   choice: RuleChoice
@@ -55,6 +58,7 @@ export function newCheck(request: EdgeRequest, client: Client): AccessCheck {
     tenantId: '',
     incarnation: undefined,
     token: undefined,
+    linkRefusal: undefined,
     routeKey: NO_ENDPOINT,
     policy: NO_POLICY,
     choice: NO_CHOICE,

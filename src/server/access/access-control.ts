@@ -1,7 +1,10 @@
 import { DENIALS } from '../../auth/denial.ts'
+import { LINK_PARAMETER } from '../../auth/link-claim.ts'
+import { whenKnown } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import type { RevokedTokens } from '../../auth/revoked-tokens.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
+import { isField } from '../../http/fields.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import { badRequest, ERROR_REPLIES, requestError } from '../../net/http/local-reply.ts'
@@ -19,6 +22,7 @@ import type { AccessMethod, OwnHost } from './access-method.ts'
 import { firstReply, type Verdict } from './access-request.ts'
 import type { Client } from './client-address.ts'
 import type { EndpointPolicies } from './endpoint-policy.ts'
+import { Links } from './links.ts'
 import { PortToken } from './port-token.ts'
 import { RuleCheck } from './rules/rule-check.ts'
 import { chooseRules } from './rules/rule-choice.ts'
@@ -58,6 +62,8 @@ export interface AccessControlOptions {
   readonly ownHosts: readonly OwnHost[]
   readonly methods: ReadonlyMap<string, AccessMethod>
   readonly rates: RuleRates
+  /** `proxy.links` */
+  readonly takesLinks: boolean
 }
 
 interface Step {
@@ -75,6 +81,7 @@ const MISDIRECTED = requestError(421, 'this endpoint takes TLS connections that 
 export class AccessControl {
   private readonly options: AccessControlOptions
   private readonly token: PortToken
+  private readonly links: Links
   private readonly ruleCheck: RuleCheck
 
   /** The whole decision. The first step with a reply ends it. */
@@ -82,7 +89,7 @@ export class AccessControl {
     // What is asked for: a host of Piko's own, or an endpoint of some tenant.
     { when: 'once', run: (check) => this.ownHost(check) },
     { when: 'once', run: (check) => this.followHost(check) },
-    { when: 'once', run: (check) => this.token.examine(check) },
+    { when: 'once', run: (check) => this.examineTokens(check) },
     { when: 'once', run: (check) => this.findEndpoint(check) },
     // Who may: the rules that match, and proxy.auth unless one of them is certain to.
     { when: 'always', run: (check) => this.requireTenant(check) },
@@ -105,6 +112,7 @@ export class AccessControl {
     const { gate, methods, revoked } = options
     this.options = options
     this.token = new PortToken(gate)
+    this.links = new Links(gate, options.takesLinks)
     this.ruleCheck = new RuleCheck({ methods, revoked, token: this.token })
   }
 
@@ -160,6 +168,14 @@ export class AccessControl {
     check.request = { ...request, endpointId: target.endpointId, isNamedByHost: target.hasLabel }
     check.tenantId = target.tenantId
     return undefined
+  }
+
+  /** A bearer token of Piko's goes before the session of a link. */
+  private examineTokens(check: AccessCheck): Verdict | Promise<Verdict> {
+    const { request, tenantId: owner } = check
+    const verdict = this.token.examine(check)
+    if (!mentionsLink(request)) return verdict
+    return whenKnown(verdict, (reply) => reply ?? this.links.examine(check, owner))
   }
 
   /**
@@ -241,6 +257,16 @@ export class AccessControl {
     }
     return { request, routeKey, check, release, rate: quotas.rateOf(tenantId) }
   }
+}
+
+/** The name of a link's cookie contains that of its parameter. */
+function mentionsLink({ target, fields }: EdgeRequest): boolean {
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = fields[i] as string
+    const mayHave = isField(name, 'cookie') || isField(name, 'referer')
+    if (mayHave && (fields[i + 1] as string).includes(LINK_PARAMETER)) return true
+  }
+  return target.includes(LINK_PARAMETER)
 }
 
 function admit(check: AccessCheck): undefined {

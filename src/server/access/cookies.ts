@@ -48,7 +48,7 @@ export class Cookie {
 }
 
 /** The fields of a request without Piko's cookies; the same list if it has none. */
-export function withoutOwnCookies(fields: Readonly<Fields>): Readonly<Fields> {
+export function withoutOwnCookies(fields: Readonly<Fields>, own = OWN_COOKIE): Readonly<Fields> {
   let kept: Fields | undefined
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string
@@ -58,18 +58,18 @@ export function withoutOwnCookies(fields: Readonly<Fields>): Readonly<Fields> {
       continue
     }
     kept ??= fields.slice(0, i)
-    const others = value.split(';').filter((cookie) => !OWN_COOKIE.test(cookie))
+    const others = value.split(';').filter((cookie) => !own.test(cookie))
     if (others.length > 0) kept.push(name, others.join(';').trimStart())
   }
   return kept ?? fields
 }
 
 /** The fields of a service's response without those that would set a cookie of Piko's. */
-export function withoutForgedCookies(fields: Fields): Fields {
+export function withoutForgedCookies(fields: Fields, own = OWN_COOKIE): Fields {
   let kept = fields
   for (let i = fields.length - 2; i >= 0; i -= 2) {
     if (!isField(fields[i] as string, 'set-cookie')) continue
-    if (OWN_COOKIE.test(fields[i + 1] as string)) kept = kept.toSpliced(i, 2)
+    if (own.test(fields[i + 1] as string)) kept = kept.toSpliced(i, 2)
   }
   return kept
 }

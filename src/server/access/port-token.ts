@@ -62,17 +62,21 @@ export class PortToken {
     })
   }
 
-  /** The token of an open connection may have been revoked since. It does not expire. */
+  /** The token of an open connection may have been revoked since. Only a link expires. */
   recall(check: AccessCheck): undefined {
     const { token } = check
     if (token === undefined || check.opening === undefined) return
-    check.token = { ...token, outcome: this.gate.unlessRevoked(token.outcome) }
+    check.token = { ...token, outcome: this.gate.recall(token.outcome) }
   }
 
   /** The refusal of `proxy.auth`; undefined if it admits the request. */
   refusal(check: AccessCheck): Verdict {
     const denied = denialOf(check)
-    return denied && this.refuse(check, denied)
+    const { linkRefusal, opening } = check
+    if (denied === undefined) return undefined
+    if (linkRefusal === undefined || hasBearer(check)) return this.refuse(check, denied)
+    if (opening === undefined) this.gate.refuse(linkRefusal.denied ?? denied)
+    return linkRefusal.reply
   }
 
   /**
@@ -135,6 +139,11 @@ export function lacksKeys({ token }: AccessCheck): boolean {
 /** Whether the request has a bearer token, whoever it is for. */
 export function hasBearer({ token }: AccessCheck): boolean {
   return typeof token?.credentials.token === 'string'
+}
+
+/** Whether the request has a bearer token of Piko's, valid or not. */
+export function hasOwnToken({ token }: AccessCheck): boolean {
+  return token !== undefined && mayBeOwn(token)
 }
 
 /** Whether Authorization has a token that no service may see. */

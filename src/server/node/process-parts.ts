@@ -12,6 +12,7 @@ import type { MembershipEventsOptions } from '../peers/membership-events.ts'
 import type { Announcer } from '../peers/membership.ts'
 import { AccessControl } from '../access/access-control.ts'
 import { TrustedProxies } from '../access/client-address.ts'
+import { LINK_FILTER } from '../access/links.ts'
 import { OpenConnections } from '../access/open-connections.ts'
 import { RuleRates } from '../access/rules/rule-rates.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
@@ -184,7 +185,10 @@ export abstract class ProcessParts extends Routing implements NodeServices {
 
   private buildAccessControl(): AccessControl {
     const { authentication, table, router, processCount } = this
+    const takesLinks = this.config.proxy.links
+    if (takesLinks) this.policies.add(() => LINK_FILTER)
     return new AccessControl({
+      takesLinks,
       gate: authentication.proxy,
       revoked: authentication.revoked,
       policies: this.policies,

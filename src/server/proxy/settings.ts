@@ -118,6 +118,11 @@ export const proxySection = section(
     ),
     auth: authSection,
     access: accessSetting,
+    links: flag({
+      help:
+        'Whether browsers may open an endpoint with a link that expires (piko token create ' +
+        '--link), wherever a token would admit them. It needs keys in auth.',
+    }),
     login: proxyLoginSection,
     forward: section(
       { tls: clientTlsSection('a forward server') },
@@ -253,9 +258,12 @@ export const proxySection = section(
       yield* unreachableRules(hosts)
       yield* unreachedRules({ affinity, routes })
     },
-    *check({ auth, access, hosts, tls, proxyProtocol, trustedProxies }) {
+    *check({ auth, access, hosts, links, tls, proxyProtocol, trustedProxies }) {
       yield* clashingRules(hosts)
       if (!isAuthEnabled(auth)) yield* keylessRules(access)
+      if (links && !isAuthEnabled(auth)) {
+        yield { at: 'links', text: 'links: missing keys in proxy.auth that verify them' }
+      }
       if (proxyProtocol && trustedProxies.length === 0) {
         yield { at: 'proxyProtocol', text: 'proxy protocol: missing trusted proxies' }
       }

@@ -51,10 +51,11 @@ export function explain(node: NodeServices, question: Question): Explanation | s
   const rules = accessRules.of(tenants.routeKeyOf(tenantId, endpointId))
   const choice = chooseRules(rules, { target, isTcp: tcpId !== undefined, fields: [] })
   const ofPort = authentication.proxy.isOpen ? WHO.public : WHO.token
+  const takesLinks = node.config.proxy.links && tcpId === undefined
   const parts = [
     ...choice.rules.map((rule) => admitted(rule)),
     ...(choice.fallsBack ? [ofPort] : []),
-  ]
+  ].map((part) => (takesLinks ? part.replace(WHO.token, '$& or a link') : part))
   const isClosed = choice.why === 'http-only' || parts.includes('nobody')
   const narrow = [...new Set(parts)].filter((part) => part !== WHO.public)
   const admits = isClosed ? 'nobody' : narrow.join('; of those only ') || WHO.public

@@ -1,0 +1,94 @@
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createServer } from 'vite'
+import { expect, onTestFinished, test } from 'vitest'
+import { ApiClient } from '../support/api-client.ts'
+import { openPage, startSite, whyNoChromium } from '../support/browser.ts'
+import { HttpService } from '../support/http-service.ts'
+import { linkToken } from '../support/links.ts'
+import { startAgentOf, startServer } from '../support/piko.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { makeSigningKey } from '../support/token-keys.ts'
+
+/** Links in a real browser. The hosts below piko.localhost are one site. */
+
+skipTestsIf(whyNoChromium())
+
+const key = makeSigningKey('HS256')
+
+async function startScene(service) {
+  const access = [{ endpoint: 'www', allow: ['public'] }]
+  const proxy = { auth: { hmac_secret_key: key.verifier }, links: true, access }
+  const node = await startServer([], JSON.stringify({ proxy }))
+  const { upstream } = node.addresses
+  await startAgentOf(upstream, service, { endpointIds: ['preview', 'other'] })
+  await startAgentOf(upstream, { port: await startSite() }, { endpointIds: ['www'] })
+  const url = (id) => `http://${id}.piko.localhost:${node.addresses.proxy.port}/`
+  return {
+    url,
+    link: async (jti) =>
+      `${url('preview')}?piko-link=${await linkToken(key, 'preview.piko.localhost', { jti })}`,
+    revoke: async (jti) => new ApiClient(node).get('revokeTokens', { body: { jti } }),
+  }
+}
+
+const sees = async (page, name) => page.getByRole('heading', { name, exact: true }).waitFor()
+
+test('links: one from another site opens Vite with live reload, and nothing else', async () => {
+  const root = mkdtempSync(join(tmpdir(), 'piko-vite-'))
+  const show = (text) =>
+    writeFileSync(join(root, 'main.js'), `document.querySelector('h1').textContent = '${text}'`)
+  writeFileSync(join(root, 'index.html'), '<h1></h1><script type="module" src="/main.js"></script>')
+  show('first')
+  const server = { host: '127.0.0.1', port: 0 }
+  const vite = await createServer({ root, server, configFile: false, logLevel: 'silent' })
+  onTestFinished(async () => vite.close())
+  await vite.listen()
+  const { url, link, revoke } = await startScene(vite.httpServer.address())
+  const page = await openPage()
+  await page.goto(`http://evil.example:${await startSite()}`)
+  await page.setContent(`<a href="${await link('one')}#top">Open</a>`)
+  const connected = page.waitForEvent('console', (line) => line.text() === '[vite] connected.')
+  await page.getByRole('link').click()
+  await sees(page, 'first')
+  expect(page.url()).toBe(`${url('preview')}#top`)
+  expect(await page.evaluate('document.cookie + document.referrer')).not.toContain('piko-link')
+  await connected
+  show('second')
+  await sees(page, 'second')
+
+  const sibling = await page.context().newPage()
+  expect((await sibling.goto(url('other'))).status()).toBe(401)
+  await sibling.goto(url('www'))
+  await expect(sibling.addScriptTag({ url: `${url('preview')}main.js` })).rejects.toThrow('Failed')
+
+  const lost = page.waitForEvent('console', (line) => line.text().includes('connection lost'))
+  await revoke('one')
+  await lost
+  await page.reload()
+  await sees(page, 'This link has ended')
+})
+
+const WORKER = `addEventListener('fetch', (event) => {
+  const headers = { 'content-type': 'text/html' }
+  if (event.request.mode !== 'navigate') return
+  event.respondWith(new Response('<h1>cached</h1>', { headers }))
+})`
+
+test('links: a new one gets past the service worker of an ended session', async () => {
+  const service = await HttpService.start(({ url }, response) => {
+    if (url === '/sw.js') response.writeHead(200, { 'content-type': 'text/javascript' }).end(WORKER)
+    else response.writeHead(200, { 'content-type': 'text/html' }).end('<h1>live</h1>')
+  })
+  onTestFinished(async () => service.close())
+  const { url, link, revoke } = await startScene(service)
+  const page = await openPage()
+  await page.goto(await link('one'))
+  await page.evaluate(`navigator.serviceWorker.register('/sw.js')
+    .then(() => navigator.serviceWorker.ready).then(() => {})`)
+  await revoke('one')
+  await page.goto(await link('two'))
+  await sees(page, 'live')
+  expect(page.url()).toBe(url('preview'))
+})

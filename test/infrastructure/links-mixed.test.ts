@@ -1,0 +1,44 @@
+import { expect, onTestFinished, test } from 'vitest'
+import { WebSocket } from 'ws'
+import { Build } from '../releases/build.ts'
+import { releases } from '../releases/releases.ts'
+import { startNodeProcess } from '../support/cluster.ts'
+import { send } from '../support/http-client.ts'
+import { linkToken } from '../support/links.ts'
+import { whyNoPreviousRelease } from '../support/previous-release.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { makeSigningKey, signToken } from '../support/token-keys.ts'
+
+/** A link is handed to strangers, so a node that knows no links must not take it for a token. */
+
+skipTestsIf(whyNoPreviousRelease())
+
+const PORTS = ['proxy', 'upstream', 'admin']
+
+async function handshake({ port }, path, headers) {
+  const socket = new WebSocket(`ws://127.0.0.1:${port}${path}`, { headers })
+  return new Promise((resolve, reject) => {
+    socket.on('open', () => resolve(101)).on('error', reject)
+    socket.on('unexpected-response', (_, { statusCode }) => resolve(statusCode))
+  }).finally(() => socket.terminate())
+}
+
+test.each(releases())('$version refuses a link as a token on every port', async ({ commit }) => {
+  const build = await Build.of(commit)
+  onTestFinished(() => build.remove())
+  const key = makeSigningKey('HS256')
+  const flags = PORTS.map((port) => `--${port}.auth.hmac-secret-key=${key.verifier}`)
+  const { proxy, upstream, admin } = await startNodeProcess('n1', flags, build.program)
+  const statuses = async (token) => {
+    const headers = { authorization: `Bearer ${token}` }
+    return [
+      (await send(proxy, { headers: { ...headers, 'x-piko-endpoint': 'shop' } })).status,
+      await handshake(proxy, '/_piko/v1/tcp/shop', headers),
+      await handshake(upstream, '/piko/v1/upstream/shop', headers),
+      (await send(admin, { path: '/status/cluster/nodes', headers })).status,
+    ]
+  }
+  const ordinary = await signToken(key, { piko: { endpoints: ['shop'], admin: 'read' } })
+  expect(await statuses(await linkToken(key, 'shop.piko.test'))).toEqual([401, 401, 401, 401])
+  expect(await statuses(ordinary)).toEqual([502, 502, 101, 200])
+})
