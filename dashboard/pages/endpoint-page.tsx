@@ -17,6 +17,7 @@ import { recentFailures } from './health.ts'
 import { EndpointAccess } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'
 import { AllowList, Replicas, ServiceTarget } from './endpoint-network.tsx'
+import { EndpointPorts } from './endpoint-ports.tsx'
 import {
   type ServicesDocument,
   ServiceState,
@@ -93,6 +94,7 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
           <TunnelTable tunnels={found.connected} changed={refresh} />
         </section>
       )}
+      <EndpointPorts endpoint={endpoint} />
       <EndpointAccess endpoint={endpoint} />
       {isShown && (
         <div class="columns">

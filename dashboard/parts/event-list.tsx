@@ -26,6 +26,8 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'agent.reenrolled': { tone: 'warning', text: 'was re-imaged, and has a new key pair' },
   'agent.waiting': { tone: 'warning', text: 'waits for approval' },
   'agent.duplicated': { tone: 'warning', text: 'runs on several machines' },
+  'port.opened': { tone: 'warning', text: 'got a TCP port' },
+  'port.closed': { tone: 'idle', text: 'lost a TCP port' },
   'certificate.expiring': { tone: 'warning', text: 'has a certificate that expires soon' },
   'certificate.issued': { tone: 'good', text: 'got a certificate' },
   'certificate.failed': { tone: 'bad', text: 'got no new certificate' },
@@ -65,6 +67,6 @@ export function EventList(): JSX.Element {
 
 function Subject({ event }: { readonly event: EventDocument }): ComponentChildren {
   const { type, subject, tenant_id: tenant } = event
-  if (!type.startsWith('endpoint.')) return subject
+  if (!/^(endpoint|port)\./.test(type)) return subject
   return <a href={hrefOf(['endpoints', subject], { tenant })}>{subject}</a>
 }

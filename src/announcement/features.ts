@@ -109,6 +109,7 @@ export const NODE_FEATURES = {
   votes:
     'Without `state_url`, responds to the calls `majority.poll`, `majority.accept` and ' +
     '`majority.review`, and reads `exclusion` in `records.read` and `records.swap`.',
+  'tcp-ports': 'Listens on the ports of the records `port`. The oldest emits `port.closed`.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type AgentFeature = keyof typeof AGENT_FEATURES

@@ -21,6 +21,7 @@ const FILES: readonly CommandFile[] = [
   [['status', 'admin', 'access'], () => import('./commands/access-commands.ts')],
   [['admin'], () => import('./commands/enrollment-commands.ts')],
   [['status', 'admin'], () => import('./commands/service-commands.ts')],
+  [['status', 'admin'], () => import('./commands/port-commands.ts')],
   [['status', 'admin'], () => import('./commands/member-commands.ts')],
   [['admin'], () => import('./commands/certificate-commands.ts')],
   [['admin'], () => import('./commands/backup-commands.ts')],

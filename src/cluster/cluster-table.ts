@@ -163,6 +163,14 @@ export class ClusterTable {
     return [...(this.owners.get(routeKey) ?? [])].filter(({ status }) => status === 'reachable')
   }
 
+  /** False only if the endpoint has upstreams, and all have said that they read no HTTP. */
+  mayServeHttp(routeKey: RouteKey): boolean {
+    const nodes = this.servedBy(routeKey)
+    const marks = [this.tcpEndpoints, this.tlsEndpoints]
+    const isMarked = ({ id }: ClusterNode): boolean => marks.some((mark) => mark.isAt(id, routeKey))
+    return nodes.length === 0 || !nodes.every(isMarked)
+  }
+
   /** The tunnels of a node, as this one knows them. */
   tunnelCountOf({ endpoints }: ClusterNode): number {
     let total = 0

@@ -24,6 +24,7 @@ import { foreignTenants } from './hosts/host-settings.ts'
 import { tenantlessRules } from './access/rules/rule-advice.ts'
 import { loginMistakes } from './access/login-settings.ts'
 import { proxySection } from './proxy/settings.ts'
+import { tcpPortMistakes } from './proxy/tcp-port-settings.ts'
 import { webhookItems } from './features/webhooks/settings.ts'
 import { upstreamSection } from './tunnels/settings.ts'
 import { agentHostMistakes } from './tunnels/agent-host.ts'
@@ -98,6 +99,7 @@ export const serverConfig = section(
       yield* loginMistakes(config)
       yield* acmeMistakes(config)
       yield* downloadMistakes(config)
+      yield* tcpPortMistakes(config.proxy, config.upstream.tenants)
       yield* foreignTenants(config.proxy.hosts, config.upstream.tenants)
     },
   },

@@ -143,13 +143,14 @@ export class Worker {
     setInterval(() => this.tellTenants(), TENANTS_MS)
   }
 
-  private take({ id, port }: HandedConnection, socket: Socket | undefined): void {
+  private take({ id, port, tcpPort }: HandedConnection, socket: Socket | undefined): void {
     this.primary.tell('taken', id)
     // The client has gone while its connection was on its way.
     if (socket === undefined) return this.reports.ended(id)
     socket.once('close', () => this.reports.ended(id))
     socket.once(MOVED, () => this.primary.tell('moved', id))
     const { proxy, upstream, gossipPort } = this.parts
+    if (tcpPort !== undefined) return proxy.tcpPorts.accept(socket, tcpPort)
     const ports = { proxy, upstream, gossip: gossipPort }
     ports[port].adopt(socket)
   }

@@ -150,3 +150,22 @@ test('A network shows its replicas, lists and services, whose commands work', as
   await page.getByRole('heading', { name: 'acme Network' }).waitFor()
   expect(dashboard.faults).toEqual([])
 })
+
+test('The page of an endpoint shows its TCP ports, and closes one by a click', async () => {
+  const { port } = await freePorts('port')
+  const fixed = [{ bind_addr: '127.0.0.1:0', endpoint: ENDPOINT }]
+  const proxy = { tcp_port_range: `${port}-${port}`, tcp_ports: fixed }
+  const node = await startServer([], JSON.stringify({ proxy }))
+  const body = { for: '1h', networks: ['203.0.113.0/24'] }
+  await new ApiClient(node).get('openPort', { params: { id: ENDPOINT }, body })
+  const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints/${ENDPOINT}`
+  const { page, faults } = await openDashboard(url)
+  const row = page.getByRole('row', { name: `127.0.0.1:${port} 203.0.113.0/24` })
+  await row.waitFor()
+  await row.getByRole('button', { name: 'Close' }).click()
+  await row.getByText('Its connections end.').waitFor()
+  await row.getByRole('button', { name: 'Close' }).click()
+  await row.waitFor({ state: 'detached' })
+  await page.getByText('Never: it is in the file').waitFor()
+  expect(faults.filter((fault) => !fault.includes('404'))).toEqual([])
+})

@@ -57,6 +57,11 @@ test.each([
   ['piko-agent', 'enrollment.existingSecret=a,config.connect.name=b', 'all replicas one name'],
   ['piko-agent', 'enrollment.existingSecret=a,fullnameOverride=a--b', 'no double hyphens'],
   ['piko', 'service.proxy.redirectNodePort=30080', 'needs server.redirectPort'],
+  [
+    'piko',
+    'config.proxy.tcp_ports[0].bind_addr=:8000,config.proxy.tcp_ports[0].endpoint=a',
+    'has the port 8000',
+  ],
   ['piko', 'service.proxy.dnsNodePort=30053', 'needs server.dnsPort'],
   ['piko', 'service.proxy.appProtocol=kubernetes.io/h2c,tls.proxySecret=a', 'h2c has no TLS'],
 ])('chart %s refuses %s', (name, value, reason) => {
@@ -68,6 +73,17 @@ function scratchFolder(): string {
   onTestFinished(() => rmSync(folder, { recursive: true }))
   return folder
 }
+
+test('chart piko: a fixed TCP port is in the pod, the Service and the NetworkPolicy', () => {
+  const ports = `config: { proxy: { tcp_ports: [{ bind_addr: ':5432', endpoint: db }] } }`
+  const { ofKind, container } = render('piko', `${ports}\nnetworkPolicy: { enabled: true }`)
+  const name = 'tcp-5432'
+  expect(container.ports).toContainEqual({ name, containerPort: 5432, protocol: 'TCP' })
+  const offered = ofKind('Service').flatMap(({ spec }) => spec.ports)
+  expect(offered).toContainEqual(expect.objectContaining({ port: 5432, targetPort: name }))
+  const admitted = ofKind('NetworkPolicy')[0].spec.ingress.flatMap((rule) => rule.ports)
+  expect(admitted).toContainEqual({ port: name, protocol: 'TCP' })
+})
 
 /** The objects that a chart renders with values in YAML, and the parts that tests look at. */
 function render(name: string, values: string) {

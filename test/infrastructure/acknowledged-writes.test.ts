@@ -110,7 +110,8 @@ describe.each(['state_dir', 'PostgreSQL'])('%s', (store) => {
   test('what gets a 2xx is there on peers, after a crash or a stop, and in a backup', async () => {
     const [folder, crashed, backup] = [stateFolder(), stateFolder(), join(stateFolder(), 'backup')]
     const database = store === 'PostgreSQL' ? [`--state-url=${(await startPostgres()).url}`] : []
-    const node = await startEnrollingNode('n1', [`--state-dir=${folder}`, ...database])
+    const range = '--proxy.tcp-port-range=20000-29999'
+    const node = await startEnrollingNode('n1', [`--state-dir=${folder}`, range, ...database])
     const joining = `--cluster.join=${formatHostPort(node.addresses.gossip)}`
     const peer = await startEnrollingNode('n2', [joining, ...database])
     await node.log.logged('node told its address', 2)

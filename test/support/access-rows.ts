@@ -176,6 +176,9 @@ export async function accessTable() {
     trusted_hops: 2,
     links: true,
     proxy_protocol: true,
+    tcp_ports: [
+      ...new Set([...access.map(({ endpoint }) => endpoint), 'unruled', 'tls-unruled']),
+    ].map((endpoint) => ({ bind_addr: '127.0.0.1:0', endpoint, networks: ['127.0.0.1'] })),
     public_url: 'https://*.piko.test',
     login: { issuer: provider.issuer, ...client },
     access,

@@ -140,6 +140,33 @@ function expectedOf(row: AccessRow, protocol: string): number | 'alert' {
   return protocol === 'tcp' ? (row.tcp ?? row.status) : row.status
 }
 
+/** The endpoints whose TCP ports admit a client in their networks. `token` names callers. */
+const BY_PORT = ['public', 'near', 'client', 'fast', 'shadowed', 'unruled']
+  .flatMap((id) => [id, `tls-${id}`])
+  .concat('tls-token')
+
+/** Asks each endpoint at its TCP port, also through a proxy; resolves with those that respond. */
+async function viaPorts(admin: HostPort, endpointIds: readonly string[]): Promise<string[]> {
+  const { ports } = await (await fetch(`http://127.0.0.1:${admin.port}/api/v1/ports`)).json()
+  const served: string[] = []
+  for (const id of endpointIds.flatMap((one) => [one, `tls-${one}`])) {
+    const port = { host: '127.0.0.1', port: ports.find((one) => one.endpoint_id === id)?.port }
+    if (port.port === undefined) continue
+    const behind = async (host: string) =>
+      startInnerProxy(port, proxyHeaderOf({ client: { host, port: 50_000 }, destination: port }))
+    const ways = { direct: port, proxied: await behind('127.0.0.1'), far: await behind('10.0.0.1') }
+    for (const [way, address] of Object.entries(ways)) {
+      const path = `/?${id}-${way}`
+      const tls = id.startsWith('tls-') ? { rejectUnauthorized: false } : undefined
+      await send(address, { path, tls }).then(
+        () => served.push(path),
+        () => {},
+      )
+    }
+  }
+  return served
+}
+
 test.each(Object.keys(WAYS))('%s: only what a rule admits reaches the service', async (way) => {
   const table = await accessTable()
   const { proxy, upstream, admin } = await WAYS[way]!(table.yaml)
@@ -174,5 +201,8 @@ test.each(Object.keys(WAYS))('%s: only what a rule admits reaches the service', 
     }
   }
   expect(outcomes).toEqual(expected)
-  expect(reached).toEqual(admitted)
+  const byPort = await viaPorts(admin, endpointIds)
+  const open = BY_PORT.flatMap((id) => [`/?${id}-direct`, `/?${id}-proxied`])
+  expect(byPort.toSorted()).toEqual(open.toSorted())
+  expect(reached).toEqual([...admitted, ...byPort])
 })

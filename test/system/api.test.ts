@@ -21,6 +21,7 @@ test('the OpenAPI document is valid', async () => {
 test('every operation responds as the document says, from any node', async () => {
   const nodes = (await startCluster(2, {
     flags: ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes'],
+    yaml: 'proxy: {tcp_port_range: 20000-20999}',
   })) as [ClusterMember, ClusterMember]
   const url = `http://127.0.0.1:${nodes[1].addresses.upstream.port}`
   await startListener(url, { name: 'vm1', labels: { region: 'eu' }, tunnels: 1 })
@@ -133,6 +134,11 @@ test('every operation responds as the document says, from any node', async () =>
   await api.get('putService', { ...shop, body: service })
   expect(await api.get('listServices')).toMatchObject({ services: [{ id: 'shop', ...service }] })
   expect(await api.get('deleteService', shop)).toEqual({ id: 'shop', durable: false })
+  const { port: number } = await api.get('openPort', { ...shop, body: { for: '1h', public: true } })
+  expect(await api.get('listPorts')).toMatchObject({
+    ports: [{ port: number, endpoint_id: 'shop' }],
+  })
+  await api.get('closePort', { params: { port: number } })
   expect(await api.get('listCertificates')).toEqual({ certificates: [] })
   const rule = { params: { name: 'www' } }
   await api.get('putAccessRule', { ...rule, body: { endpoint: 'www', allow: ['public'] } })

@@ -60,6 +60,6 @@ test('piko status loads no node and no agent', async () => {
 })
 
 test('piko --help loads every command, but not the programs that they run', async () => {
-  const printed = await expectLoads(['--help'], { kilobytesMax: 800, without: ['worker_threads'] })
+  const printed = await expectLoads(['--help'], { kilobytesMax: 850, without: ['worker_threads'] })
   expect(printed).toContain('Commands:')
 })

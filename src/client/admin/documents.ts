@@ -109,6 +109,8 @@ export interface PikoEvent {
     | 'agent.reenrolled'
     | 'agent.waiting'
     | 'agent.duplicated'
+    | 'port.opened'
+    | 'port.closed'
     | 'certificate.expiring'
     | 'certificate.issued'
     | 'certificate.failed'

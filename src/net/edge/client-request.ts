@@ -7,7 +7,7 @@ import type { ReceivedLines } from '../../http1/head/field-lines.ts'
 import type { LocalReply } from '../http/local-reply.ts'
 
 /** The protocol of a request, as metrics and logs name it. */
-export type ClientProtocol = 'HTTP/1.0' | 'HTTP/1.1' | 'HTTP/2.0' | 'TLS'
+export type ClientProtocol = 'HTTP/1.0' | 'HTTP/1.1' | 'HTTP/2.0' | 'TLS' | 'TCP'
 
 /** A request head as it was received. */
 export interface ReceivedHead {

@@ -62,6 +62,8 @@ export interface LimitedPort {
   readonly introduce?: Introduction | undefined
 }
 
+type BarePort = Pick<LimitedPort, 'handOver' | 'introduce'>
+
 export type Introduction = (socket: Socket, next: (isProxied: boolean) => void) => void
 
 /** Limits the connections of one port, in total and per address. */
@@ -155,11 +157,23 @@ export class ConnectionLimits {
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket): void => {
       socket.on('error', destroyIt)
-      if (!this.admit(socket, server instanceof TlsServer ? '' : refusal)) return
-      // The connection lives on when this process closes its descriptor.
-      const watchers = socket.rawListeners('close')
-      socket.removeAllListeners('close')
-      handOver(socket, () => watchers.forEach((watcher) => void watcher.call(socket)))
+      if (this.admit(socket, server instanceof TlsServer ? '' : refusal)) give(socket, handOver)
+    })
+  }
+
+  /**
+   * Limits a connection of a further port, whose client speaks no HTTP and may wait for its server
+   * to speak first. `next` is called if this process serves it.
+   */
+  acceptBare(socket: Socket, { handOver, introduce }: BarePort, next: () => void): void {
+    if (this.options.reserve?.isTakenBy(socket) === true) return this.closeForReserve(socket)
+    socket.on('error', destroyIt)
+    if (!this.admit(socket, '')) return
+    if (handOver !== undefined) return give(socket, handOver)
+    this.options.youngGc?.add(CONNECTION_BYTES)
+    if (introduce === undefined) return next()
+    introduce(socket, (isProxied) => {
+      if (!isProxied || this.isWithinLimits(socket, '')) next()
     })
   }
 
@@ -240,6 +254,13 @@ export class ConnectionLimits {
     if (count > 0) this.countByAddress.set(address, count)
     else this.countByAddress.delete(address)
   }
+}
+
+/** The connection lives on when this process closes its descriptor. */
+function give(socket: Socket, handOver: HandOver): void {
+  const watchers = socket.rawListeners('close')
+  socket.removeAllListeners('close')
+  handOver(socket, () => watchers.forEach((watcher) => void watcher.call(socket)))
 }
 
 function destroyIt(this: Socket): void {

@@ -63,10 +63,7 @@ export class Splice implements StreamHandler, ClientConnection {
     socket.on('data', (chunk: Buffer) => {
       if (!this.isOver && !stream.write(chunk)) socket.pause()
     })
-    socket.on('end', () => {
-      if (halfCloses) stream.end()
-      else this.finish()
-    })
+    socket.on('end', () => this.socketEnded())
     socket.on('drain', () => this.repay())
     socket.on('error', () => this.broke())
     socket.once('close', () => {
@@ -85,6 +82,12 @@ export class Splice implements StreamHandler, ClientConnection {
   get progress(): number {
     const { bytesRead, bytesWritten, writableLength } = this.socket
     return bytesRead + bytesWritten - writableLength
+  }
+
+  /** Call it for a socket whose end had come before the splice. */
+  socketEnded(): void {
+    if (this.halfCloses) this.stream.end()
+    else this.finish()
   }
 
   disappear(): void {

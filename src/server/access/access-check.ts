@@ -11,6 +11,7 @@ import type { Caller } from './caller.ts'
 import type { Client } from './client-address.ts'
 import type { EndpointPolicy } from './endpoint-policy.ts'
 import type { RuleChoice } from './rules/rule-choice.ts'
+import type { PortLookup } from './tcp-port.ts'
 
 /** The token of a request, as the keys of `proxy.auth` or of its tenant judge it. */
 export interface ExaminedToken {
@@ -30,6 +31,8 @@ export interface AccessCheck extends AccessRequest {
   token: ExaminedToken | undefined
   /** Why the cookie of a link does not count. It is the reply where a token is missing. */
   linkRefusal: { readonly reply: LocalReply; readonly denied?: Denied } | undefined
+  /** Set for a connection of a TCP port. */
+  port: PortLookup | undefined
   routeKey: RouteKey
   policy: EndpointPolicy
   choice: RuleChoice
@@ -59,6 +62,7 @@ export function newCheck(request: EdgeRequest, client: Client): AccessCheck {
     incarnation: undefined,
     token: undefined,
     linkRefusal: undefined,
+    port: undefined,
     routeKey: NO_ENDPOINT,
     policy: NO_POLICY,
     choice: NO_CHOICE,

@@ -28,6 +28,7 @@ import { RuleCheck } from './rules/rule-check.ts'
 import { chooseRules } from './rules/rule-choice.ts'
 import type { RuleRates } from './rules/rule-rates.ts'
 import { serviceRequest } from './service-request.ts'
+import { namesClients, type PortLookup, portRefusal, type TcpPort } from './tcp-port.ts'
 
 /** A request goes on to its service, or gets a reply of Piko's own. */
 export type Decision =
@@ -58,6 +59,8 @@ export interface AccessControlOptions {
   readonly policies: EndpointPolicies
   /** See ClusterTable.endpointOfLabel. */
   readonly endpointOfLabel: (prefix: string, label: string) => string | undefined
+  /** See ClusterTable.mayServeHttp. */
+  readonly mayServeHttp: (routeKey: RouteKey) => boolean
   readonly hosts: HostDirectory
   readonly ownHosts: readonly OwnHost[]
   readonly methods: ReadonlyMap<string, AccessMethod>
@@ -109,11 +112,11 @@ export class AccessControl {
   private readonly repeatedSteps = this.steps.filter(({ when }) => when === 'always')
 
   constructor(options: AccessControlOptions) {
-    const { gate, methods, revoked } = options
+    const { gate, methods, revoked, mayServeHttp } = options
     this.options = options
     this.token = new PortToken(gate)
     this.links = new Links(gate, options.takesLinks)
-    this.ruleCheck = new RuleCheck({ methods, revoked, token: this.token })
+    this.ruleCheck = new RuleCheck({ methods, revoked, mayServeHttp, token: this.token })
   }
 
   /** A promise only while a new token is verified, or a method waits. It never rejects. */
@@ -137,6 +140,20 @@ export class AccessControl {
     const verdict = firstReply(this.steps, ({ run }) => run(check))
     assert(!(verdict instanceof Promise), 'a TLS connection shows no credentials to wait for')
     return check.policy.passesTls ? this.conclude(check, verdict) : undefined
+  }
+
+  /** Decides over a connection of a TCP port. `current` gives the port for later reviews. */
+  decidePort(request: EdgeRequest, client: Client, port: TcpPort, current: PortLookup): Decision {
+    const check = newCheck(request, client)
+    const { untilMs } = port
+    check.tenantId = port.tenantId
+    check.incarnation = port.incarnation
+    check.port = current
+    // Nothing else tells a worker that the time of a port is over.
+    if (untilMs) check.proofs = [{ way: 'public', caller: undefined, endsAtMs: () => untilMs }]
+    const verdict = firstReply(this.steps, ({ run }) => run(check))
+    assert(!(verdict instanceof Promise), 'a TCP connection shows no credentials to wait for')
+    return this.conclude(check, verdict)
   }
 
   /** Judges an admitted request by what holds now, and by its caller as it was recorded. */
@@ -195,7 +212,7 @@ export class AccessControl {
     const error = endpointIdError(endpointId, namespace)
     if (error !== undefined) return this.token.refusal(check) ?? badRequest(error)
     check.routeKey = routeKeyOf(namespace, endpointId)
-    if (tenantId !== '') check.incarnation = tenants.incarnationOf(tenantId)
+    if (tenantId !== '') check.incarnation ??= tenants.incarnationOf(tenantId)
     return undefined
   }
 
@@ -226,7 +243,13 @@ export class AccessControl {
     )
   }
 
+  /** A TCP port that says who may connect stands in for the token. */
   private requireToken(check: AccessCheck): Verdict {
+    if (check.port !== undefined) {
+      const port = check.port()
+      const refusal = portRefusal(port, check)
+      if (refusal !== undefined || (port && namesClients(port))) return refusal
+    }
     return check.choice.fallsBack ? this.token.refusal(check) : undefined
   }
 

@@ -8,7 +8,7 @@ import type { Mount } from '../hosts/host-paths.ts'
  * the same object from the first step to the response, so it can be the key of a WeakMap.
  */
 export interface AccessRequest {
-  /** `isTcp` is true for TCP and TLS connections; the `protocol` of the latter is `TLS`. */
+  /** `isTcp` is true for TCP and TLS connections; bare ones have the `protocol` TCP or TLS. */
   readonly request: EdgeRequest
   /** Set under a host with paths. The target of `request` stays the client's, with the prefix. */
   readonly mount?: Mount | undefined

@@ -21,6 +21,8 @@ export const EVENT_TYPES = {
   'agent.reenrolled': 'A re-imaged device took the name of an enrolled agent, with a new key pair.',
   'agent.waiting': 'A re-imaged or forgotten agent began to wait for approval.',
   'agent.duplicated': 'The identity of an enrolled agent is in use on several machines.',
+  'port.opened': 'An operator opened a TCP port for an endpoint.',
+  'port.closed': 'A TCP port of an endpoint ended: by an operator, its time or its tenant.',
   'certificate.expiring':
     'The certificate of a port or of a host name expires within 14 days, 7 days or a day.',
   'certificate.issued': 'A host name got an automatic certificate: its first one, or a renewal.',

@@ -29,7 +29,7 @@ interface AskedWebSocket {
 export interface ConnectionExchangeOptions {
   /** Bytes that came right after the request, or the ClientHello. */
   readonly early: Buffer
-  /** Without it, the client speaks TLS with the service. */
+  /** Without it, the socket carries the bytes of the service's protocol. */
   readonly webSocket?: AskedWebSocket
   /** Both have the connection while it is spliced. */
   readonly counters: Pick<ConnectionCounters, 'opened' | 'closed'>
@@ -44,14 +44,15 @@ const ALERTS = new Map([
 const INTERNAL_ERROR = 80
 
 /**
- * A connection whose bytes Piko does not read: TCP in the messages of a WebSocket, or TLS to a
- * service that has the certificate. The client waits until an upstream has reached its service, or
- * has taken the stream if it cannot say so. Until then another upstream may be tried.
+ * A connection whose bytes Piko does not read: TCP at a port of its own or in the messages of a
+ * WebSocket, or TLS to a service that has the certificate. The client waits until an upstream has
+ * reached its service, or has taken the stream if it cannot say so. Until then another upstream may
+ * be tried.
  *
  *     searching ─▶ begun ─reached─▶ spliced (101 for a WebSocket)
  *       ▲    │       │
  *       └────┼─failed┘
- *            └─ no upstream: error response, or TLS alert ─▶ closed
+ *            └─ no upstream: error response, TLS alert or reset ─▶ closed
  */
 export class ConnectionExchange
   implements ClientExchange, InFlight, ClientConnection, CountedConnection
@@ -60,6 +61,8 @@ export class ConnectionExchange
   private readonly options: ConnectionExchangeOptions
   private readonly waiting: WaitingSocket
   private readonly attempts: Attempts
+  /** The client has come to a TCP port: Piko knows nothing of its protocol. */
+  private readonly isOfPort: boolean
   private upstream: Upstream | undefined
   /** The client's side of the splice: a WebSocket, or the bare socket. */
   private client: WebSocketStream | undefined
@@ -72,16 +75,17 @@ export class ConnectionExchange
   constructor(socket: Socket, attempts: AttemptsOptions, options: ConnectionExchangeOptions) {
     this.socket = socket
     this.options = options
-    this.waiting = new WaitingSocket(socket, options.early)
+    this.isOfPort = attempts.request.protocol === 'TCP'
+    this.waiting = new WaitingSocket(socket, options.early, this.isOfPort)
     this.attempts = new Attempts(this, attempts)
   }
 
   get fromClientBytes(): number {
-    return this.isTls ? this.socket.bytesRead : (this.client?.receivedBytes ?? 0)
+    return this.isBare ? this.socket.bytesRead : (this.client?.receivedBytes ?? 0)
   }
 
   get toClientBytes(): number {
-    return this.isTls ? this.socket.bytesWritten : (this.client?.sentBytes ?? 0)
+    return this.isBare ? this.socket.bytesWritten : (this.client?.sentBytes ?? 0)
   }
 
   get requestBytes(): number {
@@ -138,9 +142,10 @@ export class ConnectionExchange
   sendReply(reply: LocalReply): void {
     const { status } = reply
     this.status = status
+    if (this.isOfPort) return abortSocket(this.socket)
     // A fatal alert is the only response that a TLS client can read.
     const alert = Buffer.of(21, 3, 3, 0, 2, 2, ALERTS.get(status) ?? INTERNAL_ERROR)
-    this.socket.write(this.isTls ? alert : replyBytes(ofProxyPort(reply)))
+    this.socket.write(this.isBare ? alert : replyBytes(ofProxyPort(reply)))
     this.waiting.close()
   }
 
@@ -176,7 +181,7 @@ export class ConnectionExchange
     this.attempts.failed(error)
   }
 
-  private get isTls(): boolean {
+  private get isBare(): boolean {
     return this.options.webSocket === undefined
   }
 
@@ -193,6 +198,7 @@ export class ConnectionExchange
       this.fromTunnel = this.splice = new Splice(stream, socket, undefined, halfCloses)
       if (stream.write(early)) socket.resume()
       else socket.pause()
+      if (socket.readableEnded) this.splice.socketEnded()
       return
     }
     webSocket.accept(early, halfCloses, (transport) => {

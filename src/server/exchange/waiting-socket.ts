@@ -14,13 +14,14 @@ export class WaitingSocket {
   private readonly early: Buffer[]
   private earlyBytes: number
 
-  /** `early` came right after the request. */
-  constructor(socket: Socket, early: Buffer) {
+  /** `early` came right after the request. `mayEnd`: a bare TCP client may have said all. */
+  constructor(socket: Socket, early: Buffer, mayEnd = false) {
     this.socket = socket
     this.early = [early]
     this.earlyBytes = early.length
     socket.on('error', this.left)
     socket.on('data', this.keepEarly)
+    if (mayEnd) return
     socket.once('end', this.left)
     // The end may have come while an earlier request was served.
     if (socket.readableEnded) process.nextTick(this.left)

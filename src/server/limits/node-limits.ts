@@ -38,7 +38,9 @@ export type SharedPort = 'proxy' | 'upstream' | 'gossip'
 /** The other processes of a node that has several. */
 export interface OtherProcesses {
   /** Takes the connections of the shared ports; undefined where this process serves them. */
-  readonly take?: ((port: SharedPort, socket: Socket, ended: () => void) => void) | undefined
+  readonly take?:
+    | ((port: SharedPort, socket: Socket, ended: () => void, tcpPort?: string) => void)
+    | undefined
   /** Is told of each address that is banned here. */
   readonly banned?: ((port: PortName, address: string) => void) | undefined
 }
@@ -88,7 +90,7 @@ export class NodeLimits {
       banned: banned && ((address) => banned(port, address)),
       ...(port !== 'admin' &&
         !isServedHere && {
-          handOver: take && ((socket, ended) => take(port, socket, ended)),
+          handOver: take && ((...connection) => take(port, ...connection)),
         }),
     })
     this.guards.push([port, guard])

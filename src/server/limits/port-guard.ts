@@ -3,11 +3,7 @@ import { refusesBadToken } from '../../auth/denial.ts'
 import { DescriptorReserve } from '../../net/limits/descriptor-reserve.ts'
 import { type LocalReply, replyBytes, requestError } from '../../net/http/local-reply.ts'
 import { Bans, type BannedAddress } from '../../net/limits/bans.ts'
-import {
-  ConnectionLimits,
-  type HandOver,
-  type Introduction,
-} from '../../net/limits/connection-limits.ts'
+import { ConnectionLimits, type Introduction } from '../../net/limits/connection-limits.ts'
 import { ClientTurns } from '../../net/limits/client-turns.ts'
 import { NetworkSet } from '../../net/limits/network-set.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
@@ -26,6 +22,12 @@ export interface PortGuard {
   attach(server: Server, silenceMs: () => number, introduce?: Introduction): void
   /** Counts a connection that moves here from another port. False: it is refused or held. */
   admit(socket: Socket): boolean
+  /** Limits a connection of the TCP port `name`; calls `next` if this process serves it. */
+  acceptBare(
+    socket: Socket,
+    port: { name: string; introduce: Introduction | undefined },
+    next: () => void,
+  ): void
   /** Takes changed limits. Open connections and present bans stay. */
   configure(limits: PortLimits): void
   /** Whether the address has no limits of its own, because many clients may be behind it. */
@@ -95,7 +97,7 @@ interface PortGuardParts {
   readonly exceeded: ExceededLimits
   readonly youngGc: YoungGenerationGc
   /** Takes the connections in place of the port's server, for another process. */
-  readonly handOver?: HandOver | undefined
+  readonly handOver?: ((socket: Socket, ended: () => void, tcpPort?: string) => void) | undefined
   /** Is told of each address that is banned here. */
   readonly banned?: ((address: string) => void) | undefined
 }
@@ -132,6 +134,10 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
         },
       }),
     admit: (socket) => connections.admit(socket, REFUSAL.toString()),
+    acceptBare: (socket, { name, introduce }, next) => {
+      const toWorker = handOver && ((_: Socket, ended: () => void) => handOver(socket, ended, name))
+      connections.acceptBare(socket, { introduce, handOver: toWorker }, next)
+    },
     configure: (changed) => {
       exempt.replace(changed.exempt)
       bans.configure(banLimits(changed))

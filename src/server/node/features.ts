@@ -33,6 +33,7 @@ import { endpointList } from '../features/presence/endpoint-view.ts'
 import { tunnelList } from '../features/presence/tunnel-view.ts'
 import { forwardAuth } from '../features/forward-auth/forward-auth.ts'
 import { passwords } from '../features/passwords/passwords.ts'
+import { ports } from '../features/ports/ports.ts'
 import { problems } from '../features/problems/problems.ts'
 import { revocations } from '../features/revocations/revocations.ts'
 import { services } from '../features/services/services.ts'
@@ -68,6 +69,7 @@ const FEATURES: readonly Feature[] = [
   access,
   blocks,
   services,
+  ports,
   shares,
   tenantRecords,
   revocations,

@@ -4,6 +4,7 @@ import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.t
 import { ruleGaps } from '../access/rules/rule-advice.ts'
 import type { AccessRule } from '../access/rules/settings.ts'
 import { hasPath } from '../access/rules/rule-choice.ts'
+import { isInRange, type TcpPortSettings } from '../proxy/tcp-port-settings.ts'
 
 /** The settings that decide which hosts may use the ports of a node. */
 export interface PortSettings {
@@ -13,10 +14,11 @@ export interface PortSettings {
     readonly insecure: boolean
     readonly gossip: { readonly bindAddr: HostPort }
   }
-  readonly proxy: PortKeys & {
-    readonly access: readonly AccessRule[]
-    readonly redirectAddr?: HostPort | undefined
-  }
+  readonly proxy: PortKeys &
+    Partial<TcpPortSettings> & {
+      readonly access: readonly AccessRule[]
+      readonly redirectAddr?: HostPort | undefined
+    }
   readonly upstream: PortKeys & {
     readonly shareProxyPort?: boolean
     readonly tenants: readonly unknown[]
@@ -65,15 +67,19 @@ export function bypassesKeys(settings: PortSettings): boolean {
 export function* sharedPorts(
   settings: PortSettings,
 ): Generator<{ readonly at: string; readonly text: string }> {
-  const { redirectAddr } = settings.proxy
+  const { redirectAddr, tcpPorts = [], tcpPortRange = '' } = settings.proxy
   const dnsAddr = settings.acme?.dns.bindAddr
   const ports = [
     ...PORTS.map((name) => ({ name, ...settings[name].bindAddr })),
     { name: 'cluster.gossip', ...settings.cluster.gossip.bindAddr },
     ...(redirectAddr === undefined ? [] : [{ name: 'proxy.redirect_addr', ...redirectAddr }]),
     ...(dnsAddr === undefined ? [] : [{ name: 'acme.dns', ...dnsAddr }]),
+    ...tcpPorts.map(({ bindAddr: { host, port } }) => ({ name: 'proxy.tcp_ports', host, port })),
   ]
   for (const [index, { name, host, port }] of ports.entries()) {
+    if (isInRange(tcpPortRange, port)) {
+      yield { at: name, text: `proxy.tcp_port_range includes the port ${port} of ${name}` }
+    }
     const other = ports.slice(0, index).find((one) => one.port === port && overlap(one.host, host))
     if (port === 0 || other === undefined) continue
     const text = `${other.name} and ${name} cannot both listen on port ${port}; change a bind_addr`

@@ -195,6 +195,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       quotas: this.quotas,
       tenants: this.tenants,
       endpointOfLabel: (prefix, label) => table.endpointOfLabel(prefix, label, performance.now()),
+      mayServeHttp: (routeKey) => table.mayServeHttp(routeKey),
       hosts: this.hosts,
       ownHosts: this.ownHosts,
       methods: this.accessRules.methods,

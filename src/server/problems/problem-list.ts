@@ -3,6 +3,7 @@ export const PROBLEM_CODES = {
   uninformed: 'The node serves without the records of the cluster.',
   isolated: 'Other nodes live, but no datagram reaches the gossip port, so the node is not ready.',
   'invalid-rule': 'A stored rule of access is invalid, and admits nobody.',
+  'port-unavailable': 'A TCP port cannot be bound, or a fixed one admits nobody.',
   'config-not-reloaded': 'A changed configuration, key or certificate file is not in force.',
   'disk-unwritable': 'The node cannot write to its `state_dir`.',
   'database-unwritable': 'The database of `state_url` is not available, or takes no writes.',

@@ -13,6 +13,7 @@ import { type LocalReply, badRequest, requestError } from '../../net/http/local-
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { AllowList } from '../../net/limits/allow-list.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import { hasProxiedPeer } from '../../net/socket/peer-address.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import { acceptWebSocket, handshakeRefusal } from '../../websocket/accept.ts'
 import {
@@ -35,6 +36,7 @@ import type { AttemptsOptions, AttemptsShared, Route } from '../routing/attempts
 import type { AccessControl, Decision } from '../access/access-control.ts'
 import type { Client } from '../access/client-address.ts'
 import type { ConnectionKind, Endable, OpenConnections } from '../access/open-connections.ts'
+import type { PortLookup, TcpPort } from '../access/tcp-port.ts'
 import type { ClientLimits } from './client-limits.ts'
 import type { RefusedRequests } from './refused-requests.ts'
 import type { RequestRoutes } from './request-routes.ts'
@@ -82,7 +84,8 @@ interface Exchange {
  *
  *     request ─▶ edge ─────────▶┐                 ┌▶ HttpExchange
  *     upgrade ─▶ edge ─▶ body ─▶┼▶ AccessControl ─┼▶ UpgradeExchange
- *     ClientHello ─────────────▶┘                 └▶ ConnectionExchange: TCP, TLS
+ *     ClientHello ─────────────▶┤                 └▶ ConnectionExchange: TCP, TLS
+ *     TCP port ────────────────▶┘
  *
  * After the edge, a request may have to wait for its client's limits (ClientLimits).
  * The edge refuses at once. All later refusals are sent and counted by the exchange.
@@ -141,8 +144,19 @@ export class Dispatch {
       this.options.access.decideTls(request, client) ?? (otherwise && { request, reply: otherwise })
     if (decision === undefined) return false
     socket.allowHalfOpen = true
-    this.carryTls(client, decision)
+    this.carryBare(client, decision, 'tls')
     return true
+  }
+
+  /** A connection of a TCP port. Its client may have sent nothing yet. */
+  port(socket: Socket, port: TcpPort, current: PortLookup): void {
+    const { routes, access } = this.options
+    const request = portRequest(port)
+    const peer = routes.clientOf(socket, request.fields)
+    // Only a PROXY header can name the client of a proxy here.
+    const client = { ...peer, isDoubtful: peer.isProxy && !hasProxiedPeer(socket) }
+    this.carryBare(client, access.decidePort(request, client, port, current), 'tcp')
+    socket.resume()
   }
 
   private download(asked: ClientRequest, { fields, target }: EdgeRequest): void {
@@ -251,12 +265,12 @@ export class Dispatch {
     exchange.start({ ...routes.of(client, decision, undefined), targetHeader })
   }
 
-  private carryTls(client: Client, decision: Decision): void {
+  private carryBare(client: Client, decision: Decision, kind: 'tcp' | 'tls'): void {
     const { counters, connections } = this.options
     const { socket } = client
-    const attempts = this.attemptsOf(client, decision, 'tls', (): Endable => exchange)
+    const attempts = this.attemptsOf(client, decision, kind, (): Endable => exchange)
     const exchange = new ConnectionExchange(socket, attempts, {
-      early: socket.read() as Buffer,
+      early: (socket.read() as Buffer | null) ?? Buffer.alloc(0),
       counters,
       connections,
     })
@@ -291,6 +305,12 @@ export class Dispatch {
     if (decision.reply !== undefined) exchange.reply(decision.reply)
     else exchange.start(this.options.routes.of(client, decision, upgrade))
   }
+}
+
+/** A connection of a TCP port, as access control, metrics and logs see it. */
+function portRequest({ endpointId }: TcpPort): EdgeRequest {
+  const place = { host: '', endpointId, isNamedByHost: false, target: '' }
+  return { ...place, protocol: 'TCP', method: 'TCP', isTcp: true, body: 'none', fields: [] }
 }
 
 /**

@@ -33,6 +33,7 @@ import { RefusedRequests } from './refused-requests.ts'
 import type { RequestTelemetry } from './request-telemetry.ts'
 import { RequestRoutes } from './request-routes.ts'
 import type { ProxyConfig } from './settings.ts'
+import { TcpPorts } from './tcp-ports.ts'
 import { TlsPassthrough } from './tls-passthrough.ts'
 
 export interface ProxyPortOptions extends UploadMemory {
@@ -66,9 +67,12 @@ export interface ProxyPortOptions extends UploadMemory {
  * The requests go through its parts:
  *
  *     connection ─▶ ProxyProtocol ─▶ TlsPassthrough ─┬▶ ClientConnections ─┬▶ Dispatch
- *                                                    └── TLS of a service ─┘
+ *                                                    └── TLS of a service ─┤
+ *     TcpPorts ───▶ ProxyProtocol ─────────────────────────────────────────┘
  */
 export class ProxyPort {
+  /** Further ports with the limits of this one, each for one endpoint. */
+  readonly tcpPorts: TcpPorts
   private config: ProxyConfig
   private readonly options: ProxyPortOptions
   private readonly server: Server
@@ -132,10 +136,18 @@ export class ProxyPort {
       this.balancers = new ProxyProtocol({ trustedProxies, headerMs, metrics, logger })
     }
     guard.attach(this.server, headerMs, this.balancers?.introduce)
+    this.tcpPorts = new TcpPorts(config, {
+      admit: (socket, name, next) =>
+        guard.acceptBare(socket, { name, introduce: this.balancers?.introduce }, next),
+      carry: (...connection) => this.dispatch.port(...connection),
+      changed: () => options.openConnections.changed(),
+    })
   }
 
   async listen(address: HostPort): Promise<HostPort> {
-    return listen(this.server, address, 'proxy')
+    const bound = await listen(this.server, address, 'proxy')
+    await this.tcpPorts.listen()
+    return bound
   }
 
   get port(): number {
@@ -158,11 +170,13 @@ export class ProxyPort {
     this.options.telemetry.configure(config.accessLog)
     this.timeouts.configure(config.http)
     this.connections.configure(config)
+    this.tcpPorts.configure(config)
   }
 
   /** Requests and upgraded connections in flight. */
   get requestCount(): number {
-    return this.connections.requestCount + (this.passthrough?.connectionCount ?? 0)
+    const { connections, passthrough, tcpPorts } = this
+    return connections.requestCount + (passthrough?.connectionCount ?? 0) + tcpPorts.connectionCount
   }
 
   /** Serves requests as before, but each response closes its connection. */
@@ -185,6 +199,7 @@ export class ProxyPort {
     connections.drain(() => guard.close())
     // The server would wait for tunnels as well, which end later.
     server.close()
+    this.tcpPorts.close()
     this.spliced.start()
     await guard.untilEmpty()
     this.spliced.stop()
@@ -197,6 +212,7 @@ export class ProxyPort {
     this.options.guard.close()
     this.connections.destroy()
     this.passthrough?.destroy()
+    this.tcpPorts.destroy()
   }
 
   private edgeSettings(): EdgeSettings {

@@ -67,6 +67,7 @@ export class RequestTelemetry implements RequestObserver {
       'HTTP/1.1': protocols.with('HTTP/1.1'),
       'HTTP/2.0': protocols.with('HTTP/2.0'),
       TLS: protocols.with('TLS'),
+      TCP: protocols.with('TCP'),
     }
     this.endpoints = new EndpointMetrics(metrics, endpointMetricsMax)
     this.accessLog = accessLog

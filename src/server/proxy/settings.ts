@@ -18,6 +18,7 @@ import { accessSetting } from '../access/rules/settings.ts'
 import { clashingRules, hostRules, unreachableRules } from '../hosts/host-settings.ts'
 import { keylessRules, unreachedAccessRules } from '../access/rules/rule-advice.ts'
 import { proxyLoginSection } from '../access/login-settings.ts'
+import { tcpPortRangeSetting, tcpPortsSetting } from './tcp-port-settings.ts'
 
 /** The fields that agents read in a head, less those that Piko adds. */
 const RECEIVED_FIELDS_MAX = FIELDS_MAX - 10
@@ -93,6 +94,8 @@ export const proxySection = section(
         'proxy.',
     }),
     hosts: hostRules,
+    tcpPorts: tcpPortsSetting,
+    tcpPortRange: tcpPortRangeSetting,
     endpointHeader: flag({
       ifEmpty: 'deliberate',
       default: true,

@@ -119,6 +119,12 @@ export class RecordStore {
     return this.clock.check()
   }
 
+  /** The earliest time that may be true. Rejects with a RecordError if this clock is far off. */
+  async trustedMs(): Promise<number> {
+    if (this.clock.isFarOff) await this.clock.confirmOrRefuse()
+    return (await this.time()).earliestMs
+  }
+
   /** Makes kinds known whose changes need no handler, before `load`. */
   declare(...kinds: readonly RecordKind<object>[]): void {
     this.handle(...kinds.map((kind) => recordHandler(kind, () => {})))
@@ -140,6 +146,12 @@ export class RecordStore {
   /** Whether a record is in force or has expired, so whatever the clock says. */
   has({ name }: RecordKind<object>, key: string): boolean {
     return this.replica.set.latest(name, key)?.value !== undefined
+  }
+
+  /** When a record was deleted, by the time of the cluster; undefined 30 days later. */
+  deletedMs({ name }: RecordKind<object>, key: string): number | undefined {
+    const latest = this.replica.set.latest(name, key)
+    return latest?.value === undefined ? latest?.counter : undefined
   }
 
   /** Works like `get`, also for a kind that this node does not know. */

@@ -163,7 +163,7 @@ export class RequestTrace {
       traceId: this.context.traceId,
       spanId: this.context.spanId,
       parentId: parent?.spanId ?? '',
-      name: request.protocol === 'TLS' ? 'TLS' : attributes.node.nameOf(request.method),
+      name: request.target === '' ? request.protocol : attributes.node.nameOf(request.method),
       kind: 'server',
       startMs: startedMs + this.offsetMs,
       endMs: this.nowMs(),
@@ -208,7 +208,7 @@ export class RequestTrace {
       'client.address': this.options.search.namedAddress,
     }
     // The version of a TLS connection that passes through is between its ends.
-    if (request.protocol !== 'TLS') {
+    if (request.protocol !== 'TLS' && request.protocol !== 'TCP') {
       attributes['network.protocol.version'] = PROTOCOL_VERSIONS[request.protocol]
     }
     return attributes

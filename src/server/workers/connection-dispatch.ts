@@ -47,12 +47,17 @@ export class ConnectionDispatch {
   private isClosed = false
 
   /** This process accepted a connection, and has read nothing from it. */
-  readonly accept = (port: SharedPort, socket: Socket, ended: () => void): void => {
+  readonly accept = (
+    port: SharedPort,
+    socket: Socket,
+    ended: () => void,
+    tcpPort?: string,
+  ): void => {
     if (this.isClosed || this.waiting.size >= WAITING_MAX) {
       socket.destroy()
       return ended()
     }
-    this.waiting.add({ id: ++this.lastId, port, socket, ended })
+    this.waiting.add({ id: ++this.lastId, port, tcpPort, socket, ended })
     this.next()
   }
 
@@ -166,7 +171,7 @@ export class ConnectionDispatch {
   }
 
   private give(connection: Connection, place: Place): void {
-    const { id, port, socket, ended } = connection
+    const { id, port, tcpPort, socket, ended } = connection
     // The client has gone while the connection waited.
     if (socket === undefined || socket.destroyed) return ended()
     place.connections.set(id, connection)
@@ -175,7 +180,7 @@ export class ConnectionDispatch {
     // Of places with equally many, the next connection goes to another one.
     this.places.delete(place.taker)
     this.places.set(place.taker, place)
-    place.taker.take({ id, port }, socket)
+    place.taker.take({ id, port, tcpPort }, socket)
   }
 
   private placeFor(port: SharedPort): Place | undefined {

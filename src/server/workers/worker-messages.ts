@@ -52,6 +52,8 @@ export interface WorkerLoad {
 export interface HandedConnection {
   readonly id: number
   readonly port: SharedPort
+  /** The name of its TCP port (proxy/tcp-ports.ts), which counts as the proxy port. */
+  readonly tcpPort?: string | undefined
 }
 
 interface PortBan {

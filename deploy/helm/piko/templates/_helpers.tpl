@@ -119,6 +119,23 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- int (.Values.service.proxy.port | default .Values.server.proxyPort) -}}
 {{- end -}}
 
+{{/* The numbers of config.proxy.tcp_ports, as a JSON list. */}}
+{{- define "piko.tcpPorts" -}}
+{{- $numbers := list -}}
+{{- range dig "proxy" "tcp_ports" list (fromYaml (include "piko.config" .)) -}}
+{{- if not (regexMatch "^:[1-9][0-9]{0,4}$" (toString .bind_addr)) -}}
+{{- fail "config.proxy.tcp_ports: a pod listens on all its addresses, so write bind_addr as ':5432'" -}}
+{{- end -}}
+{{- $number := trimPrefix ":" .bind_addr -}}
+{{- $taken := list (include "piko.proxyServicePort" $) (ternary "" "80" (empty $.Values.server.redirectPort)) (ternary "" "53" (empty $.Values.server.dnsPort)) -}}
+{{- if has $number (concat $taken $numbers) -}}
+{{- fail (printf "config.proxy.tcp_ports: the Service for clients has the port %s already" $number) -}}
+{{- end -}}
+{{- $numbers = append $numbers $number -}}
+{{- end -}}
+{{- toJson $numbers -}}
+{{- end -}}
+
 {{/* How a Service is reached from outside, given its values. */}}
 {{- define "piko.exposure" -}}
 type: {{ .type }}

@@ -47,6 +47,10 @@ spec:
         - port: redirect
           protocol: TCP
         {{- end }}
+        {{- range include "piko.tcpPorts" . | fromJsonArray }}
+        - port: tcp-{{ . }}
+          protocol: TCP
+        {{- end }}
       {{- with .Values.networkPolicy.proxyFrom }}
       from:
         {{- toYaml . | nindent 8 }}

@@ -63,6 +63,13 @@ spec:
       protocol: TCP
       appProtocol: http
     {{- end }}
+    {{- range include "piko.tcpPorts" . | fromJsonArray }}
+    - name: tcp-{{ . }}
+      port: {{ . }}
+      targetPort: tcp-{{ . }}
+      protocol: TCP
+      appProtocol: tcp
+    {{- end }}
     {{- if .Values.server.dnsPort }}
     - name: dns
       port: 53

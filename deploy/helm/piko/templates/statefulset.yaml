@@ -147,6 +147,11 @@ spec:
               containerPort: {{ . }}
               protocol: TCP
             {{- end }}
+            {{- range include "piko.tcpPorts" . | fromJsonArray }}
+            - name: tcp-{{ . }}
+              containerPort: {{ . }}
+              protocol: TCP
+            {{- end }}
             {{- with .Values.server.dnsPort }}
             - name: dns
               containerPort: {{ . }}

@@ -1,6 +1,7 @@
 import { DENIALS } from '../../../auth/denial.ts'
 import { whenKnown } from '../../../auth/port-gate.ts'
 import type { RevokedTokens } from '../../../auth/revoked-tokens.ts'
+import type { RouteKey } from '../../../cluster/route-key.ts'
 import { fieldValue } from '../../../http/fields.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { NetworkSet } from '../../../net/limits/network-set.ts'
@@ -10,6 +11,7 @@ import type { AccessMethod, Proof } from '../access-method.ts'
 import type { Verdict } from '../access-request.ts'
 import type { Caller } from '../caller.ts'
 import { hasBearer, lacksKeys, type PortToken } from '../port-token.ts'
+import { namesClients, standInRefusal } from '../tcp-port.ts'
 import { unmetCondition } from './claim-conditions.ts'
 import type { AccessRule, Admission } from './settings.ts'
 
@@ -17,6 +19,7 @@ export interface RuleCheckOptions {
   readonly methods: ReadonlyMap<string, AccessMethod>
   readonly token: PortToken
   readonly revoked: Pick<RevokedTokens, 'has'>
+  readonly mayServeHttp: (routeKey: RouteKey) => boolean
 }
 
 /** Why one way of a rule does not admit a request. */
@@ -54,7 +57,16 @@ export class RuleCheck {
     if (rule.allow.includes('public')) return this.options.token.doubt(check)
     if (rule.preflight && isPreflight(check.request)) return undefined
     if (rule.allow.length === 0 || check.request.protocol === 'TLS') return NOBODY
+    if (check.port !== undefined) return this.standIn(check, rule)
     return this.tryFrom(0, check, rule, undefined)
+  }
+
+  /** A TCP port at a rule that allows `token`. An open connection has its listener already. */
+  private standIn({ port, opening, routeKey }: AccessCheck, rule: AccessRule): Verdict {
+    const current = port?.()
+    if (current === undefined || !namesClients(current)) return NOBODY
+    const isSettled = opening?.choice.rules.some(({ allow }) => allow.includes('token')) === true
+    return standInRefusal(rule, !isSettled && this.options.mayServeHttp(routeKey))
   }
 
   private isInNetworks({ clientAddress, isDoubtful }: AccessCheck, rule: AccessRule): boolean {

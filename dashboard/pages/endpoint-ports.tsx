@@ -1,0 +1,57 @@
+import type { JSX } from 'preact'
+import type { PortDocument } from '../../src/server/features/ports/port-operations.ts'
+import { formatHostPort } from '../../src/std/host-port.ts'
+import { useApp, useDocument } from '../app.ts'
+import { Action } from '../parts/action.tsx'
+import { type Column, DataTable } from '../parts/data-table.tsx'
+import { State } from '../parts/state.tsx'
+import { Until } from '../parts/time.tsx'
+import type { CommandEndpoint } from './client-commands.ts'
+
+const COLUMNS: readonly Column<PortDocument>[] = [
+  { title: 'Address', cell: (port) => <code>{formatHostPort(port)}</code> },
+  {
+    title: 'Open to',
+    cell: (port) =>
+      port.public ? 'Everybody' : port.networks.join(', ') || 'Clients that need no token',
+  },
+  {
+    title: 'Ends',
+    cell: ({ until, source }) =>
+      until ? <Until time={until} /> : source === 'file' ? 'Never: it is in the file' : 'Never',
+  },
+  {
+    title: 'State',
+    cell: ({ cause }) => <State tone={cause ? 'bad' : 'good'}>{cause ?? 'Open'}</State>,
+  },
+]
+
+/** The TCP ports that lead to an endpoint; nothing without any. */
+export function EndpointPorts(props: { endpoint: Required<CommandEndpoint> }): JSX.Element | null {
+  const { api } = useApp()
+  const query = new URLSearchParams({
+    endpoint: props.endpoint.id,
+    tenant: props.endpoint.tenantId,
+  })
+  const { value, refresh } = useDocument<{ ports: PortDocument[] }>(`/ports?${query}`, 5_000)
+  if (!value?.ports.length) return null
+  const close = ({ port, source }: PortDocument) => {
+    const run = async (): Promise<string> => {
+      await api.call('DELETE', `/ports/${port}`)
+      refresh()
+      return 'Closed.'
+    }
+    return source === 'api' && <Action label="Close" question="Its connections end." run={run} />
+  }
+  return (
+    <section>
+      <h2>TCP ports</h2>
+      <DataTable
+        caption="TCP ports"
+        columns={[...COLUMNS, { title: '', cell: close }]}
+        rows={value.ports}
+        keyOf={formatHostPort}
+      />
+    </section>
+  )
+}

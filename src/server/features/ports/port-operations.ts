@@ -1,0 +1,248 @@
+import { isNetwork } from '../../../net/limits/network-set.ts'
+import { DAY_MS, parseDuration } from '../../../std/duration.ts'
+import { isHostLabel } from '../../../std/host-label.ts'
+import { parseHostPort } from '../../../std/host-port.ts'
+import { chooseRules } from '../../access/rules/rule-choice.ts'
+import { namesClients, standInRefusal, type TcpPort } from '../../access/tcp-port.ts'
+import { ENDPOINT_PARAMETERS, endpointError, WRITTEN } from '../../admin/api/members.ts'
+import { ApiError, operation } from '../../admin/api/operation.ts'
+import {
+  flag,
+  integer,
+  list,
+  mayBeEmpty,
+  nonEmpty,
+  object,
+  optional,
+  text,
+  time,
+  timeText,
+  type ValueOf,
+  word,
+} from '../../admin/api/schema.ts'
+import type { ProxyConfig } from '../../proxy/settings.ts'
+import { PUBLIC_WITH_NETWORKS, rangeOf, TCP_PORTS_MAX } from '../../proxy/tcp-port-settings.ts'
+import type { ListedPort } from '../../proxy/tcp-ports.ts'
+import type { Written } from '../../records/record-backend.ts'
+import type { NodeServices } from '../feature.ts'
+import { PORT } from './port-record.ts'
+
+/** How long the number of a port that has ended is not given out: its clients may come back. */
+export const REST_MS = 3_600_000
+
+const DURATION_MAX_MS = 366 * DAY_MS
+const NETWORKS_MAX = 100
+
+/** How many numbers an opening tries, when other operators take them at the same time. */
+const OPEN_TRIES = 8
+
+interface PortSource {
+  readonly node: NodeServices
+  readonly settings: () => ProxyConfig
+}
+
+const PLACE = {
+  host: text('The host that clients connect to: by `proxy.public_url`, or that of this node.'),
+  port: integer('The number of the port.'),
+  until: optional(time('When it ends. Missing if it stays until it is closed.')),
+}
+
+const portDocument = object('TcpPort', 'A TCP port that leads to an endpoint.', {
+  ...PLACE,
+  endpoint_id: text('The endpoint.'),
+  tenant_id: text('Its tenant; empty outside of tenants.'),
+  source: word('`file`: it is in `proxy.tcp_ports` of this node.', ['file', 'api']),
+  networks: list('Who may connect without a token.', text('An address or a network.')),
+  public: flag('Whether everybody may connect without a token.'),
+  cause: optional(text('Why it takes no connections at this node. Else missing.')),
+})
+
+export type PortDocument = ValueOf<typeof portDocument>
+
+const listPorts = operation({
+  id: 'listPorts',
+  method: 'GET',
+  path: '/ports',
+  scope: 'read',
+  summary: 'The TCP ports, by number.',
+  query: {
+    endpoint: optional(mayBeEmpty(text('Only those of this endpoint.'))),
+    tenant: optional(mayBeEmpty(text('Only those of this tenant.'))),
+  },
+  response: object('TcpPorts', 'The TCP ports.', { ports: list('The ports.', portDocument) }),
+  respond: (source: PortSource, { query: { endpoint, tenant } }) => ({
+    ports: source.node.proxy.tcpPorts
+      .list()
+      .filter(({ port }) => (endpoint ?? port.endpointId) === port.endpointId)
+      .filter(({ port }) => (tenant ?? port.tenantId) === port.tenantId)
+      .map((listed) => documentOf(source, listed)),
+  }),
+})
+
+const openPort = operation({
+  id: 'openPort',
+  method: 'POST',
+  path: '/endpoints/{id}/ports',
+  scope: 'write',
+  summary: 'Opens a port of `proxy.tcp_port_range` for an endpoint, on all nodes.',
+  description:
+    'Its clients have no token. If the endpoint needs one, the port needs `networks` or ' +
+    '`public`. An endpoint that can have no port is refused with 409.',
+  ...ENDPOINT_PARAMETERS,
+  body: object('NewTcpPort', 'For whom, and for how long.', {
+    for: optional(nonEmpty(text('At most a year: `1h`. Without it, until the port is closed.'))),
+    networks: optional(
+      nonEmpty(list('Who may connect.', nonEmpty(text('An address or a network.')))),
+    ),
+    public: optional(flag('Everybody may connect.')),
+  }),
+  auditFields: (body) => ({
+    duration: body.for ?? 'unlimited',
+    networks: body.public === true ? 'public' : (body.networks ?? []).join(','),
+  }),
+  response: object('TcpPortOpened', 'The port is open.', { ...PLACE, ...WRITTEN }),
+  respond: async (source: PortSource, { params: { id }, query: { tenant }, body }) => {
+    const { records, tenants, events, proxy } = source.node
+    const { networks = [], public: isPublic = false } = body
+    const durationMs = body.for === undefined ? undefined : (parseDuration(body.for) ?? 0)
+    const mistake = mistakeOf(durationMs, { networks, isPublic })
+    if (mistake !== undefined) return new ApiError(400, mistake)
+    const error = endpointError(tenants, tenant, id)
+    if (error !== undefined) return error
+    const incarnation = tenants.incarnationOf(tenant)
+    const wanted = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
+    const cause = whyNoPort(source.node, wanted)
+    if (cause !== undefined)
+      return new ApiError(409, `${JSON.stringify(id)} gets no port: ${cause}`)
+    // The earliest time that may be true: neither the port nor the rest is too long by it.
+    const nowMs = await records.trustedMs()
+    const port = { ...wanted, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
+    const taken = await takeNumber(source, port, nowMs)
+    if (taken instanceof ApiError) return taken
+    const { number, written } = taken
+    const place = placeOf(source, port, number)
+    const data = { port: number, networks, public: isPublic, until: place.until }
+    events.emit({ type: 'port.opened', subject: id, tenantId: tenant, data })
+    await proxy.tcpPorts.settled()
+    const failure = proxy.tcpPorts.list().find((listed) => listed.number === number)?.failure
+    const warnings = [...(written.warnings ?? []), failure ?? []].flat()
+    return { ...place, ...written, ...(warnings.length > 0 && { warnings }) }
+  },
+})
+
+const closePort = operation({
+  id: 'closePort',
+  method: 'DELETE',
+  path: '/ports/{port}',
+  scope: 'write',
+  summary: 'Closes a port of the range.',
+  description: 'Its connections end within 2 s, and its number rests for an hour.',
+  params: { port: text('The number of the port.', { maxLength: 5 }) },
+  response: object('TcpPortClosed', 'The port is closed.', WRITTEN),
+  respond: async ({ node: { records } }: PortSource, { params: { port } }) => {
+    // Also one whose time is over here: the clock of another node may be behind.
+    if (records.has(PORT, port)) return records.delete(PORT, port)
+    const advice = 'GET /api/v1/ports lists all'
+    return new ApiError(404, `no port ${JSON.stringify(port)} of the range is open; ${advice}`)
+  },
+})
+
+export const PORT_OPERATIONS = [listPorts, openPort, closePort]
+
+/**
+ * Tells operators why no client could use a port, as far as this node knows now. It admits
+ * nobody: AccessControl decides over each connection.
+ */
+export function whyNoPort(node: NodeServices, port: TcpPort): string | undefined {
+  const { tenants, table, accessRules, authentication } = node
+  const { tenantId, endpointId, incarnation } = port
+  const isGone = tenants.get(tenantId) === undefined || tenants.isReplaced(tenantId, incarnation)
+  if (tenantId !== '' && isGone) return 'its tenant was deleted'
+  const routeKey = tenants.routeKeyOf(tenantId, endpointId)
+  if (table.listeners.of(routeKey)?.isNetwork === true) {
+    return 'the endpoint is a network; make a network service of the target, and use that'
+  }
+  const choice = chooseRules(accessRules.of(routeKey), { target: '', isTcp: true, fields: [] })
+  const [rule] = choice.rules
+  if (choice.why === 'http-only') return 'the rules of the endpoint admit HTTP requests only'
+  if (rule?.allow.length === 0) return 'the rule of the endpoint admits nobody'
+  const isOpen = rule?.allow.includes('public') ?? (authentication.proxy.isOpen && tenantId === '')
+  if (!namesClients(port) && node.config.proxy.tls.clientCas !== '') {
+    return 'clients need a certificate, so the port needs networks or public'
+  }
+  if (isOpen) return undefined
+  if (!namesClients(port)) return 'the endpoint needs a token, so the port needs networks or public'
+  const isHttp = table.servedBy(routeKey).length > 0 && table.mayServeHttp(routeKey)
+  return rule && standInRefusal(rule, isHttp)?.error
+}
+
+function mistakeOf(
+  durationMs: number | undefined,
+  { networks, isPublic }: Pick<TcpPort, 'networks' | 'isPublic'>,
+): string | undefined {
+  if (durationMs !== undefined && (durationMs <= 0 || durationMs > DURATION_MAX_MS)) {
+    return 'for must be a duration above 0 of at most a year: 1h'
+  }
+  if (networks.length > NETWORKS_MAX) return `a port has at most ${NETWORKS_MAX} networks`
+  const wrong = networks.find((network) => !isNetwork(network))
+  if (wrong !== undefined)
+    return `networks: ${JSON.stringify(wrong)} is not an address or a network`
+  return isPublic && networks.length > 0 ? PUBLIC_WITH_NETWORKS : undefined
+}
+
+/**
+ * Writes the port under the number that has rested longest. So even a clock that is wrong gives out
+ * a recent number only when there is no other.
+ */
+async function takeNumber(
+  { node: { records, proxy }, settings }: PortSource,
+  port: TcpPort,
+  nowMs: number,
+): Promise<{ number: number; written: Written } | ApiError> {
+  const range = rangeOf(settings().tcpPortRange)
+  if (range === undefined) return new ApiError(409, 'this node has no proxy.tcp_port_range')
+  const endMsOf = (number: number): number => {
+    const held = records.get(PORT, String(number))?.value
+    return held ? (held.untilMs ?? Infinity) : (records.deletedMs(PORT, String(number)) ?? 0)
+  }
+  const hasRested = (number: number): boolean => endMsOf(number) + REST_MS <= nowMs
+  const numbers = Array.from({ length: range.last - range.first + 1 }, (_, i) => range.first + i)
+  for (let tries = 0; tries < OPEN_TRIES; tries++) {
+    if (proxy.tcpPorts.list().filter(({ isFixed }) => !isFixed).length >= TCP_PORTS_MAX) {
+      return new ApiError(409, `at most ${TCP_PORTS_MAX} ports of the range are open at once`)
+    }
+    const free = numbers.filter(hasRested)
+    const oldestMs = Math.min(...free.map(endMsOf))
+    const oldest = free.filter((number) => endMsOf(number) === oldestMs)
+    const number = oldest[Math.floor(Math.random() * oldest.length)]
+    if (number === undefined) {
+      return new ApiError(409, 'each port of proxy.tcp_port_range is open, or rests for an hour')
+    }
+    const { swap } = await records.readForSwap(PORT, String(number))
+    const written = hasRested(number) ? await swap({ value: port }) : undefined
+    if (written !== undefined) return { number, written }
+  }
+  return new ApiError(409, 'other requests are opening ports; try again')
+}
+
+function placeOf({ node, settings }: PortSource, { endpointId, untilMs }: TcpPort, port: number) {
+  const { publicUrl } = settings()
+  const host = URL.canParse(publicUrl)
+    ? new URL(publicUrl).hostname.replace('*', isHostLabel(endpointId) ? endpointId : 'tcp')
+    : (parseHostPort(node.table.localNode.proxyAddress)?.host ?? '')
+  const until = untilMs === undefined ? undefined : timeText(untilMs)
+  return { host: host.replaceAll(/[[\]]/g, ''), port, until }
+}
+
+function documentOf(source: PortSource, listed: ListedPort): PortDocument {
+  const { port, number, isFixed, failure } = listed
+  return {
+    ...placeOf(source, port, number),
+    endpoint_id: port.endpointId,
+    tenant_id: port.tenantId,
+    source: isFixed ? 'file' : 'api',
+    networks: port.networks,
+    public: port.isPublic,
+    cause: failure ?? whyNoPort(source.node, port),
+  }
+}

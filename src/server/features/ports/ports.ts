@@ -1,0 +1,67 @@
+import { shownName } from '../../tenants/route-key.ts'
+import type { TcpPort } from '../../access/tcp-port.ts'
+import type { Fault } from '../../problems/problem-list.ts'
+import { hasEnded } from '../../proxy/tcp-ports.ts'
+import { recordHandler } from '../../records/record-kind.ts'
+import { defineFeature, type NodeServices } from '../feature.ts'
+import { PORT_OPERATIONS, whyNoPort } from './port-operations.ts'
+import { PORT } from './port-record.ts'
+
+/** How often the node looks for ports that have ended. */
+const CHECK_MS = 500
+
+/** Operators open TCP ports of the range on any node; each node then listens on them. */
+export const ports = defineFeature({
+  operations: PORT_OPERATIONS,
+  build: (node, primary) => {
+    const { records, events, nodeId, proxy } = node
+    /** The ports that were open at the last look, or since. */
+    const open = new Map<string, TcpPort>()
+    let timer: NodeJS.Timeout | undefined
+    // A port also ends by its time or with its tenant, which every node sees: the oldest tells.
+    const reportEnds = (): void => {
+      for (const [key, port] of open) {
+        if (!hasEnded(port) && records.has(PORT, key)) continue
+        open.delete(key)
+        if (primary?.order.firstWith('tcp-ports') !== nodeId) continue
+        const { endpointId: subject, tenantId } = port
+        events.emit({ type: 'port.closed', subject, tenantId, data: { port: Number(key) } })
+      }
+    }
+    primary?.problems.watch(() => faultsOf(node))
+    return {
+      node,
+      settings: () => (primary?.configuration.inForce ?? node.config).proxy,
+      recordHandlers: [
+        recordHandler(PORT, (key, record) => {
+          // An import may have any key.
+          if (!/^[1-9]\d{0,4}$/.test(key)) return
+          proxy.tcpPorts.set(Number(key), record?.value)
+          if (primary && record && !hasEnded(record.value)) open.set(key, record.value)
+        }),
+      ],
+      start: async () => {
+        for (const key of open.keys()) if (!records.has(PORT, key)) open.delete(key)
+        timer = setInterval(reportEnds, CHECK_MS).unref()
+      },
+      close: () => clearInterval(timer),
+    }
+  },
+})
+
+/** A port of the range that a later rule has closed is no fault: the operator wanted that. */
+function faultsOf(node: NodeServices): Fault[] {
+  return node.proxy.tcpPorts.list().flatMap(({ port, number, isFixed, failure }) => {
+    const cause = failure ?? (isFixed ? whyNoPort(node, port) : undefined)
+    if (cause === undefined) return []
+    const name = shownName(node.tenants.routeKeyOf(port.tenantId, port.endpointId))
+    return {
+      code: 'port-unavailable',
+      subject: String(number),
+      text: `the TCP port ${number} of ${name} takes no connections: ${cause}`,
+      remedy: isFixed
+        ? 'mend the cause, or change proxy.tcp_ports; the node tries again every second'
+        : `mend the cause, or use "piko admin port close ${number}" and open another`,
+    }
+  })
+}

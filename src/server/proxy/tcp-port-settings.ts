@@ -1,0 +1,86 @@
+import { flag } from '../../config/schema/number-fields.ts'
+import { type ConfigOf, type Diagnostic, items, section } from '../../config/schema/section.ts'
+import { address, text } from '../../config/schema/text-fields.ts'
+import { endpointIdError } from '../../net/endpoint-id.ts'
+import { networks } from '../../net/limits/settings.ts'
+
+/** The numbers that a range may have. */
+export const RANGE_SIZE_MAX = 10_000
+
+/** The ports of the file, and those of the range that are open at once. Each takes a descriptor. */
+export const TCP_PORTS_MAX = 1_000
+
+export const PUBLIC_WITH_NETWORKS = 'public admits everybody: use it or networks, not both'
+
+const portSection = section(
+  {
+    bindAddr: address({ required: true, help: 'Address that clients connect to, such as :5432.' }),
+    endpoint: text({ required: true, help: 'The endpoint that gets the connections.' }),
+    tenant: text({ ifEmpty: 'refused', help: 'The tenant that the endpoint belongs to.' }),
+    networks: networks({
+      ifEmpty: 'refused',
+      help: 'Addresses or networks (10.0.0.0/8) that may connect, without a token.',
+    }),
+    public: flag({ help: 'Whether everybody may connect, without a token.' }),
+  },
+  {
+    *check({ endpoint, tenant, networks: listed, public: isPublic }) {
+      const error = endpointIdError(endpoint, tenant)
+      if (error !== undefined) yield { at: 'endpoint', text: error }
+      if (isPublic && listed.length > 0) yield { at: 'public', text: PUBLIC_WITH_NETWORKS }
+    },
+  },
+)
+
+/** `proxy.tcp_ports` */
+export const tcpPortsSetting = items(portSection, {
+  ifEmpty: 'harmless',
+  reload: true,
+  called: { noun: 'endpoint', by: 'endpoint' },
+  help:
+    'TCP ports that each lead to one endpoint, for clients such as ssh and psql. If the endpoint ' +
+    'needs a token, the port needs networks or public.',
+})
+
+/** `proxy.tcp_port_range` */
+export const tcpPortRangeSetting = text({
+  ifEmpty: 'harmless',
+  reload: true,
+  allowed: `the first and the last of at most ${RANGE_SIZE_MAX} ports: 20000-20999`,
+  check: (range) => (range === '' || rangeOf(range) ? undefined : 'not a range of ports'),
+  help:
+    'The ports that "piko admin port open" gives out, at the host of bind_addr. Give all nodes ' +
+    'the same range.',
+})
+
+export interface TcpPortSettings {
+  readonly tcpPorts: readonly ConfigOf<typeof portSection>[]
+  readonly tcpPortRange: string
+}
+
+/** Undefined without a valid range. */
+export function rangeOf(range: string): { first: number; last: number } | undefined {
+  const [, first = 0, last = 0] = /^(\d{1,5})-(\d{1,5})$/.exec(range)?.map(Number) ?? []
+  const isValid = first > 0 && first <= last && last <= 65_535 && last - first < RANGE_SIZE_MAX
+  return isValid ? { first, last } : undefined
+}
+
+export function isInRange(range: string, port: number): boolean {
+  const { first = 1, last = 0 } = rangeOf(range) ?? {}
+  return port >= first && port <= last
+}
+
+/** Too many ports, and ports whose tenant does not exist. */
+export function* tcpPortMistakes(
+  { tcpPorts }: TcpPortSettings,
+  tenants: readonly { readonly id: string }[],
+): Generator<Diagnostic> {
+  if (tcpPorts.length > TCP_PORTS_MAX) {
+    yield { at: 'proxy', text: `tcp_ports has more than ${TCP_PORTS_MAX} ports` }
+  }
+  for (const { endpoint, tenant } of tcpPorts) {
+    if (tenant === '' || tenants.some(({ id }) => id === tenant)) continue
+    const mistake = `tcp_ports: the tenant ${tenant} of ${endpoint} is not in upstream.tenants`
+    yield { at: 'proxy', text: mistake }
+  }
+}
