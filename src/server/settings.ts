@@ -22,6 +22,8 @@ import {
 import { clusterMistakes, ruleWarnings, sharedPorts } from './node/port-exposure.ts'
 import { foreignTenants } from './hosts/host-settings.ts'
 import { tenantlessRules } from './access/rules/rule-advice.ts'
+import { sharedOriginMistakes } from './access/public-neighbour.ts'
+import { isAuthEnabled } from '../auth/settings.ts'
 import { loginMistakes } from './access/login-settings.ts'
 import { proxySection } from './proxy/settings.ts'
 import { tcpPortMistakes } from './proxy/tcp-port-settings.ts'
@@ -101,6 +103,10 @@ export const serverConfig = section(
       yield* downloadMistakes(config)
       yield* tcpPortMistakes(config.proxy, config.upstream.tenants)
       yield* foreignTenants(config.proxy.hosts, config.upstream.tenants)
+      yield* sharedOriginMistakes(config.proxy, {
+        isOpen: !isAuthEnabled(config.proxy.auth),
+        hasNamespaces: config.upstream.tenantNamespaces !== false,
+      })
     },
   },
 )

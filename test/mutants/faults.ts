@@ -13,6 +13,7 @@ import { LOGIN_FAULTS } from './login-faults.ts'
 import { NEIGHBOUR_FAULTS } from './neighbour-faults.ts'
 import { OAUTH_FAULTS } from './oauth-faults.ts'
 import { OUTAGE_FAULTS } from './outage-faults.ts'
+import { PATH_FAULTS } from './path-faults.ts'
 import { PROTOCOL_FAULTS } from './protocol-faults.ts'
 import { READINESS_FAULTS } from './readiness-faults.ts'
 import { RECORD_FAULTS } from './record-faults.ts'
@@ -38,6 +39,7 @@ export const FAULTS: readonly Fault[] = [
   ...LINK_FAULTS,
   ...LOGIN_FAULTS,
   ...OAUTH_FAULTS,
+  ...PATH_FAULTS,
   ...ACME_FAULTS,
   ...ZONE_FAULTS,
   ...ENROLLMENT_FAULTS,

@@ -9,7 +9,7 @@ const IN_RESOURCE = {
 export const OAUTH_FAULTS: readonly Fault[] = [
   {
     name: 'stream-token-opens-other-rule',
-    search: 'return rules[0] === this.rule',
+    search: 'return ruleOf(target) === this.rule',
     replace: 'return true',
     why: 'A token for a stream opens the messages that another rule guards.',
     ...IN_RESOURCE,
@@ -44,8 +44,8 @@ export const OAUTH_FAULTS: readonly Fault[] = [
   },
   {
     name: 'message-names-own-metadata',
-    search: 'this.isMessage() ? undefined : ',
-    replace: '',
+    search: 'const metadata = this.isMessage()',
+    replace: 'const metadata = false',
     why: 'A client of an SSE server cannot renew its token.',
     ...IN_RESOURCE,
   },

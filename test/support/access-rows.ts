@@ -13,6 +13,8 @@ export interface AccessRow {
   readonly endpoint: string
   readonly name: string
   readonly path?: string
+  /** A host with paths, in place of the endpoint's own. TCP and TLS name the endpoint. */
+  readonly host?: string
   readonly headers?: Record<string, string>
   /** Over HTTP/1.1, HTTP/2 and as a WebSocket; 200 stands for a response of the service. */
   readonly status: number
@@ -25,6 +27,8 @@ export interface AccessRow {
 
 /** The trusted proxies of the nodes. Clients have the address 127.0.0.1. */
 export const PROXIES = { outer: '127.0.0.8', inner: '127.0.0.9' }
+
+const PATHS = 'paths.example.com'
 
 const key = makeSigningKey('HS256')
 const providerKey = makeSigningKey('RS256')
@@ -149,6 +153,32 @@ async function rows(proxy: HostPort, provider: OpenIdProvider): Promise<AccessRo
     { ...(await link('nobody')), status: 403 },
     { ...(await link('basic')), status: 401, tcp: 403 },
     { ...(await link('unruled')), status: 200, tcp: 401, passesTls: true },
+    {
+      endpoint: 'public',
+      name: 'at a path',
+      host: PATHS,
+      path: '/public/a',
+      status: 200,
+      passesTls: true,
+    },
+    { endpoint: 'token', name: 'at a path', host: PATHS, path: '/token', status: 401 },
+    {
+      endpoint: 'token',
+      name: 'a token, a path',
+      host: PATHS,
+      path: '/token',
+      headers: ops,
+      status: 200,
+    },
+    { endpoint: 'token', name: 'an odd path', host: PATHS, path: '/Token', status: 400, tcp: 401 },
+    {
+      endpoint: 'token',
+      name: 'no such path',
+      host: PATHS,
+      path: '/tokens',
+      status: 404,
+      tcp: 401,
+    },
     { endpoint: 'unruled', name: 'a token', headers: ops, status: 200, passesTls: true },
     { endpoint: 'unruled', name: 'no token', status: 401, passesTls: true },
   ]
@@ -180,6 +210,7 @@ export async function accessTable() {
       ...new Set([...access.map(({ endpoint }) => endpoint), 'unruled', 'tls-unruled']),
     ].map((endpoint) => ({ bind_addr: '127.0.0.1:0', endpoint, networks: ['127.0.0.1'] })),
     public_url: 'https://*.piko.test',
+    hosts: ['public', 'token'].map((endpoint) => ({ host: PATHS, path: `/${endpoint}`, endpoint })),
     login: { issuer: provider.issuer, ...client },
     access,
   }

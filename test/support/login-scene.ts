@@ -19,6 +19,7 @@ const RULES = [
 export interface NodeOptions {
   readonly access?: readonly object[]
   /** Further settings of these sections. */
+  readonly proxy?: object
   readonly login?: object
   readonly cluster?: object
   readonly admin?: object
@@ -78,6 +79,7 @@ export class LoginScene {
   async startNode(options: NodeOptions = {}): Promise<ClusterMember> {
     const { access = RULES, login, cluster, admin = {}, flags = [] } = options
     const proxy = { public_url: this.url('*'), login: { ...this.client, ...login }, access }
+    Object.assign(proxy, options.proxy)
     const yaml = JSON.stringify({ cluster: { secret: CLUSTER_SECRET, ...cluster }, proxy, admin })
     this.started += 1
     const node = await startMember(`n${this.started}`, flags, yaml)

@@ -180,7 +180,7 @@ test.each(Object.keys(WAYS))('%s: only what a rule admits reaches the service', 
   )
   const attempt = async (row: AccessRow, { protocol, chain }, id: string) => {
     const { endpoint, path = '/' } = row
-    const headers = { host: `${endpoint}.piko.test`, ...row.headers }
+    const headers = { host: row.host ?? `${endpoint}.piko.test`, ...row.headers }
     const one = { proxy, endpoint, target: `${path}?${id}`, headers }
     return PROTOCOLS[protocol]!(behind(one, protocol, chain))
   }

@@ -297,3 +297,27 @@ test('links: token create prints one, and token inspect and access explain know 
     })
   }
 })
+
+test('links: below a path, it opens that endpoint, and not beside a public one', async () => {
+  const other = 'other.piko.test'
+  const hosts = [HOST, other].flatMap((host) => [
+    { host, path: '/api', endpoint: 'api', strip_path: true },
+    { host, path: '/www', endpoint: 'www', share_origin: host === HOST },
+    { host, endpoint: 'shop' },
+  ])
+  const { proxy, seen } = await startScene({ hosts })
+  const sessionAt = async (host: string) => {
+    const token = await linkToken(key, host, { piko: { link: host, connect: 'api' } })
+    const { headers } = await visit(proxy, host, `/api/x?piko-link=${token}`)
+    expect(headers.location).toBe('/api/x')
+    return { cookie: headers['set-cookie'][0].split(';')[0] }
+  }
+  const session = await sessionAt(HOST)
+  await expect.poll(async () => (await visit(proxy, HOST, '/api/x', session)).status).toBe(200)
+  expect((await visit(proxy, HOST, '/', session)).status).toBe(401)
+  const exposed = await sessionAt(other)
+  for (const headers of [exposed, { ...exposed, 'x-piko-endpoint': 'api' }]) {
+    expect((await visit(proxy, other, '/api/x', headers)).status).toBe(403)
+  }
+  expect(seen).toMatchObject([{ url: '/x' }])
+})

@@ -432,3 +432,27 @@ test('an address that is not verified gets a 403, whose challenge names no error
   const { status, headers } = await ask(node, '/mcp', await sign({ email }))
   expect(`${status} ${headers['www-authenticate']}`).toMatch(/^403 Bearer scope="call", resource_/)
 })
+
+test('below a path of a host, the resource and its metadata have the prefix', async () => {
+  const hosts = [
+    { host: HOST, path: '/a', endpoint: 'tools', strip_path: true },
+    { host: HOST, endpoint: 'web' },
+  ]
+  const rules = [
+    { ...RULE, path: '/mcp' },
+    { ...RULE, endpoint: 'web' },
+  ]
+  const { node, sign } = await startGuarded(rules, { more: { hosts } })
+  const resource = `https://${HOST}/a/mcp`
+  expect((await ask(node, '/a/mcp')).headers['www-authenticate']).toContain(
+    `resource_metadata="https://${HOST}${METADATA}/a/mcp"`,
+  )
+  const metadata = await ask(node, `${METADATA}/a/mcp`)
+  expect(JSON.parse(String(metadata.body))).toMatchObject({ resource })
+  const token = await sign({ aud: resource })
+  await expect.poll(async () => (await ask(node, '/a/mcp/x', token)).status).toBe(200)
+  expect((await ask(node, '/a/mcp', token, { 'x-piko-endpoint': 'web' })).status).toBe(401)
+  for (const aud of [MCP, `https://${HOST}`]) {
+    expect((await ask(node, '/a/mcp', await sign({ aud }))).status).toBe(401)
+  }
+})

@@ -4,7 +4,7 @@ import { BodyDecoder, type BodyHandler } from '../../http1/body/body-decoder.ts'
 import { type Fields, fieldValue } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { HeadReader } from '../../http1/head/head-reader.ts'
-import { HttpViolation } from '../../http1/head/violation.ts'
+import type { HttpViolation } from '../../http1/head/violation.ts'
 import { agentTimeoutMs } from '../../http1/response-timeout.ts'
 import { isPlainError } from '../../http2/cause.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
@@ -186,7 +186,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     if (progress.kind === 'more') return
     if (progress.kind === 'violation') return this.respond(badRequest(progress.violation.message))
     const request = readServiceRequest(progress.text, this.options)
-    if (request instanceof HttpViolation) return this.respond(badRequest(request.message))
+    if ('status' in request) return this.respond(request)
     if (request.kind === 'connection-over') return this.unbind(request.connectionId)
     this.startForwarding(request, progress.rest)
   }

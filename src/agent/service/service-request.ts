@@ -7,8 +7,10 @@ import { parseRequestHead, type RequestHead } from '../../http1/head/head-parser
 import { formatRequestHead } from '../../http1/head/head-writer.ts'
 import { withoutHopByHop, wantsUpgrade } from '../../http/hop-by-hop.ts'
 import { isIdempotent } from '../../http/idempotent.ts'
+import { ANY_PATH, PATH_FIELDS, readPath } from '../../http/request-path.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import type { HeadRewrite } from '../../net/http/head-rewrite.ts'
+import { badRequest, type LocalReply } from '../../net/http/local-reply.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 import type { Sender } from './own-connections.ts'
 import type { ServiceTrace, ServiceTracer } from './service-trace.ts'
@@ -48,23 +50,27 @@ export interface ReadOptions {
   readonly rewrite?: HeadRewrite | undefined
 }
 
-/** Reads the head of a stream. */
+const LEAVES_BASE = badRequest('the request could leave the path of the service')
+
+/** Reads the head of a stream, or refuses it. */
 export function readServiceRequest(
   text: string,
   { basePath, tracer, rewrite }: ReadOptions,
-): ServiceRequest | ConnectionOver | HttpViolation {
+): ServiceRequest | ConnectionOver | LocalReply {
   const head = parseRequestHead(text)
-  if (head instanceof HttpViolation) return head
+  if (head instanceof HttpViolation) return badRequest(head.message)
   const framing = requestBodyFraming(head)
-  if (framing instanceof HttpViolation) return framing
+  if (framing instanceof HttpViolation) return badRequest(framing.message)
   const connectionId = takeConnectionId(head)
   if (connectionId !== undefined && fieldValue(head.fields, CONNECTION_OVER_FIELD) !== undefined) {
     return { kind: 'connection-over', connectionId }
   }
   const late = takeLateTrailers(head.fields)
   const upgrade = wantsUpgrade(head.fields)
+  if (basePath !== '' && mayLeaveBase(head.target, upgrade)) return LEAVES_BASE
   const trace = tracer.begin(head, upgrade !== undefined)
-  const passed = withoutHopByHop(head.fields)
+  let passed = withoutHopByHop(head.fields)
+  if (basePath !== '') passed = withoutPathFields(passed)
   const fields = rewrite?.request(head.method, passed) ?? passed
   const hasTrailers = framing.kind === 'length' && late === 'has-and-takes'
   return {
@@ -80,6 +86,18 @@ export function readServiceRequest(
     isIdempotent: isIdempotent(head.method),
     trace,
   }
+}
+
+/** After an upgrade to HTTP/2 or TLS (RFC 2817) the client would write its own paths. */
+function mayLeaveBase(target: string, upgrade = ''): boolean {
+  if (/(?:^|,)\s*(?:h2|http|tls)/i.test(upgrade)) return true
+  return target !== '*' && readPath(target) === ANY_PATH
+}
+
+/** In any spelling: CGI turns the signs in a name into one (RFC 3875 §4.1.18). */
+function withoutPathFields(fields: Readonly<Fields>): Fields {
+  const usual = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '-')
+  return fields.filter((_, i) => !PATH_FIELDS.includes(usual(fields[i - (i % 2)] as string)))
 }
 
 /** Removes the client connection's id from the head, so that it reaches no service and no log. */

@@ -91,8 +91,10 @@ const explain = defineCommand({
     const query = { url, ...own }
     const call = { what: `explain ${url}`, method: 'GET', path: 'access/explain', query } as const
     const value = (await callApi(config, call)) as ExplanationDocument
-    const rows = [[value.endpoint_id, value.admits, value.applied.join(' '), value.why]]
-    const headings = ['ENDPOINT', 'ADMITS', 'RULES', 'WHY']
+    const paths = value.host_path === undefined ? [] : [value.host_path, value.path]
+    const rows = [[value.endpoint_id, ...paths, value.admits, value.applied.join(' '), value.why]]
+    const ofPaths = paths.length === 0 ? [] : ['HOST PATH', 'SERVICE GETS']
+    const headings = ['ENDPOINT', ...ofPaths, 'ADMITS', 'RULES', 'WHY']
     context.print(renderStatus({ value, headings, rows }, config.output))
     return ExitCode.ok
   },

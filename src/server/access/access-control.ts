@@ -23,12 +23,13 @@ import { firstReply, type Verdict } from './access-request.ts'
 import type { Client } from './client-address.ts'
 import type { EndpointPolicies } from './endpoint-policy.ts'
 import { Links } from './links.ts'
-import { PortToken } from './port-token.ts'
+import { lacksKeys, PortToken } from './port-token.ts'
 import { RuleCheck } from './rules/rule-check.ts'
 import { chooseRules } from './rules/rule-choice.ts'
 import type { RuleRates } from './rules/rule-rates.ts'
 import { serviceRequest } from './service-request.ts'
 import { namesClients, type PortLookup, portRefusal, type TcpPort } from './tcp-port.ts'
+import { PUBLIC_NEIGHBOUR, publicNeighbour } from './public-neighbour.ts'
 
 /** A request goes on to its service, or gets a reply of Piko's own. */
 export type Decision =
@@ -101,6 +102,7 @@ export class AccessControl {
     { when: 'always', run: (check) => this.token.recall(check) },
     { when: 'always', run: (check) => this.requireToken(check) },
     { when: 'always', run: (check) => this.meetRules(check) },
+    { when: 'always', run: (check) => this.guardSession(check) },
     // Only admitted requests count for a rate, so strangers cannot use it up.
     { when: 'once', run: (check) => this.countRates(check) },
     { when: 'once', run: (check) => admit(check) },
@@ -255,6 +257,19 @@ export class AccessControl {
 
   private meetRules(check: AccessCheck): Verdict | Promise<Verdict> {
     return firstReply(check.choice.rules, (rule) => this.ruleCheck.run(check, rule))
+  }
+
+  /** Rules can change at run time, so each request with a session looks at its host anew. */
+  private guardSession(check: AccessCheck): Verdict {
+    const { hosts, policies, tenants } = this.options
+    const { request, tenantId, proofs } = check.opening ?? check
+    if (!hosts.hasPaths || proofs.every(({ endsAtMs }) => endsAtMs === undefined)) return undefined
+    const paths = hosts.findConfigured(request.host)?.paths ?? []
+    const other = publicNeighbour(paths, request.endpointId ?? '', {
+      rulesOf: (id) => policies.of(tenants.routeKeyOf(tenantId, id)).rules,
+      isOpen: lacksKeys(check),
+    })
+    return other && { ...PUBLIC_NEIGHBOUR, detail: `${other.endpointId} is public` }
   }
 
   private countRates({ choice, routeKey }: AccessCheck): Verdict {

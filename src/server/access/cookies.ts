@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { type Fields, isField } from '../../http/fields.ts'
 
 /** Browsers take a cookie with `__Host-` from this very host only (RFC 6265bis §4.1.3.2). */
@@ -14,10 +15,18 @@ const SHARING = /(?:^|,)\s*(?:public|s-maxage|private)\s*(?:=\s*(?:"[^"]*"|[^,]*
 
 /** One of Piko's cookies. */
 export class Cookie {
+  private readonly name: string
   private readonly start: string
 
   constructor(name: string) {
+    this.name = name
     this.start = `${PREFIX}${name}=`
+  }
+
+  /** The cookie for a path of a host with paths. `__Host-` allows no Path, so the names differ. */
+  below(prefix = ''): Cookie {
+    if (prefix === '') return this
+    return new Cookie(`${this.name}-${hash('sha256', prefix, 'hex').slice(0, 16)}`)
   }
 
   /** Its value in a request. */

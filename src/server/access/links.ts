@@ -15,7 +15,7 @@ import { Cookie, keptPrivate, withoutForgedCookies, withoutOwnCookies } from './
 import { isOfOtherOrigin } from './other-origins.ts'
 import { hasOwnToken } from './port-token.ts'
 import type { RequestFilter } from './request-filter.ts'
-import { asksForWorker, pastWorker, STAND_IN_WORKER } from './service-workers.ts'
+import { asksForWorker, pastWorker, standInWorker } from './service-workers.ts'
 
 /** Also matches after an `&` in the path, where a careless program may have appended it. */
 const PARAMETER = new RegExp(`([?&])${LINK_PARAMETER}=([^&]*)(&?)`)
@@ -184,6 +184,6 @@ function refusalOf({ refused }: Denied, { method, fields }: EdgeRequest): LocalR
   if (reply.status !== 401) return reply
   const hasEnded = refused === 'expired-token' || refused === 'revoked-token'
   // The app's worker would serve the next link from its cache, and Piko would never see it.
-  if (hasEnded && asksForWorker(method, fields)) return STAND_IN_WORKER
+  if (hasEnded && asksForWorker(method, fields)) return standInWorker('')
   return forClient(reply, fields, hasEnded ? ENDED : INVALID)
 }

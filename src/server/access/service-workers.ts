@@ -12,7 +12,8 @@ import { localReply, type LocalReply } from '../../net/http/local-reply.ts'
  * It replaces a worker only, and only while somebody looks at the app: browsers also ask in the
  * background, where the app's worker must go on receiving its push messages.
  */
-const STAND_IN_SCRIPT = `// Piko: this stands in for the app's worker until you have signed in.
+const standInScript = (prefix: string): string =>
+  `// Piko: this stands in for the app's worker until you have signed in.
 const visible = async () =>
   (await clients.matchAll({ type: 'window', includeUncontrolled: true })).filter(
     (page) => page.visibilityState === 'visible' && page.url.startsWith(registration.scope),
@@ -27,26 +28,29 @@ addEventListener('activate', (event) => {
   event.waitUntil(visible().then((pages) => {
     for (const page of pages) {
       // To go to its own URL does not reload a page with a fragment.
-      const path = page.url.slice(location.origin.length)
-      const login = '/_piko/login?return=' + encodeURIComponent(path)
+      const path = page.url.slice(location.origin.length + ${prefix.length})
+      const login = '${prefix}/_piko/login?return=' + encodeURIComponent(path)
       page.navigate(path.includes('#') ? login : page.url).catch(() => {})
     }
   }))
 })
 `
 
-export const STAND_IN_WORKER: LocalReply = {
-  ...localReply(
-    200,
-    {
-      'Content-Type': 'text/javascript; charset=utf-8',
-      'Cache-Control': 'no-store',
-      // The app's worker may have a scope above its script.
-      'Service-Worker-Allowed': '/',
-    },
-    STAND_IN_SCRIPT,
-  ),
-  error: 'login required',
+/** `prefix` is the path of the app under a host with paths. */
+export function standInWorker(prefix: string): LocalReply {
+  return {
+    ...localReply(
+      200,
+      {
+        'Content-Type': 'text/javascript; charset=utf-8',
+        'Cache-Control': 'no-store',
+        // The app's worker may have a scope above its script.
+        'Service-Worker-Allowed': '/',
+      },
+      standInScript(prefix),
+    ),
+    error: 'login required',
+  }
 }
 
 export function asksForWorker(method: string, fields: Readonly<Fields>): boolean {

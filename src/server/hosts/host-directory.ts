@@ -28,6 +28,8 @@ export interface PathTarget extends HostTarget {
  * then by the claims of listeners. For all other hosts the first label is the endpoint.
  */
 export class HostDirectory {
+  /** Whether any host has paths. */
+  hasPaths = false
   /** By host, the longest path first. */
   private readonly rules = new Map<string, HostRule[]>()
   private readonly claimantOf: (name: string) => RouteKey | undefined
@@ -41,6 +43,7 @@ export class HostDirectory {
   /** Applies changed rules to later requests. Of two for one host and path the first counts. */
   configure(rules: readonly HostRule[]): void {
     this.rules.clear()
+    this.hasPaths = rules.some((rule) => prefixOf(rule) !== '')
     for (const rule of rules.toSorted((a, b) => prefixOf(b).length - prefixOf(a).length)) {
       const others = this.rules.get(rule.host) ?? []
       if (others.some((other) => prefixOf(other) === prefixOf(rule))) continue
@@ -66,7 +69,7 @@ export class HostDirectory {
 
 function targetOfAll(rules: readonly HostRule[], host: string): HostTarget {
   const last = rules.at(-1) as HostRule
-  if (rules.length === 1 && last.path.length <= 1) return targetOf(last, host)
+  if (rules.length === 1 && prefixOf(last) === '') return targetOf(last, host)
   const paths = rules.map((rule): PathTarget => {
     const { endpointId, hasLabel, tenantId } = targetOf(rule, host)
     const { stripPath: isStripped, shareOrigin: sharesOrigin } = rule

@@ -84,7 +84,7 @@ function pathMistake(path: string): string | undefined {
   if (path.length > PATH_MAX) return `path has more than ${PATH_MAX} characters`
   if (/\/_piko(?:\/|$)/i.test(path)) return 'path must not have the part _piko'
   if (PATH.test(path)) return undefined
-  return 'path must be like /api/v1, of letters, digits and ._~@+=,- with no dot at the end of a part'
+  return 'path must be like /api/v1: letters, digits and ._~@+=,-, and no part ends in a dot'
 }
 
 /** Rules that cannot stand beside an earlier one of their host. */

@@ -2,6 +2,9 @@ import { endpointOfHost } from '../../edge/edge-request.ts'
 import type { AccessRule, Admission } from '../../access/rules/settings.ts'
 import { conditionsOf } from '../../access/rules/claim-conditions.ts'
 import { CHOICE_REASONS, chooseRules } from '../../access/rules/rule-choice.ts'
+import { publicNeighbour } from '../../access/public-neighbour.ts'
+import { choosePath } from '../../hosts/host-paths.ts'
+import { isAuthEnabled } from '../../../auth/settings.ts'
 import type { NodeServices } from '../feature.ts'
 
 /** A request that an operator asks about. */
@@ -15,7 +18,10 @@ export interface Question {
 export interface Explanation {
   readonly endpointId: string
   readonly tenantId: string
+  /** As the service gets it. */
   readonly target: string
+  /** Under a host with paths: the one that has chosen the endpoint. */
+  readonly hostPath: string | undefined
   /** All that a request for the endpoint can reach. */
   readonly rules: readonly AccessRule[]
   readonly applied: readonly AccessRule[]
@@ -41,14 +47,19 @@ export function explain(node: NodeServices, question: Question): Explanation | s
   const { hosts, tenants, accessRules, authentication } = node
   const [whole, host = '', rest = ''] = PARTS.exec(question.url) ?? []
   if (whole === undefined) return 'url must be like https://shop.example.com/cart, or a path'
-  const target = rest.startsWith('/') ? rest : `/${rest}`
-  const tcpId = /^\/_piko\/v1\/tcp\/([^/?]+)(?:\?|$)/.exec(target)?.[1]
+  const written = rest.startsWith('/') ? rest : `/${rest}`
+  const tcpId = /^\/_piko\/v1\/tcp\/([^/?]+)(?:\?|$)/.exec(written)?.[1]
   const named = tcpId ?? (question.endpoint || undefined)
   const ofHost = named === undefined ? hosts.find(host) : undefined
-  const endpointId = named ?? ofHost?.endpointId ?? endpointOfHost(host)
+  const chosen = ofHost?.paths && choosePath(ofHost.paths, written)
+  if (chosen && !('mount' in chosen)) return `a request gets ${chosen.status}: ${chosen.error}`
+  const target = chosen?.mount.target ?? written
+  const endpointId = named ?? (chosen?.endpoint ?? ofHost)?.endpointId ?? endpointOfHost(host)
   if (endpointId === undefined) return 'the url names no endpoint; give the endpoint, too'
   const tenantId = ofHost?.tenantId || question.tenant || authentication.proxy.tenantOf(host)
-  const rules = accessRules.of(tenants.routeKeyOf(tenantId, endpointId))
+  const rulesOf = (id: string): readonly AccessRule[] =>
+    accessRules.of(tenants.routeKeyOf(tenantId, id))
+  const rules = rulesOf(endpointId)
   const choice = chooseRules(rules, { target, isTcp: tcpId !== undefined, fields: [] })
   const ofPort = authentication.proxy.isOpen ? WHO.public : WHO.token
   const takesLinks = node.config.proxy.links && tcpId === undefined
@@ -59,8 +70,13 @@ export function explain(node: NodeServices, question: Question): Explanation | s
   const isClosed = choice.why === 'http-only' || parts.includes('nobody')
   const narrow = [...new Set(parts)].filter((part) => part !== WHO.public)
   const admits = isClosed ? 'nobody' : narrow.join('; of those only ') || WHO.public
-  const why = CHOICE_REASONS[choice.why]
-  return { endpointId, tenantId, target, rules, applied: choice.rules, why, admits }
+  const isOpen = !isAuthEnabled(node.config.proxy.auth)
+  const beside = publicNeighbour(ofHost?.paths ?? [], endpointId, { rulesOf, isOpen })?.endpointId
+  const barsSessions = beside !== undefined && narrow.length > 0
+  const note = barsSessions ? `; logins and links are refused, since ${beside} is public` : ''
+  const why = CHOICE_REASONS[choice.why] + note
+  const hostPath = chosen && (chosen.mount.prefix || '/')
+  return { endpointId, tenantId, target, hostPath, rules, applied: choice.rules, why, admits }
 }
 
 /** Whom a rule admits, in words. */

@@ -26,7 +26,8 @@ export interface RuleSource {
 const explanation = object('AccessExplanation', 'The rules that decide over a request.', {
   endpoint_id: text('The endpoint that the request is for.'),
   tenant_id: text('Its tenant; empty outside of tenants.'),
-  path: text('The path of the request.'),
+  path: text('The path of the request, as its service gets it.'),
+  host_path: optional(text('The `path` in `proxy.hosts` that has chosen the endpoint, if any.')),
   admits: text('Who is admitted, in words.'),
   applied: list('The numbers of the rules that the request has to meet.', integer('')),
   why: text('Why these, in words.'),
@@ -136,6 +137,7 @@ const explainAccess = operation({
       endpoint_id: found.endpointId,
       tenant_id: found.tenantId,
       path: found.target,
+      ...(found.hostPath !== undefined && { host_path: found.hostPath }),
       admits: found.admits,
       applied: documents(source, found.applied).map(({ number }) => number),
       why: found.why,

@@ -11,6 +11,7 @@ import type { RequestFilter } from '../../access/request-filter.ts'
 import { unmetCondition } from '../../access/rules/claim-conditions.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import { isSecureUrl } from '../../access/login-settings.ts'
+import { below } from '../../hosts/host-paths.ts'
 import type { NodeServices } from '../feature.ts'
 import { keptPrivate, withoutForgedCookies, withoutOwnCookies } from '../../access/cookies.ts'
 import {
@@ -86,10 +87,11 @@ export class EndpointLogin implements AccessMethod {
     const { sessions } = this.flow
     const place = placeOf(site)
     const nowMs = Date.now()
-    const session = sessions.find(fields, place, nowMs)
+    const session = sessions.find(fields, place, nowMs, site.prefix)
     if (session === undefined || this.isOutdated(session, rule, asked.routeKey)) return undefined
-    if (canAct(method, fields) && isOfOtherOrigin(fields, site.url)) return OTHER_ORIGIN
-    const cookie = sessions.renewal(session, place, nowMs)
+    const origin = site.prefix ? site.url.slice(0, -site.prefix.length) : site.url
+    if (canAct(method, fields) && isOfOtherOrigin(fields, origin)) return OTHER_ORIGIN
+    const cookie = sessions.renewal(session, place, nowMs, site.prefix)
     const responseFields =
       cookie === undefined ? undefined : ['Set-Cookie', cookie, 'Cache-Control', 'private']
     // The filter would hide the cookies too, at the cost of another copy of the request.
@@ -102,11 +104,12 @@ export class EndpointLogin implements AccessMethod {
   challenge(asked: AccessRequest): LocalReply | Promise<LocalReply> {
     const site = this.siteOf(asked)
     if (site === undefined || !isSecureUrl(new URL(site.url))) return UNKNOWN_HOST
-    return this.flow.challenge(site, asked.request)
+    return this.flow.challenge(site, { ...asked.request, target: targetInSite(asked) })
   }
 
   ownPath(asked: AccessRequest): Verdict | Promise<LocalReply> {
-    const { target, fields } = asked.request
+    const { fields } = asked.request
+    const target = targetInSite(asked)
     if (!target.startsWith('/_piko/')) return undefined
     const path = withoutQuery(target)
     if (path !== LOGIN_PATH && path !== HAND_OFF_PATH && path !== LOGOUT_PATH) return undefined
@@ -121,17 +124,18 @@ export class EndpointLogin implements AccessMethod {
     return this.flow.begin(site, back, fields).then((reply) => pastWorker(reply, fields))
   }
 
-  denial({ request }: AccessRequest, caller: Caller): LocalReply | undefined {
+  denial({ request, mount }: AccessRequest, caller: Caller): LocalReply | undefined {
     if (!isPageNavigation(request.method, request.fields)) return undefined
     const user = caller.email ?? caller.name ?? caller.subject
     const text = `You are signed in as ${user}, who has no access here.`
-    const link = { href: LOGOUT_PATH, text: 'Sign out' }
+    const link = { href: (mount?.prefix ?? '') + LOGOUT_PATH, text: 'Sign out' }
     return browserPage({ status: 403, title: 'No access', text, link })
   }
 
-  private siteOf({ request, routeKey }: AccessRequest): Site | undefined {
-    const url = this.node.publicOrigins.of(request.host, routeKey)
-    return url === undefined ? undefined : { url, key: routeKey }
+  private siteOf({ request, routeKey, mount }: AccessRequest): Site | undefined {
+    const origin = this.node.publicOrigins.of(request.host, routeKey, mount)
+    if (origin === undefined) return undefined
+    return { url: origin + (mount?.prefix ?? ''), key: routeKey, prefix: mount?.prefix }
   }
 
   /** Whether the rule may ask for a claim that the user has, and that the session has left out. */
@@ -150,6 +154,11 @@ export class EndpointLogin implements AccessMethod {
     const ofLogin = rules.filter(({ allow }) => allow.includes('login'))
     return new Demands(ofLogin, login)
   }
+}
+
+/** The target that follows the URL of the site. */
+function targetInSite({ request: { target }, mount }: AccessRequest): string {
+  return mount === undefined ? target : below(mount.prefix, target)
 }
 
 function queryOf(target: string): URLSearchParams {

@@ -17,7 +17,7 @@ import { isOfOtherOrigin } from '../../access/other-origins.ts'
 import { type ProviderFailure, shown } from './provider-failure.ts'
 import { type Callback, type Challenge, Provider } from './provider.ts'
 import { Seal } from './seal.ts'
-import { asksForWorker, STAND_IN_WORKER } from '../../access/service-workers.ts'
+import { asksForWorker, standInWorker } from '../../access/service-workers.ts'
 import { Sessions, type Session } from './sessions.ts'
 import type { Demands } from './user.ts'
 
@@ -32,6 +32,8 @@ export interface Site {
   readonly url: string
   /** The route key of the endpoint; '' for the admin port. */
   readonly key: string
+  /** The end of `url` under a host with paths. Each path has cookies of its own. */
+  readonly prefix?: string | undefined
 }
 
 /** The options that the logins of both ports have in common. */
@@ -111,7 +113,7 @@ export class LoginFlow {
     { method, target, fields }: { method: string; target: string; fields: Readonly<Fields> },
   ): LocalReply | Promise<LocalReply> {
     if (isPageNavigation(method, fields)) return this.begin(site, target, fields)
-    if (asksForWorker(method, fields)) return STAND_IN_WORKER
+    if (asksForWorker(method, fields)) return standInWorker(site.prefix ?? '')
     const loginUrl = site.url + LOGIN_PATH
     const referrer = fieldValue(fields, 'referer') ?? ''
     const formPath = referrer.startsWith(`${site.url}/`) ? referrer.slice(site.url.length) : '/'
@@ -136,10 +138,10 @@ export class LoginFlow {
     const sent = this.nonce.read(fields) ?? ''
     const nonce = /^[\w-]{43}$/.test(sent) ? sent : randomText()
     // After a logout or a revocation the provider must not let the same user in unasked.
-    const last = this.sessions.find(fields, placeOf(site), Date.now())
+    const last = this.sessions.find(fields, placeOf(site), Date.now(), site.prefix)
     const isFresh =
       last === undefined
-        ? this.sessions.signedOut.read(fields) !== undefined
+        ? this.sessions.signedOut.below(site.prefix).read(fields) !== undefined
         : this.options.isRevoked(last, site)
     const way = { site, path: returnPath(target), browser: hashed(nonce) }
     return this.toProvider(way, isFresh, [this.nonce.set(nonce, ATTEMPT_MS + HAND_OFF_MS)])
@@ -161,7 +163,7 @@ export class LoginFlow {
       this.options.isRevoked({ ...session, issuedAtMs, renewedAtMs: nowMs }, site)
     if (wasRevoked(askedAtMs) && !wasRevoked(nowMs))
       return this.toProvider({ site, path, browser }, true)
-    if (this.sessions.write(session, '', nowMs).length > COOKIE_BYTES_MAX) {
+    if (this.sessions.write(session, '', nowMs, site.prefix).length > COOKIE_BYTES_MAX) {
       const reason = 'the claims that the rules name do not fit into a cookie'
       return this.failurePage(shown('refused', reason), site.url + path)
     }
@@ -183,8 +185,8 @@ export class LoginFlow {
     if (hashed(nonce) !== handOff.browser) return redirect(back)
     this.count('done')
     options.logger.info('logged in', { subject: handOff.session.subject, url: site.url })
-    const cookie = sessions.write(handOff.session, placeOf(site), nowMs)
-    return redirect(back, [cookie, sessions.signedOut.clear()])
+    const cookie = sessions.write(handOff.session, placeOf(site), nowMs, site.prefix)
+    return redirect(back, [cookie, sessions.signedOut.below(site.prefix).clear()])
   }
 
   /** Ends in a page: a redirect to the site would begin the next login. */
@@ -195,10 +197,10 @@ export class LoginFlow {
     }
     const link = { href: `${site.url}/`, text: 'Sign in again' }
     const page = browserPage({ status: 200, title: 'Signed out', text: SIGNED_OUT, link })
-    const session = this.sessions.find(fields, placeOf(site), Date.now())
+    const session = this.sessions.find(fields, placeOf(site), Date.now(), site.prefix)
     if (session !== undefined) this.options.logouts.add(session)
-    const { cookie, signedOut } = this.sessions
-    const cookies = [cookie.clear(), this.nonce.clear()]
+    const signedOut = this.sessions.signedOut.below(site.prefix)
+    const cookies = [this.sessions.cookie.below(site.prefix).clear(), this.nonce.clear()]
     return withCookies(page, [...cookies, signedOut.set('1', this.options.config.lifetimeMs)])
   }
 

@@ -69,10 +69,11 @@ export class Sessions {
     return this.opened.size
   }
 
-  /** The session of a request, unless it is over. */
-  find(fields: Readonly<Fields>, place: string, nowMs: number): Session | undefined {
-    const text = this.cookie.read(fields)
-    if (text === undefined || this.signedOut.read(fields) !== undefined) return undefined
+  /** The session of a request, unless it is over. `prefix`: see `Cookie.below`. */
+  find(fields: Readonly<Fields>, place: string, nowMs: number, prefix = ''): Session | undefined {
+    const text = this.cookie.below(prefix).read(fields)
+    const signedOut = this.signedOut.below(prefix)
+    if (text === undefined || signedOut.read(fields) !== undefined) return undefined
     const session = this.open(text, place)
     if (session === undefined || this.loggedOut.has(session)) return undefined
     return nowMs < this.endOf(session) ? session : undefined
@@ -86,18 +87,19 @@ export class Sessions {
   }
 
   /** The value of Set-Cookie for a session that is used now. */
-  write(session: Omit<Session, 'renewedAtMs'>, place: string, nowMs: number): string {
+  write(session: Omit<Session, 'renewedAtMs'>, place: string, nowMs: number, prefix = ''): string {
     const renewed = { ...session, renewedAtMs: nowMs }
-    return this.cookie.set(this.seal.close(renewed, place), this.endOf(renewed) - nowMs)
+    const cookie = this.cookie.below(prefix)
+    return cookie.set(this.seal.close(renewed, place), this.endOf(renewed) - nowMs)
   }
 
   /** As `write`; undefined while the browser's cookie is recent. */
-  renewal(session: Session, place: string, nowMs: number): string | undefined {
+  renewal(session: Session, place: string, nowMs: number, prefix = ''): string | undefined {
     const afterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_PART, RENEWAL_MS)
     const isRecent = nowMs - session.renewedAtMs < afterMs && !this.ofPrevious.has(session)
     if (isRecent) return undefined
     this.noteRenewal(session, nowMs)
-    return this.write(session, place, nowMs)
+    return this.write(session, place, nowMs, prefix)
   }
 
   private noteRenewal(session: Session, atMs: number): void {

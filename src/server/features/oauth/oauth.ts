@@ -14,6 +14,8 @@ import type { Verdict, AccessRequest } from '../../access/access-request.ts'
 import { type Caller, callerOf } from '../../access/caller.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 import { isBelow, readPath, segmentsOf } from '../../../http/request-path.ts'
+import { chooseRules } from '../../access/rules/rule-choice.ts'
+import { choosePath } from '../../hosts/host-paths.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import {
   describedTarget,
@@ -80,24 +82,25 @@ class OAuthMethod implements AccessMethod {
   }
 
   ownPath(asked: AccessRequest, rules: readonly AccessRule[]): Verdict {
-    const { request } = asked
+    const { request, mount } = asked
     const target = describedTarget(request.target)
     if (target === undefined) return undefined
-    const read = readPath(target)
+    const read = readPath(describedTarget(mount?.target ?? request.target) ?? '')
     const rule = rules.find((each) => isBelow(read, segmentsOf(each.path)) === 'yes')
     if (rule?.allow.includes('oauth') !== true) return undefined
     if (isPreflight(request)) return PREFLIGHT_REPLY
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       return { ...requestError(405, 'method not allowed'), fields: { Allow: 'GET, HEAD' } }
     }
-    const resource = new ProtectedResource(this.originOf(asked), { method: 'GET', target }, rule)
+    const origin = this.originOf(asked)
+    const resource = new ProtectedResource(origin, { method: 'GET', target }, rule, mount)
     return resource.metadata(this.tokens().issuer) ?? forAnyOrigin(requestError(404, NO_ORIGIN))
   }
 
   private admit(token: AccessToken, asked: AccessRequest, rule: AccessRule): Proof | Verdict {
     const resource = this.resourceOf(asked, rule)
     const isFor = (asking: ProtectedResource): boolean =>
-      asking.accepts(token.audiences, () => this.node.accessRules.of(asked.routeKey))
+      asking.accepts(token.audiences, (target) => this.ruleOf(asked, target))
     if (!isFor(resource)) {
       const { audiences: found, subject } = token
       const failed = { claim: 'aud', found, expected: resource.audiences(), subject }
@@ -120,11 +123,22 @@ class OAuthMethod implements AccessMethod {
   }
 
   private resourceOf(asked: AccessRequest, rule: AccessRule): ProtectedResource {
-    return new ProtectedResource(this.originOf(asked), asked.request, rule)
+    return new ProtectedResource(this.originOf(asked), asked.request, rule, asked.mount)
   }
 
-  private originOf({ request, routeKey }: AccessRequest): string | undefined {
-    return this.node.publicOrigins.of(request.host, routeKey)
+  private ruleOf({ request, routeKey, mount }: AccessRequest, url: string): AccessRule | undefined {
+    const { hosts, accessRules } = this.node
+    let target = url
+    if (mount !== undefined) {
+      const chosen = choosePath(hosts.findConfigured(request.host)?.paths ?? [], url)
+      if (!('mount' in chosen) || chosen.mount.prefix !== mount.prefix) return undefined
+      target = chosen.mount.target
+    }
+    return chooseRules(accessRules.of(routeKey), { target, isTcp: false, fields: [] }).rules[0]
+  }
+
+  private originOf({ request, routeKey, mount }: AccessRequest): string | undefined {
+    return this.node.publicOrigins.of(request.host, routeKey, mount)
   }
 
   private tokens(): ProviderVerifier {

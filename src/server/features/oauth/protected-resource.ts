@@ -1,11 +1,8 @@
 import { withoutQuery } from '../../../log/field-selection.ts'
 import { type LocalReply, localReply } from '../../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
-import { chooseRules } from '../../access/rules/rule-choice.ts'
+import { type Mount, RESOURCE_METADATA } from '../../hosts/host-paths.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
-
-/** RFC 9728 §3.1: it stands between the host and the path of a resource. */
-const WELL_KNOWN = '/.well-known/oauth-protected-resource'
 
 /** The parameter that names a session of MCP's SSE transport, as the SDKs spell it. */
 const SESSION = /^session_?id$/i
@@ -42,11 +39,14 @@ export class ProtectedResource {
   /** '', or it begins with `?`. */
   private readonly query: string
   private readonly rule: AccessRule
+  /** The path of all that the rule covers, as clients write it. */
+  private readonly rulePath: string
 
   constructor(
     origin: string | undefined,
     { method, target }: Pick<EdgeRequest, 'method' | 'target'>,
     rule: AccessRule,
+    { prefix = '', isStripped = false }: Partial<Mount> = {},
   ) {
     const quotable = target.replaceAll(/[^!#-[\]-~]/g, escaped)
     const path = withoutQuery(quotable)
@@ -55,13 +55,15 @@ export class ProtectedResource {
     this.path = path === '/' || path === '*' ? '' : path
     this.query = queryOf(quotable)
     this.rule = rule
+    const longer = rule.path.length > prefix.length ? rule.path : prefix
+    this.rulePath = isStripped ? prefix + rule.path : longer
   }
 
   /**
    * Whether a token with these audiences, in the form of `comparable`, is for this resource.
-   * `rulesOf` gives all rules of the endpoint.
+   * `ruleOf` gives the first rule for another target, if that leads to this endpoint.
    */
-  accepts(found: readonly string[], rulesOf: () => readonly AccessRule[]): boolean {
+  accepts(found: readonly string[], ruleOf: (target: string) => AccessRule | undefined): boolean {
     const { origin, path, query } = this
     if (this.audiences().some((audience) => found.includes(audience))) return true
     if (origin === undefined) return false
@@ -71,8 +73,7 @@ export class ProtectedResource {
     const target = path.replace(MESSAGES, '/sse')
     const stream = comparable(origin + target)
     if (!found.some((each) => withoutQuery(each) === stream && this.fitsQueryOf(each))) return false
-    const { rules } = chooseRules(rulesOf(), { target, isTcp: false, fields: [] })
-    return rules[0] === this.rule
+    return ruleOf(target) === this.rule
   }
 
   /**
@@ -81,7 +82,7 @@ export class ProtectedResource {
    */
   audiences(): string[] {
     const { origin, path, rule } = this
-    const own = origin === undefined ? [] : [origin + path, origin + rule.path]
+    const own = origin === undefined ? [] : [origin + path, origin + this.rulePath]
     return [...own, ...rule.audiences].map(comparable)
   }
 
@@ -110,7 +111,9 @@ export class ProtectedResource {
    */
   challenge(refusal: LocalReply, error?: 'invalid_token' | 'insufficient_scope'): LocalReply {
     const { origin, path, query, rule } = this
-    const metadata = this.isMessage() ? undefined : origin && origin + WELL_KNOWN + path + query
+    const metadata = this.isMessage()
+      ? undefined
+      : origin && origin + RESOURCE_METADATA + path + query
     const parameters = Object.entries({
       error,
       scope: rule.scopes.join(' '),
@@ -145,8 +148,8 @@ export function forAnyOrigin(reply: LocalReply): LocalReply {
 
 /** The target of the resource whose metadata a target names; undefined for other targets. */
 export function describedTarget(target: string): string | undefined {
-  if (!target.startsWith(WELL_KNOWN)) return undefined
-  const rest = target.slice(WELL_KNOWN.length)
+  if (!target.startsWith(RESOURCE_METADATA)) return undefined
+  const rest = target.slice(RESOURCE_METADATA.length)
   if (rest === '' || rest.startsWith('?')) return `/${rest}`
   return rest.startsWith('/') ? rest : undefined
 }

@@ -1,0 +1,64 @@
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createServer } from 'vite'
+import { expect, onTestFinished, test } from 'vitest'
+import { WebSocketServer } from 'ws'
+import { openPage, whyNoChromium } from '../support/browser.ts'
+import { HttpService } from '../support/http-service.ts'
+import { LoginScene } from '../support/login-scene.ts'
+import { startAgentOf } from '../support/piko.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+
+/** Vite at `/` and an API at `/api` of one host, in a real browser. */
+
+skipTestsIf(whyNoChromium())
+
+const script = (word: string): string => `
+  const path = await (await fetch('/api/old')).text()
+  const socket = new WebSocket('ws://' + location.host + '/api/live')
+  socket.onmessage = ({ data }) => (document.body.innerHTML = '<h1>${word} ' + path + data)`
+
+test('a page of Vite calls its API, reloads live, and logs in below another path', async () => {
+  const root = mkdtempSync(join(tmpdir(), 'vite-'))
+  writeFileSync(join(root, 'index.html'), '<script type="module" src="/main.js"></script>')
+  writeFileSync(join(root, 'main.js'), script('first'))
+  const api = await HttpService.start(({ url }, response) => {
+    response.writeHead(url === '/old' ? 302 : 200, { location: '/new' }).end(url)
+  })
+  onTestFinished(async () => api.close())
+  new WebSocketServer({ server: api.server }).on('connection', (socket, { url = '' }) => {
+    socket.on('error', () => {}).send(url)
+  })
+  const server = { host: '127.0.0.1', port: 0 }
+  const vite = await createServer({ root, server, configFile: false, logLevel: 'silent' })
+  onTestFinished(async () => vite.close())
+  await vite.listen()
+  const host = 'app.piko.localhost'
+  const hosts = [
+    { host, endpoint: 'web', share_origin: true },
+    { host, path: '/api', endpoint: 'api', strip_path: true, share_origin: true },
+    { host, path: '/wiki', endpoint: 'wiki', strip_path: true },
+  ]
+  const scene = await LoginScene.start()
+  const { addresses, log } = await scene.startNode({ proxy: { hosts } })
+  const web = vite.httpServer?.address() as AddressInfo
+  await startAgentOf(addresses.upstream, web, { endpointIds: ['web'] })
+  await startAgentOf(addresses.upstream, api, { endpointIds: ['api'] })
+  await log.logged('upstream connected', 5)
+
+  const page = await openPage()
+  const sees = async (name: string) => page.getByRole('heading', { name, exact: true }).waitFor()
+  const isLive = page.waitForEvent('console', (line) => line.text() === '[vite] connected.')
+  await page.goto(scene.url('app', '/'))
+  await Promise.all([sees('first /new/live'), isLive])
+  writeFileSync(join(root, 'main.js'), script('second'))
+  await sees('second /new/live')
+
+  await page.goto(scene.url('app', '/wiki/a?b'))
+  await page.getByLabel('User').fill('alice')
+  await page.getByRole('button', { name: 'Continue' }).click()
+  await sees('Hello alice')
+  expect(page.url()).toBe(scene.url('app', '/wiki/a?b'))
+})
