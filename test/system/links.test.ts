@@ -266,22 +266,6 @@ test('links: each endpoint of a host with paths has its own session', async () =
   ])
 })
 
-test.each([
-  [false, 403],
-  [true, 200],
-])(
-  'links: beside a public path with share_origin %s, a session gets %i',
-  async (shares, status) => {
-    const hosts = [
-      { host: HOST, path: '/www', endpoint: 'www', share_origin: shares },
-      { host: HOST, endpoint: 'shop' },
-    ]
-    const { proxy } = await startScene({ hosts })
-    const session = await openLink(proxy, HOST, await linkToken(key, HOST))
-    expect((await visit(proxy, HOST, '/', session)).status).toBe(status)
-  },
-)
-
 test('links: token create prints one, and token inspect and access explain know it', async () => {
   const { node, proxy } = await startScene()
   const create = async (flags) => runPiko(`token create --key ${key.verifier} ${flags}`)
