@@ -19,6 +19,7 @@ import {
 } from '../support/piko.ts'
 import { RawService } from '../support/raw-service.ts'
 import { atNode, runPiko } from '../support/run-piko.ts'
+import { BUNDLE, RunningProgram } from '../support/running-program.ts'
 import { stateFolder } from '../support/state-folder.ts'
 import { signToken } from '../support/token-keys.ts'
 import { Wire } from '../support/wire.ts'
@@ -236,6 +237,27 @@ test('a node that leaves still takes connections, and lets open ones finish', as
   expect(await isRefused(piko.dial(port))).toBe(true)
 })
 
+test('what the end of the grace period cuts does not look complete', async () => {
+  const piko = await start({}, ['--grace-period', '100ms'])
+  const { client } = await greeted(await serve(piko), piko.dial(await piko.open()))
+  await piko.node.stop()
+  expect(await client.ending()).toBe('reset')
+})
+
+test('a connection that a lost agent has not taken goes to its replica', async () => {
+  const piko = await start()
+  const url = `http://127.0.0.1:${piko.node.addresses.upstream.port}`
+  const lost = new RunningProgram([BUNDLE, 'agent', 'tcp', ENDPOINT, '1', `--connect.url=${url}`])
+  await piko.node.log.logged('upstream connected', 1)
+  lost.child.kill('SIGSTOP')
+  const client = piko.dial(await piko.open())
+  client.send('first words')
+  await expect.poll(() => piko.node.server.parts.proxy.tcpPorts.connectionCount).toBe(1)
+  const service = await serve(piko)
+  await lost.stop('SIGKILL')
+  expect(await (await service.connection()).until('words')).toBe('first words')
+})
+
 test('a block ends the connections of a port', async () => {
   const piko = await start()
   const port = await piko.open({})
@@ -346,7 +368,7 @@ test('ports and the rest of their numbers outlive a restart; ports are in a back
 })
 
 test.each([
-  [{ for: '0s' }, /^400 for must/],
+  [{ for: '0.5ms' }, /^400 for must/],
   [{ networks: ['office'] }, /^400 networks: "office"/],
   [{ networks: [] }, /^400 .*networks/],
   [{ networks: Array.from({ length: 101 }, (_, i) => `10.0.0.${i}`) }, /^400 .* at most 100/],

@@ -166,6 +166,7 @@ export class RequestTelemetry implements RequestObserver {
 
 function useOf({ request, requestBytes, responseBytes }: Outcome, durationMs: number): RequestUse {
   const { method, target, fields } = request
-  const headBytes = requestHeadBytes(method, target, fields)
+  // A connection that begins without a request has no target.
+  const headBytes = target === '' ? 0 : requestHeadBytes(method, target, fields)
   return { requestBytes: headBytes + requestBytes, responseBytes, durationMs }
 }

@@ -16,7 +16,10 @@ const portSection = section(
   {
     bindAddr: address({ required: true, help: 'Address that clients connect to, such as :5432.' }),
     endpoint: text({ required: true, help: 'The endpoint that gets the connections.' }),
-    tenant: text({ ifEmpty: 'refused', help: 'The tenant that the endpoint belongs to.' }),
+    tenant: text({
+      ifEmpty: 'refused',
+      help: 'The tenant of the endpoint, from upstream.tenants.',
+    }),
     networks: networks({
       ifEmpty: 'refused',
       help: 'Addresses or networks (10.0.0.0/8) that may connect, without a token.',

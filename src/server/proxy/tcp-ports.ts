@@ -1,5 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { oncePerMicrotask } from '../../net/loop/once-per-microtask.ts'
+import { abortSocket } from '../../net/socket/abort-socket.ts'
 import { boundPort, listen } from '../../net/socket/listen.ts'
 import { toError } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
@@ -139,9 +140,9 @@ export class TcpPorts {
     for (const name of this.listeners.keys()) this.unbind(name)
   }
 
-  /** Closes all connections at once. */
+  /** Resets all connections at once: what is cut must not look complete. */
   destroy(): void {
-    for (const socket of this.sockets) socket.destroy()
+    for (const socket of this.sockets) abortSocket(socket)
   }
 
   private get(name: string): TcpPort | undefined {

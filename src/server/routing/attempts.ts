@@ -329,10 +329,12 @@ export class Attempts implements Timed {
   /**
    * Whether a request that failed before any byte of a response may go to another upstream: it was
    * surely not acted on, or to act on it twice does no harm. A service's reset is its response.
+   * A connection that waits has sent none of its client's bytes.
    */
   private maySendAgain(error: YamuxError): boolean {
     if (isUnprocessed(error)) return true
-    return error.resetCode === undefined && isIdempotent(this.options.request.method)
+    const { method, isTcp } = this.options.request
+    return error.resetCode === undefined && (isTcp || isIdempotent(method))
   }
 
   /**

@@ -180,8 +180,8 @@ function mistakeOf(
   durationMs: number | undefined,
   { networks, isPublic }: Pick<TcpPort, 'networks' | 'isPublic'>,
 ): string | undefined {
-  if (durationMs !== undefined && (durationMs <= 0 || durationMs > DURATION_MAX_MS)) {
-    return 'for must be a duration above 0 of at most a year: 1h'
+  if (durationMs !== undefined && (durationMs < 1 || durationMs > DURATION_MAX_MS)) {
+    return 'for must be a duration from 1ms to a year: 1h'
   }
   if (networks.length > NETWORKS_MAX) return `a port has at most ${NETWORKS_MAX} networks`
   const wrong = networks.find((network) => !isNetwork(network))
