@@ -94,6 +94,9 @@ test.each(Object.keys(WAYS))('%s: no spelling of a path reaches what is denied',
   for (const path of ['/', '/api']) await expect.poll(async () => ask(proxy, path)).toMatch('|/')
   const forged = { 'x-forwarded-prefix': '/forged', 'x-original-url': '/private' }
   expect(await ask(proxy, '/api?x', forged)).toBe('/api|/?x')
+  const headers = { host: HOST, 'x-piko-endpoint': '', 'sec-fetch-mode': 'navigate' }
+  expect((await send(proxy, { path: '/api?x', headers })).headers.location).toBe('./api/?x')
+  expect(await ask(proxy, '/api/?x', headers)).toBe('/api|/?x')
   expect(await ask(proxy, '/apix', forged)).toBe('|/apix')
   expect(await ask(proxy, `http://${HOST}/api/x`, { host: 'other' })).toBe('/api|/x')
   expect(await ask(proxy, '/api/_piko/v1/tcp/private', UPGRADE)).toBe('/api|/_piko/v1/tcp/private')

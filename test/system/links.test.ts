@@ -148,7 +148,7 @@ test.each([true, false])('links %s: the token reaches no log, page or service', 
     const path = `/?piko-link=${token}`
     for (const asked of [
       { path, headers },
-      { path: `/a&piko-link=${token}`, headers },
+      ...['&', '%3F', '?a&amp;'].map((sign) => ({ path: `/a${sign}piko-link=${token}`, headers })),
       { path, headers, method: 'POST' },
       { path, headers: { host, 'x-piko-endpoint': '' } },
       { headers: { ...headers, cookie: `__Host-piko-link-1=${token}`, referer: path } },
@@ -158,8 +158,10 @@ test.each([true, false])('links %s: the token reaches no log, page or service', 
       bodies.push(String(body))
     }
   }
-  const row = (status) => [status, status, 405, 403, 200]
+  const row = (status) => [status, status, status, status, 405, 403, 200]
   expect(statuses).toEqual((links ? [303, 401, 401] : [403, 403, 403]).flatMap(row))
+  const ofNobody = { host, 'x-piko-tenant-id': 'nobody', 'x-piko-endpoint': '' }
+  await send(proxy, { path: `/a%3Fpiko-link=${good}`, headers: ofNobody })
   await node.stop()
   const everything = JSON.stringify([node.log.everything(), seen, bodies])
   expect(everything).toContain('Sec-Fetch-Site')

@@ -12,7 +12,7 @@ import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { HostDirectory } from '../hosts/host-directory.ts'
-import { choosePath } from '../hosts/host-paths.ts'
+import { choosePath, slashRedirect } from '../hosts/host-paths.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import { routeKeyOf, tenantPrefix } from '../tenants/route-key.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
@@ -22,7 +22,7 @@ import type { AccessMethod, OwnHost } from './access-method.ts'
 import { firstReply, type Verdict } from './access-request.ts'
 import type { Client } from './client-address.ts'
 import type { EndpointPolicies } from './endpoint-policy.ts'
-import { Links } from './links.ts'
+import { Links, withoutLinks } from './links.ts'
 import { lacksKeys, PortToken } from './port-token.ts'
 import { RuleCheck } from './rules/rule-check.ts'
 import { chooseRules } from './rules/rule-choice.ts'
@@ -109,6 +109,7 @@ export class AccessControl {
     // Whether the endpoint takes it: blocks, and the kind of its service.
     { when: 'always', run: (check) => passFilters(check) },
     { when: 'once', run: (check) => requireKind(check) },
+    { when: 'once', run: ({ mount, request }) => mount && slashRedirect(mount, request) },
   ]
 
   private readonly repeatedSteps = this.steps.filter(({ when }) => when === 'always')
@@ -180,7 +181,10 @@ export class AccessControl {
     if (target === undefined) return undefined
     if (target.paths !== undefined) {
       const chosen = request.isTcp ? MISDIRECTED : choosePath(target.paths, request.target)
-      if (!('mount' in chosen)) return chosen
+      if (!('mount' in chosen)) {
+        check.request = { ...request, endpointId: undefined }
+        return chosen
+      }
       target = chosen.endpoint
       check.mount = chosen.mount
     }
@@ -287,7 +291,10 @@ export class AccessControl {
     const { quotas } = this.options
     const { request, routeKey, tenantId, caller, isAdmitted } = check
     if (reply !== undefined) {
-      return isAdmitted ? { request, routeKey, reply } : { request: { ...request, caller }, reply }
+      if (isAdmitted) return { request, routeKey, reply }
+      // A step may have replied before the link was taken out.
+      const logged = mentionsLink(request) ? withoutLinks(request) : request
+      return { request: { ...logged, caller }, reply }
     }
     const release = quotas.beginRequest(tenantId)
     if (typeof release === 'string') {

@@ -17,8 +17,8 @@ import { hasOwnToken } from './port-token.ts'
 import type { RequestFilter } from './request-filter.ts'
 import { asksForWorker, pastWorker, standInWorker } from './service-workers.ts'
 
-/** Also matches after an `&` in the path, where a careless program may have appended it. */
-const PARAMETER = new RegExp(`([?&])${LINK_PARAMETER}=([^&]*)(&?)`)
+/** Also matches where a careless program has put an `&` into the path, or escaped the sign. */
+const PARAMETER = new RegExp(`([?&]|&amp;|%3[Ff])${LINK_PARAMETER}=([^&]*)(&?)`)
 
 /** The other cookies of Piko's may be those of a dashboard behind the tunnel. */
 const LINK_COOKIE = /^[\s=]*__host-piko-link/i
@@ -146,7 +146,8 @@ function cookieOf({ endpointId = '' }: EdgeRequest): Cookie {
   return new Cookie(`link-${hash('sha256', endpointId.toLowerCase(), 'hex').slice(0, 16)}`)
 }
 
-function withoutLinks(request: EdgeRequest): EdgeRequest {
+/** The request as services and logs may see it. */
+export function withoutLinks(request: EdgeRequest): EdgeRequest {
   let { target } = request
   let fields = withoutOwnCookies(request.fields, LINK_COOKIE)
   // A service worker can show a page at the link's address without asking Piko.

@@ -1,6 +1,12 @@
 import { type Fields, isField } from '../../http/fields.ts'
 import { isBelow, readPath, segmentsOf } from '../../http/request-path.ts'
-import { badRequest, type LocalReply, requestError } from '../../net/http/local-reply.ts'
+import { isPageNavigation } from '../../net/http/browser-page.ts'
+import {
+  badRequest,
+  type LocalReply,
+  localReply,
+  requestError,
+} from '../../net/http/local-reply.ts'
 import type { PathTarget } from './host-directory.ts'
 
 /** Where the endpoint of a request lies below a host with paths. */
@@ -64,6 +70,21 @@ export function below(prefix: string, target: string): string {
 
 function hasPrefix(target: string, prefix: string): boolean {
   return target.startsWith(prefix) && /^(?:$|[/?#])/.test(target.slice(prefix.length))
+}
+
+/**
+ * Sends a browser from `/api` to `/api/`, so that the relative links of the page stay below the
+ * prefix. The service cannot do that: it gets `/` for both.
+ */
+export function slashRedirect(
+  { prefix, isStripped }: Mount,
+  { method, target, fields }: { method: string; target: string; fields: Readonly<Fields> },
+): LocalReply | undefined {
+  if (!isStripped || target.split('?', 1)[0] !== prefix) return undefined
+  if (!isPageNavigation(method, fields)) return undefined
+  // It is relative, because a proxy in front may have a prefix of its own.
+  const location = `.${prefix.slice(prefix.lastIndexOf('/'))}/${target.slice(prefix.length)}`
+  return { ...localReply(302, { Location: location }), error: 'slash added' }
 }
 
 /** What a service that does not see its prefix was told about the client's URL. */
