@@ -162,6 +162,8 @@ test.each([true, false])('links %s: the token reaches no log, page or service', 
   expect(statuses).toEqual((links ? [303, 401, 401] : [403, 403, 403]).flatMap(row))
   const ofNobody = { host, 'x-piko-tenant-id': 'nobody', 'x-piko-endpoint': '' }
   await send(proxy, { path: `/a%3Fpiko-link=${good}`, headers: ofNobody })
+  const odd = { path: `/a%3Fpiko-link=${good}`, headers: { host, expect: 'nothing' } }
+  expect((await send(proxy, odd)).status).toBe(417)
   await node.stop()
   const everything = JSON.stringify([node.log.everything(), seen, bodies])
   expect(everything).toContain('Sec-Fetch-Site')

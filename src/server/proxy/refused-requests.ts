@@ -10,6 +10,7 @@ import { receivedHead } from '../../net/edge/http1-request.ts'
 import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { TrustedProxies } from '../access/client-address.ts'
+import { withoutLinks } from '../access/links.ts'
 import type { ExceededLimits, Limit } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
 import { refusedRequest } from '../edge/edge-request.ts'
@@ -65,7 +66,7 @@ export class RefusedRequests {
     if (status === 431) exceeded.note('proxy.http.max_headers', address)
     this.count(error, address, status !== 431)
     telemetry.finished(telemetry.started(), {
-      request: refusedRequest(head),
+      request: withoutLinks(refusedRequest(head)),
       routeKey: undefined,
       clientAddress: address,
       status,
