@@ -1,6 +1,6 @@
 /** The layers of ARCHITECTURE.md as rules: arrows point down, and nothing runs in circles. */
 
-const CORES = 'yamux|gossip|cluster|http|http1|http2|announcement|first-bytes'
+const CORES = 'yamux|gossip|cluster|http|http1|http2|protocol|first-bytes'
 const SHELL = 'net|mux|websocket|config|log|metrics|auth|tracing|workers'
 
 /** Folders within one another's sight, from the lowest up: none imports one that follows it. */
@@ -18,19 +18,19 @@ const STACKS = [
     'net/outbound',
   ],
   ['net', 'mux', 'websocket'],
-  ['client/connect', 'client/tunnels', 'client/admin'],
+  ['sdk/connect', 'sdk/tunnels', 'sdk/admin'],
   ['config/schema', 'config/describe', 'config/diagnostics', 'config/read', 'config/reload'],
   [
     'server/upstreams',
     'server/tenants',
     'server/events',
     'server/problems',
-    'server/calls',
+    'server/rpc',
     'server/relay',
     'server/database',
     'server/records',
     'server/certificates',
-    'server/peers',
+    'server/membership',
     'server/limits',
     'server/edge',
     'server/balancing',
@@ -50,7 +50,7 @@ const STACKS = [
  * Folders whose own files, and those in `node`, use their other subfolders, never the other way
  * round.
  */
-const COMPOSED = ['http1', 'client', 'server']
+const COMPOSED = ['http1', 'sdk', 'server']
 
 const TESTS = '\\.test\\.ts$'
 
@@ -106,7 +106,7 @@ module.exports = {
       'shell-layer',
       'Sockets, files and clocks know nothing of Piko programs.',
       { path: inside(SHELL) },
-      { path: inside('client|server|agent|forward|bench|cli') },
+      { path: inside('sdk|server|agent|forward|bench|cli') },
     ),
     forbid(
       'settings-know-no-log',
@@ -115,22 +115,22 @@ module.exports = {
       { path: inside('log|net|metrics|auth|tracing') },
     ),
     forbid(
-      'client-is-light',
+      'sdk-is-light',
       'A program that imports the SDK loads no server code and no configuration library.',
-      { path: inside('client') },
-      { path: '^src/(?!client/|net/|mux/|websocket/|yamux/|announcement/|std/)' },
+      { path: inside('sdk') },
+      { path: '^src/(?!sdk/|net/|mux/|websocket/|yamux/|protocol/|std/)' },
     ),
     forbid(
-      'client-without-http2',
+      'sdk-without-http2',
       'The SDK does not load the HTTP/2 core, not even through `net`.',
-      { path: inside('client'), pathNot: TESTS },
+      { path: inside('sdk'), pathNot: TESTS },
       { path: '^src/http2/connection\\.ts$', reachable: true },
     ),
     forbid(
       'server-is-alone',
       'The server never imports a program that talks to it.',
       { path: inside('server') },
-      { path: inside('client|agent|forward|bench|cli') },
+      { path: inside('sdk|agent|forward|bench|cli') },
     ),
     forbid(
       'programs-below-cli',
@@ -144,7 +144,7 @@ module.exports = {
       {
         pathNot: [
           '^src/server/(node/|features/|settings\\.ts)',
-          '^(src/cli|dashboard|lab)/',
+          '^(src/cli|dashboard|benchmarks)/',
           TESTS,
         ],
       },

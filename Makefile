@@ -11,7 +11,7 @@ VITEST_ARGS := node_modules/vitest/vitest.mjs run
 VITEST := node $(VITEST_ARGS)
 # The tests that run once more with workers, on the Node of the image and the executables.
 MAIN_JOB := --project system $(addsuffix .test.ts,$(addprefix test/system/, \
-	cluster-relay http-exchanges http2 tcp-route tls-matrix))
+	cluster/cluster-relay http/http-exchanges http/http2 tcp/tcp-route tls/tls-matrix))
 SHIPPED_NODES := node --import tsx scripts/shipped-nodes.ts
 
 .PHONY: help piko pico image release chart check test test-rest test-programs test-load \

@@ -58,16 +58,16 @@ export default defineConfig({
         maxWorkers: availableParallelism() + 1,
         sequence: { groupOrder: 1 },
       }),
-      project('system', ['test/{conformance,system}/*.test.ts'], { env: ON_LOOPBACK }),
+      project('system', ['test/{conformance,system}/**/*.test.ts'], { env: ON_LOOPBACK }),
       // make test-rest
       // One project, because each project starts workers of its own, which load all modules again.
       project('programs', [
-        'test/{browser,consumers,infrastructure,manual,packaging,stress}/*.test.ts',
-        'test/campaigns/**/*.test.ts',
+        'test/{browser,consumers,fault-injection,guides,infrastructure,packaging}/*.test.ts',
+        'test/long-running/**/*.test.ts',
       ]),
       // Their clients send at a fixed rate and allow no failure: a service without processor time
       // accepts connections more slowly than they arrive.
-      project('load', ['test/load/*.test.ts'], alone(2)),
+      project('load', ['test/steady-load/*.test.ts'], alone(2)),
       // make test-systemd, which prepares the machines.
       project('systemd', ['test/systemd/*.test.ts'], alone(5)),
       // make test-all. They share the ports of one network namespace.

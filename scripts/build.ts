@@ -17,7 +17,7 @@ import { createRequire } from 'node:module'
 createRequire(import.meta.url)('../build/piko.cjs')
 `
 
-const [pages] = await Promise.all([bundleProgram('build'), import('./client-package.ts')])
+const [pages] = await Promise.all([bundleProgram('build'), import('./sdk-package.ts')])
 writeFileSync('dist/pages.json', JSON.stringify(pages))
 mkdirSync('dist/client', { recursive: true })
 for (const file of ['index.js', 'index.d.ts']) writeFileSync(`dist/client/${file}`, SDK)

@@ -41,7 +41,8 @@ function exists(path: string, page: string): boolean {
 }
 
 test('paths that the documents name exist', () => {
-  const named = /^(?:(?:src|test|docs|deploy|scripts|lab|examples|assets)\/[\w./@-]+|[\w./-]+\.ts)$/
+  const named =
+    /^(?:(?:src|test|docs|deploy|scripts|benchmarks|examples|assets)\/[\w./@-]+|[\w./-]+\.ts)$/
   const missing = [...pages].flatMap(([path, page]) =>
     codeSpans(page)
       .filter((code) => named.test(code) && !exists(code, path))

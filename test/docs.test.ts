@@ -25,7 +25,7 @@ import type { Section } from '../src/config/schema/section.ts'
 import { allCommands } from '../src/cli/commands.ts'
 import { findCommand } from '../src/cli/find-command.ts'
 import { serverConfig } from '../src/server/settings.ts'
-import { ADDED_SETTINGS, pagesUnder } from './manual/page-steps.ts'
+import { ADDED_SETTINGS, pagesUnder } from './guides/page-steps.ts'
 
 /** What the documents promise, held against the program. */
 
@@ -147,7 +147,7 @@ test('flags that the documents name exist', () => {
 test('configuration files in the documents are valid', () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-docs-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
-  // test/manual checks these together with the file of `piko init`.
+  // test/guides checks these together with the file of `piko init`.
   const pasted = new Set(pagesUnder('Operate').map((path) => join('docs', path)))
   const files = [...pages].flatMap(([path, page]) =>
     codeBlocks(page, 'yaml').filter(

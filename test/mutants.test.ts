@@ -1,23 +1,23 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { plant } from './mutants/fault.ts'
-import { FAULTS } from './mutants/faults.ts'
+import { mutate } from './mutants/mutant.ts'
+import { MUTANTS } from './mutants/mutants.ts'
 
-/** `npm run mutants` plants these faults for real; here only that each can still be planted. */
-test.each(FAULTS)('mutants: $name can be planted in $file', (fault) => {
-  const source = readFileSync(fault.file, 'utf8')
-  expect(plant(source, fault)).not.toBe(source)
-  expect(fault.tests.filter((path) => !existsSync(path))).toEqual([])
-  expect(fault.tests).not.toEqual([])
+/** `npm run mutants` runs the mutants. This test only checks that each can still be applied. */
+test.each(MUTANTS)('mutants: $name can be applied to $file', (mutant) => {
+  const source = readFileSync(mutant.file, 'utf8')
+  expect(mutate(source, mutant)).not.toBe(source)
+  expect(mutant.tests.filter((path) => !existsSync(path))).toEqual([])
+  expect(mutant.tests).not.toEqual([])
 })
 
-test('mutants: every fault has a name of its own', () => {
-  expect(new Set(FAULTS.map(({ name }) => name)).size).toBe(FAULTS.length)
+test('mutants: every mutant has a name of its own', () => {
+  expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length)
 })
 
 test('mutants: a search text that matches twice, or never, is an error', () => {
-  const fault = { name: 'f', file: 'x.ts', search: 'a', replace: 'b', why: '', tests: [] }
-  expect(plant('cat', fault)).toBe('cbt')
-  expect(() => plant('data', fault)).toThrow('f: its search text matches 2')
-  expect(() => plant('dot', fault)).toThrow('matches 0 times in x.ts')
+  const mutant = { name: 'f', file: 'x.ts', search: 'a', replace: 'b', why: '', tests: [] }
+  expect(mutate('cat', mutant)).toBe('cbt')
+  expect(() => mutate('data', mutant)).toThrow('f: its search text matches 2')
+  expect(() => mutate('dot', mutant)).toThrow('matches 0 times in x.ts')
 })

@@ -51,7 +51,7 @@ test('file names are kebab-case and name a concept', () => {
 })
 
 test('every source file is reached from the program or a test', () => {
-  const reached = new Set(['src/main.ts', 'src/client/index.ts'])
+  const reached = new Set(['src/main.ts', 'src/sdk/index.ts'])
   for (const [path, source] of sources) {
     for (const match of source.matchAll(/(?:from|import)\s*\(?\s*'(\.[^']+)'/g)) {
       reached.add(normalize(join(dirname(path), match[1] as string)))

@@ -1,4 +1,4 @@
-import { LABEL_CHARACTERS_MAX, LABEL_KEY } from '../../src/announcement/agent-announcement.ts'
+import { LABEL_CHARACTERS_MAX, LABEL_KEY } from '../../src/protocol/agent-announcement.ts'
 import { compareNaturally } from '../../src/std/natural-order.ts'
 
 type Labels = Readonly<Record<string, string>>

@@ -124,9 +124,9 @@ export function referenceFiles(): ReadonlyMap<string, string> {
     files.set(`${name}.schema.json`, `${JSON.stringify(jsonSchema(root, title), undefined, 2)}\n`)
   }
   const sdk = sdkReference('SDK', 'piko')
-  files.set('sdk.md', withIntroduction(sdk, SDK_ABOUT, 'comments in src/client'))
+  files.set('sdk.md', withIntroduction(sdk, SDK_ABOUT, 'comments in src/sdk'))
   const sdkAdmin = sdkReference('SDK for operators', 'piko/admin')
-  files.set('sdk-admin.md', withIntroduction(sdkAdmin, SDK_ADMIN_ABOUT, 'comments in src/client'))
+  files.set('sdk-admin.md', withIntroduction(sdkAdmin, SDK_ADMIN_ABOUT, 'comments in src/sdk'))
   files.set('api.md', withIntroduction(apiReference(), API_ABOUT, 'operations in src/server'))
   const codes = 'codes in src/server/problems'
   files.set('problems.md', withIntroduction(problemReference(), PROBLEMS_ABOUT, codes))

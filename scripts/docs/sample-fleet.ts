@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { PIKO } from '../../examples/demo/piko-program.ts'
 import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
-import { enroll, listen } from '../../src/client/index.ts'
+import { enroll, listen } from '../../src/sdk/index.ts'
 
 /** The agents in the picture: their names, their sites, and what becomes of them. */
 const AGENTS = [

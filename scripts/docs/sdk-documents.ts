@@ -20,7 +20,7 @@ export function sdkDocuments(): ReadonlyMap<string, string> {
   const parts = [...declarations].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, text]) => text)
   const origin = '// Written by `npm run docs` from the operations in src/server/admin/api.'
   const text = `${[origin, ...parts].join('\n\n')}\n`.replaceAll(/ +$/gm, '')
-  return new Map([['src/client/admin/documents.ts', text]])
+  return new Map([['src/sdk/admin/documents.ts', text]])
 }
 
 /** The TypeScript of a schema. Those with a title become declarations. */

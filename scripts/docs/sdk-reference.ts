@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { transpileDeclaration } from 'typescript'
-import { PIKO_ERRORS } from '../../src/client/connect/piko-error.ts'
+import { PIKO_ERRORS } from '../../src/sdk/connect/piko-error.ts'
 
 /** The files with the exports of the SDK, by what programs import. */
 const ENTRIES = {
-  piko: new URL('../../src/client/index.ts', import.meta.url),
-  'piko/admin': new URL('../../src/client/admin/index.ts', import.meta.url),
+  piko: new URL('../../src/sdk/index.ts', import.meta.url),
+  'piko/admin': new URL('../../src/sdk/admin/index.ts', import.meta.url),
 } as const
 
 /** A declaration, with the comment before it, up to the next declaration. */

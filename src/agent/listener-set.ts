@@ -1,5 +1,5 @@
-import { newListenerId } from '../client/tunnels/listener-announcement.ts'
-import type { TunnelGroup } from '../client/tunnels/tunnel-group.ts'
+import { newListenerId } from '../sdk/tunnels/listener-announcement.ts'
+import type { TunnelGroup } from '../sdk/tunnels/tunnel-group.ts'
 import type { Logger } from '../log/logger.ts'
 import { sendableSettings } from '../workers/sent-settings.ts'
 import type { NetworkList } from './network/network-gate.ts'

@@ -1,7 +1,7 @@
 import { duration, flag, integer } from '../config/schema/number-fields.ts'
 import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
-import { DEFAULT_TUNNELS } from '../client/tunnels/tunnel-group.ts'
+import { DEFAULT_TUNNELS } from '../sdk/tunnels/tunnel-group.ts'
 import { address, text, url } from '../config/schema/text-fields.ts'
 import type { connectionLogSection } from '../log/access-log-settings.ts'
 import { logSection } from '../log/settings.ts'

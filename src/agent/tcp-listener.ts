@@ -1,4 +1,4 @@
-import type { Features, NodeFeature } from '../announcement/features.ts'
+import type { Features, NodeFeature } from '../protocol/features.ts'
 import { UNKNOWN_CLIENT } from '../first-bytes/proxy-header.ts'
 import { SocketDialer } from '../net/socket/socket-dialer.ts'
 import type { HostPort } from '../std/host-port.ts'

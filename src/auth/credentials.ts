@@ -1,4 +1,4 @@
-import { TENANT_FIELD, TOKEN_FIELD } from '../announcement/header-fields.ts'
+import { TENANT_FIELD, TOKEN_FIELD } from '../protocol/header-fields.ts'
 import { fieldValue, type Fields, isField } from '../http/fields.ts'
 import type { Denied } from './denial.ts'
 

@@ -1,8 +1,8 @@
 import type {
   ListenerTunnelOptions,
   ListenerTunnelHandler,
-} from '../client/tunnels/listener-tunnel-options.ts'
-import { ListenerTunnel } from '../client/tunnels/listener-tunnel.ts'
+} from '../sdk/tunnels/listener-tunnel-options.ts'
+import { ListenerTunnel } from '../sdk/tunnels/listener-tunnel.ts'
 import { BodyDecoder } from '../http1/body/body-decoder.ts'
 import { requestBodyFraming } from '../http1/body/body-framing.ts'
 import { parseRequestHead } from '../http1/head/head-parser.ts'

@@ -1,4 +1,4 @@
-import { ENDPOINT_FIELD } from '../announcement/header-fields.ts'
+import { ENDPOINT_FIELD } from '../protocol/header-fields.ts'
 import type { PooledHttp2Connection } from '../net/pool/pooled-http2-connection.ts'
 import type { Http2Pool } from '../net/pool/http2-pool.ts'
 import { errorCode } from '../std/errors.ts'

@@ -4,7 +4,7 @@ export interface ListenerTraits {
   readonly weight: number
   /** Listeners with a higher number get requests only while all others are out of reach. */
   readonly priority: number
-  /** The affinity that it asks for (announcement/affinity-mode.ts); '' for none. */
+  /** The affinity that it asks for (protocol/affinity-mode.ts); '' for none. */
   readonly affinity: string
   /** It serves a network: a target that it cannot reach is tried at another listener. */
   readonly isNetwork?: boolean

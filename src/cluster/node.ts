@@ -12,7 +12,7 @@ export const ADMIN_ADDRESS_KEY = 'admin_addr'
 export const ADMIN_TLS_KEY = 'admin_tls'
 /** The newest version of the preamble that the node reads; without this key, version 1. */
 export const RELAY_VERSION_KEY = 'relay_version'
-/** The features of the node, separated by spaces (announcement/features.ts). */
+/** The features of the node, separated by spaces (protocol/features.ts). */
 export const FEATURES_KEY = 'features'
 /** The features that do not fit into the value of FEATURES_KEY. Nodes of 0.3.0 do not read it. */
 export const LATER_FEATURES_KEY = 'later_features'

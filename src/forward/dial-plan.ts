@@ -1,5 +1,5 @@
-import { parseTarget } from '../announcement/target.ts'
-import type { DialPlan } from '../client/dial-stream.ts'
+import { parseTarget } from '../protocol/target.ts'
+import type { DialPlan } from '../sdk/dial-stream.ts'
 import type { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import type { ForwardConfig, PortConfig } from './settings.ts'
 

@@ -1,5 +1,5 @@
 import { STATUS_CODES } from 'node:http'
-import { parseTarget } from '../announcement/target.ts'
+import { parseTarget } from '../protocol/target.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { ipText } from '../std/ip-address.ts'
 

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
-import { PikoError } from '../client/connect/piko-error.ts'
-import type { ProxyRequest } from '../client/forwarded-port.ts'
+import { PikoError } from '../sdk/connect/piko-error.ts'
+import type { ProxyRequest } from '../sdk/forwarded-port.ts'
 import { closeGently } from '../net/socket/close-gently.ts'
 import { readFirstBytes } from '../net/socket/first-bytes.ts'
 import { describeError } from '../std/errors.ts'

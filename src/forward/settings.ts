@@ -1,4 +1,4 @@
-import { parseTarget, TARGET_FORMS } from '../announcement/target.ts'
+import { parseTarget, TARGET_FORMS } from '../protocol/target.ts'
 import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
 import { choice, text, url } from '../config/schema/text-fields.ts'

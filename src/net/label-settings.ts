@@ -3,7 +3,7 @@ import {
   LABEL_CHARACTERS_MAX,
   LABEL_KEY,
   LABELS_MAX,
-} from '../announcement/agent-announcement.ts'
+} from '../protocol/agent-announcement.ts'
 import { defineField, type Kind } from '../config/schema/field.ts'
 import { list, type List } from '../config/schema/section.ts'
 

@@ -5,7 +5,7 @@ import {
   downloadWarnings,
 } from './features/downloads/settings.ts'
 import { eventsSection } from './features/event-feed/settings.ts'
-import { clusterSection } from './peers/settings.ts'
+import { clusterSection } from './membership/settings.ts'
 import { duration } from '../config/schema/number-fields.ts'
 import { section, type ConfigOf } from '../config/schema/section.ts'
 import { logSection } from '../log/settings.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { freePorts } from '../../lab/free-ports.ts'
+import { freePorts } from '../../benchmarks/free-ports.ts'
 import { ApiClient } from '../support/api-client.ts'
 import { whyNoChromium } from '../support/browser.ts'
 import { startCrowdedNode } from '../support/crowded-node.ts'

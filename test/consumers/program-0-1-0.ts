@@ -1,13 +1,13 @@
 // A program for release 0.1.0. It compiles and runs unchanged with every later release.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { Connection, dial, listen, Listener, serve } from '../../src/client/index.ts'
+import { Connection, dial, listen, Listener, serve } from '../../src/sdk/index.ts'
 import type {
   ConnectOptions,
   FetchHandler,
   ListenOptions,
   RequestFacts,
-} from '../../src/client/index.ts'
+} from '../../src/sdk/index.ts'
 
 const { PIKO_URL = '', PROXY_URL = '' } = process.env
 const options: ListenOptions = { url: PIKO_URL, connections: 1, backoff: { minMs: 50 } }

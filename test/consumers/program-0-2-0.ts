@@ -1,15 +1,15 @@
 // A program for release 0.2.0. It compiles and runs unchanged with every later release.
 import assert from 'node:assert/strict'
 import type { IncomingMessage } from 'node:http'
-import { listen, serve } from '../../src/client/index.ts'
+import { listen, serve } from '../../src/sdk/index.ts'
 import type {
   CloseOptions,
   FetchHandler,
   HandlerFacts,
   Listener,
   ServeOptions,
-} from '../../src/client/index.ts'
-import { endpoints } from '../../src/client/admin/index.ts'
+} from '../../src/sdk/index.ts'
+import { endpoints } from '../../src/sdk/admin/index.ts'
 
 const { PIKO_URL = '', PROXY_URL = '', ADMIN_URL = '' } = process.env
 const options: ServeOptions = { url: new URL(PIKO_URL), proxyUrl: false, tunnels: 1 }

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { enroll, forward, listen, Listener, PikoError } from '../../src/client/index.ts'
+import { enroll, forward, listen, Listener, PikoError } from '../../src/sdk/index.ts'
 import type {
   Enrollment,
   EnrollOptions,
   HeaderOptions,
   HttpForwardOptions,
   UrlOption,
-} from '../../src/client/index.ts'
-import { presence } from '../../src/client/admin/index.ts'
+} from '../../src/sdk/index.ts'
+import { presence } from '../../src/sdk/admin/index.ts'
 
 const { PIKO_URL = '', PROXY_URL = '', ADMIN_URL = '' } = process.env
 const { FLEET_URL = '', JOIN_KEY = '', STATE_DIR = '' } = process.env

@@ -1,7 +1,7 @@
 import { cpSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { SecretText } from '../../src/config/schema/secret-text.ts'
-import type { Calls } from '../../src/server/calls/call.ts'
+import type { Calls } from '../../src/server/rpc/call.ts'
 import { Database } from '../../src/server/database/database.ts'
 import { SYSTEM_TIMERS } from '../../src/net/loop/timers.ts'
 import { defineRecordKind } from '../../src/server/records/record-kind.ts'

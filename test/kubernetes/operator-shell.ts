@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { vi } from 'vitest'
 import { parse, stringify } from 'yaml'
-import { stepsOf } from '../manual/page-steps.ts'
+import { stepsOf } from '../guides/page-steps.ts'
 import { PATIENCE_MS } from '../support/eventually.ts'
 
 const GUIDE = 'docs/manage/kubernetes.md'

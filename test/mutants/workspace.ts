@@ -3,13 +3,13 @@ import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync } from '
 import { realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
-import { plant, type Fault } from './fault.ts'
+import { mutate, type Mutant } from './mutant.ts'
 
 export type Verdict =
   /** A test failed: its file and name. */
   | { readonly kind: 'caught'; readonly by: string }
   | { readonly kind: 'survived' }
-  /** No test ran to its end, so the fault was not judged. */
+  /** No test ran to its end, so the mutant was not judged. */
   | { readonly kind: 'broken'; readonly reason: string }
 
 /** The parts of vitest's JSON report that are used here. */
@@ -32,7 +32,7 @@ export function readProjects(): ReadonlyMap<string, string> {
   return new Map(files.map(({ file, projectName }) => [relative('.', file), projectName]))
 }
 
-/** A copy of the working tree in a temporary folder, so that faults never change the original. */
+/** A copy of the working tree in a temporary folder, so that mutants never change the original. */
 export class Workspace {
   private readonly root = realpathSync(mkdtempSync(join(tmpdir(), 'piko-mutants-')))
   private readonly projects: ReadonlyMap<string, string>
@@ -47,25 +47,25 @@ export class Workspace {
       mkdirSync(dirname(join(this.root, path)), { recursive: true })
       copyFileSync(path, join(this.root, path))
     }
-    // System tests also start built programs, which have no fault.
+    // System tests also start built programs, which have no mutant.
     for (const folder of ['node_modules', 'dist', 'build']) {
       symlinkSync(resolve(folder), join(this.root, folder))
     }
   }
 
-  /** Runs the tests of the fault while it is planted. */
-  async judge(fault: Fault, timeoutMs: number): Promise<Verdict> {
-    const path = join(this.root, fault.file)
+  /** Runs the tests of the mutant against the mutated source. */
+  async judge(mutant: Mutant, timeoutMs: number): Promise<Verdict> {
+    const path = join(this.root, mutant.file)
     const source = readFileSync(path, 'utf8')
-    writeFileSync(path, plant(source, fault))
+    writeFileSync(path, mutate(source, mutant))
     try {
-      return await this.run(fault.tests, timeoutMs)
+      return await this.run(mutant.tests, timeoutMs)
     } finally {
       writeFileSync(path, source)
     }
   }
 
-  /** Runs tests without a fault. */
+  /** Runs tests without a mutant. */
   async run(tests: readonly string[], timeoutMs: number): Promise<Verdict> {
     const stray = tests.find((path) => !this.projects.has(path))
     if (stray !== undefined) return { kind: 'broken', reason: `no vitest project has ${stray}` }
@@ -75,7 +75,7 @@ export class Workspace {
     const args = [
       ...tests,
       ...projects,
-      // The key of a cached module includes its source, so no run gets the fault of another.
+      // The key of a cached module includes its source, so no run gets the mutant of another.
       '--experimental.fsModuleCache',
       `--experimental.fsModuleCachePath=${join(this.root, 'mutants-cache')}`,
       // The results of tests would be saved in node_modules, which belongs to the original.

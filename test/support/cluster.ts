@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import { freePorts } from '../../lab/free-ports.ts'
+import { freePorts } from '../../benchmarks/free-ports.ts'
 import type { RunningServer } from './piko.ts'
 import { ENDPOINT, startServer } from './piko.ts'
 import { TcpBalancer } from '../../src/cli/test-cluster/tcp-balancer.ts'

@@ -18,7 +18,7 @@ import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { onTestFinished } from 'vitest'
-import { freePorts } from '../../lab/free-ports.ts'
+import { freePorts } from '../../benchmarks/free-ports.ts'
 import type { CertificateFiles } from './certificates.ts'
 
 const POOLER = '/usr/sbin/pgbouncer'

@@ -1,4 +1,4 @@
-import { enroll, type Enrollment, type PikoError } from '../../src/client/index.ts'
+import { enroll, type Enrollment, type PikoError } from '../../src/sdk/index.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from './api-client.ts'
 import { type ClusterMember, startMember } from './cluster.ts'

@@ -1,5 +1,5 @@
-import type { CallHandler, Calls } from '../../src/server/calls/call.ts'
-import { NodeCallError } from '../../src/server/calls/node-calls.ts'
+import type { CallHandler, Calls } from '../../src/server/rpc/call.ts'
+import { NodeCallError } from '../../src/server/rpc/node-calls.ts'
 
 /** Nodes whose calls arrive at once, and travel as JSON. */
 export class FakeCalls {

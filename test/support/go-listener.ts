@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import { connect } from '../../src/client/connect/connect.ts'
+import { connect } from '../../src/sdk/connect/connect.ts'
 import { MuxConnection, MuxShared } from '../../src/mux/mux-connection.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
 import { DEFAULT_SESSION_CONFIG } from '../../src/yamux/config.ts'

@@ -6,11 +6,11 @@ const LONG = [
   'consumers/consumers',
   'infrastructure/acme-cluster',
   'infrastructure/acme-orders',
-  'manual/pasted-pages',
-  'stress/record-crashes',
-  'system/http-exchanges',
-  'stress/cluster-failover',
-  'stress/webhooks',
+  'guides/pasted-pages',
+  'fault-injection/record-crashes',
+  'system/http/http-exchanges',
+  'fault-injection/cluster-failover',
+  'fault-injection/webhooks',
 ]
 
 /** Starts the longest files first, so that none of them runs alone at the end. */

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { onTestFinished } from 'vitest'
-import { freePorts } from '../../lab/free-ports.ts'
+import { freePorts } from '../../benchmarks/free-ports.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
 
 /** What tests of rules and queries are skipped for; undefined where Prometheus is installed. */

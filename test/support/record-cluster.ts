@@ -1,5 +1,5 @@
 import { onTestFinished, vi } from 'vitest'
-import { GOSSIPED_FEATURES } from '../../src/announcement/node-announcement.ts'
+import { GOSSIPED_FEATURES } from '../../src/protocol/node-announcement.ts'
 import { ClusterTable } from '../../src/cluster/cluster-table.ts'
 import { RECORDS_KEY, FEATURES_KEY } from '../../src/cluster/node.ts'
 import { RecordingLogger } from './recording-logger.ts'

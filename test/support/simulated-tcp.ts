@@ -1,5 +1,5 @@
 import type { Random } from '../../src/std/prng.ts'
-import type { EventQueue } from '../campaigns/sim/event-queue.ts'
+import type { EventQueue } from '../long-running/sim/event-queue.ts'
 
 const SEGMENT_BYTES = 1_448
 

@@ -4,7 +4,7 @@ import type { Reporter, TestModule } from 'vitest/node'
  * Lists the skipped tests at the end of a run, with the reasons:
  *
  *     2 tests were skipped: haproxy is not installed (apt-get install haproxy)
- *       test/load/rolling-restart.test.ts, test/load/rolling-upgrade.test.ts
+ *       test/steady-load/rolling-restart.test.ts, test/steady-load/rolling-upgrade.test.ts
  */
 export class SkippedTests implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {

@@ -8,7 +8,7 @@ const SHOWN = 20
  *
  *     The 20 slowest files:
  *        clock  processor
- *       41.2 s     17.9 s  test/system/http-exchanges.test.ts
+ *       41.2 s     17.9 s  test/system/http/http-exchanges.test.ts
  */
 export class SlowestFiles implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {

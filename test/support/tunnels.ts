@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import { ListenerTunnel } from '../../src/client/tunnels/listener-tunnel.ts'
+import { ListenerTunnel } from '../../src/sdk/tunnels/listener-tunnel.ts'
 import { MuxShared } from '../../src/mux/mux-connection.ts'
 import type { HostPort } from '../../src/std/host-port.ts'
 import type { Stream } from '../../src/yamux/session.ts'

@@ -1,4 +1,4 @@
-import { decodeNetworkHeader, type NetworkHeader } from '../../announcement/network-header.ts'
+import { decodeNetworkHeader, type NetworkHeader } from '../../protocol/network-header.ts'
 import { decodeLatin1 } from '../../net/http/latin1.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 

@@ -1,6 +1,6 @@
 import { Socket } from 'node:net'
-import type { NetworkHeader, ServiceDefinition } from '../../announcement/network-header.ts'
-import type { TargetHeader } from '../../announcement/target-header.ts'
+import type { NetworkHeader, ServiceDefinition } from '../../protocol/network-header.ts'
+import type { TargetHeader } from '../../protocol/target-header.ts'
 import { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
 import { type ServiceDialer, SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'

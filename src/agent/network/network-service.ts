@@ -1,6 +1,6 @@
 import { Socket } from 'node:net'
-import { ANSWER_MS, type ServiceDefinition } from '../../announcement/network-header.ts'
-import { parseTarget } from '../../announcement/target.ts'
+import { ANSWER_MS, type ServiceDefinition } from '../../protocol/network-header.ts'
+import { parseTarget } from '../../protocol/target.ts'
 import { HeadRewrite, ownHost } from '../../net/http/head-rewrite.ts'
 import type { TurnFlush } from '../../net/loop/turn-flush.ts'
 import { HandshakeQueue } from '../../net/pool/handshake-queue.ts'

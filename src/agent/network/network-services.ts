@@ -5,8 +5,8 @@ import {
   parseNetworkQuestion,
   QUESTION_BYTES_MAX,
   type ServiceDefinition,
-} from '../../announcement/network-header.ts'
-import { plainReason, type ServiceFailure } from '../../announcement/service-failure.ts'
+} from '../../protocol/network-header.ts'
+import { plainReason, type ServiceFailure } from '../../protocol/service-failure.ts'
 import { ShortMessage } from '../../mux/short-message.ts'
 import { SlotSet } from '../../net/loop/slot-set.ts'
 import { type ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { ServiceFailure } from '../../announcement/service-failure.ts'
+import type { ServiceFailure } from '../../protocol/service-failure.ts'
 import { BodyDecoder, type BodyHandler } from '../../http1/body/body-decoder.ts'
 import { type Fields, fieldValue } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'

@@ -1,9 +1,9 @@
-import { FAILURE_FIELD } from '../../announcement/header-fields.ts'
+import { FAILURE_FIELD } from '../../protocol/header-fields.ts'
 import {
   plainReason,
   serializeFailure,
   type ServiceFailure,
-} from '../../announcement/service-failure.ts'
+} from '../../protocol/service-failure.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
 import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import {

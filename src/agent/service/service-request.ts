@@ -1,5 +1,5 @@
-import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../announcement/header-fields.ts'
-import { takeLateTrailers } from '../../announcement/late-trailers.ts'
+import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../protocol/header-fields.ts'
+import { takeLateTrailers } from '../../protocol/late-trailers.ts'
 import { requestBodyFraming, type BodyFraming } from '../../http1/body/body-framing.ts'
 import { bringsBoundAuth, isConnectionId } from '../../http/connection-bound.ts'
 import { type Fields, fieldValue, isField, withoutField } from '../../http/fields.ts'

@@ -1,4 +1,4 @@
-import { HAS_TRAILERS } from '../../announcement/late-trailers.ts'
+import { HAS_TRAILERS } from '../../protocol/late-trailers.ts'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import { staysOpen } from '../../http/connection.ts'
 import type { Fields } from '../../http/fields.ts'

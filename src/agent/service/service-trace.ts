@@ -1,4 +1,4 @@
-import { TRACE_FIELD } from '../../announcement/header-fields.ts'
+import { TRACE_FIELD } from '../../protocol/header-fields.ts'
 import { type Fields, fieldValue, isField, withoutField } from '../../http/fields.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { RequestAttributes } from '../../tracing/request-attributes.ts'

@@ -5,7 +5,7 @@ import {
   agentNetworkConfig,
   agentTcpConfig,
 } from '../../agent/settings.ts'
-import { parseTarget, TARGET_FORMS } from '../../announcement/target.ts'
+import { parseTarget, TARGET_FORMS } from '../../protocol/target.ts'
 import { parseServiceAddress, SERVICE_ADDRESS_FORMS } from '../../agent/service/service-address.ts'
 import type { Field } from '../../config/schema/field.ts'
 import { type ConfigOf, section } from '../../config/schema/section.ts'

@@ -1,4 +1,4 @@
-import { AdminPort, type AdminResponse, type AdminTarget } from '../../client/admin/admin-port.ts'
+import { AdminPort, type AdminResponse, type AdminTarget } from '../../sdk/admin/admin-port.ts'
 import { orFile } from '../../config/schema/file-fields.ts'
 import { duration, flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'

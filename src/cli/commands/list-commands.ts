@@ -17,7 +17,7 @@ import { callApi } from '../status/admin-client.ts'
 import { type ApiConfig, apiConfig } from '../status/settings.ts'
 import { renderStatus } from '../status/status-output.ts'
 import type { TableRow } from '../status/text-table.ts'
-import type { MissingNode } from '../../server/calls/gather.ts'
+import type { MissingNode } from '../../server/rpc/gather.ts'
 
 interface ListCommandOptions<Item, Own extends Section> {
   /** The word after `piko status`. The path of the API and the name of the list are the same. */

@@ -1,4 +1,4 @@
-import { TARGET_FORMS } from '../../announcement/target.ts'
+import { TARGET_FORMS } from '../../protocol/target.ts'
 import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'

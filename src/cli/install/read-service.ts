@@ -7,7 +7,7 @@ import {
   agentNetworkConfig,
   agentTcpConfig,
 } from '../../agent/settings.ts'
-import { isAgentName } from '../../announcement/enrollment.ts'
+import { isAgentName } from '../../protocol/enrollment.ts'
 import { type CommandLine, parseFlags } from '../../config/read/flags.ts'
 import type { Environment } from '../../config/read/expand-env.ts'
 import { configFlags, loadCommand } from '../../config/read/load-config.ts'

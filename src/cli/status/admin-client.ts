@@ -1,4 +1,4 @@
-import { AdminPort, type AdminRequest, type AdminResponse } from '../../client/admin/admin-port.ts'
+import { AdminPort, type AdminRequest, type AdminResponse } from '../../sdk/admin/admin-port.ts'
 import { CodedError, describeError, errorCode, toError } from '../../std/errors.ts'
 import { portOfError, portWithDefault } from '../../net/http/port-routes.ts'
 import { errorText } from '../../net/outbound/dial-error.ts'

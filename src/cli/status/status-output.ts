@@ -1,7 +1,7 @@
 import { stringify } from 'yaml'
 import type { ScalarTag } from 'yaml'
 import type { OutputFormat } from './settings.ts'
-import type { MissingNode } from '../../server/calls/gather.ts'
+import type { MissingNode } from '../../server/rpc/gather.ts'
 import { unreachable } from '../../std/assert.ts'
 import { textTable } from './text-table.ts'
 import type { TableRow } from './text-table.ts'

@@ -1,5 +1,5 @@
 import { readFileSync, statSync } from 'node:fs'
-import { FAILURE_FIELD } from '../../announcement/header-fields.ts'
+import { FAILURE_FIELD } from '../../protocol/header-fields.ts'
 import { isToken } from '../../http/characters.ts'
 import type { Fields } from '../../http/fields.ts'
 import { HOP_BY_HOP_FIELDS } from '../../http/hop-by-hop.ts'

@@ -1,4 +1,4 @@
-import { PORT_FIELD } from '../../announcement/header-fields.ts'
+import { PORT_FIELD } from '../../protocol/header-fields.ts'
 import type { LocalReply } from './local-reply.ts'
 
 /** The ports of a node. */

@@ -1,7 +1,7 @@
 import { BlockList } from 'node:net'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { parseTarget } from '../../announcement/target.ts'
+import { parseTarget } from '../../protocol/target.ts'
 import { allowEntryMistake, AllowList } from './allow-list.ts'
 
 test.each([

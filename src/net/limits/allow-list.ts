@@ -1,4 +1,4 @@
-import { parseTargetName } from '../../announcement/target.ts'
+import { parseTargetName } from '../../protocol/target.ts'
 import { type HostPort, parsePort } from '../../std/host-port.ts'
 import { ipBytes } from '../../std/ip-address.ts'
 

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import { NODE_FIELD, PORT_FIELD } from '../../announcement/header-fields.ts'
+import { NODE_FIELD, PORT_FIELD } from '../../protocol/header-fields.ts'
 import { CodedError } from '../../std/errors.ts'
 import { isObject, jsonOf } from '../../std/shape.ts'
 

@@ -1,6 +1,6 @@
 import { request } from 'node:http'
 import { Socket } from 'node:net'
-import { plainReason } from '../../announcement/service-failure.ts'
+import { plainReason } from '../../protocol/service-failure.ts'
 import type { Fields } from '../../http/fields.ts'
 import { describeError } from '../../std/errors.ts'
 import { describeServiceFailure } from '../socket/dial-failure.ts'

@@ -1,5 +1,5 @@
 import type { Server, Socket } from 'node:net'
-import { FOR_NODE_FIELD, TOKEN_FIELD } from '../../announcement/header-fields.ts'
+import { FOR_NODE_FIELD, TOKEN_FIELD } from '../../protocol/header-fields.ts'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'

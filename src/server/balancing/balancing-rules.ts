@@ -1,4 +1,4 @@
-import { parseAffinityMode, type AffinityMode } from '../../announcement/affinity-mode.ts'
+import { parseAffinityMode, type AffinityMode } from '../../protocol/affinity-mode.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { assert } from '../../std/assert.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'

@@ -1,4 +1,4 @@
-import type { AffinityMode } from '../../announcement/affinity-mode.ts'
+import type { AffinityMode } from '../../protocol/affinity-mode.ts'
 import type { EndpointListeners, ListenerTarget } from '../../cluster/listener-table.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Fields } from '../../http/fields.ts'

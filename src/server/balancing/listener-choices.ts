@@ -1,5 +1,5 @@
-import { NO_AFFINITY, parseAffinityMode } from '../../announcement/affinity-mode.ts'
-import type { AffinityMode } from '../../announcement/affinity-mode.ts'
+import { NO_AFFINITY, parseAffinityMode } from '../../protocol/affinity-mode.ts'
+import type { AffinityMode } from '../../protocol/affinity-mode.ts'
 import type { EndpointListeners, ListenerTable } from '../../cluster/listener-table.ts'
 import { hashText } from '../../cluster/rendezvous.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'

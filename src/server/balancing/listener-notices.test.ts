@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { parseAffinityMode } from '../../announcement/affinity-mode.ts'
-import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
+import { parseAffinityMode } from '../../protocol/affinity-mode.ts'
+import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { listenerKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'

@@ -1,5 +1,5 @@
-import { formatAffinityMode } from '../../announcement/affinity-mode.ts'
-import type { ListenerShare } from '../../announcement/listener-share.ts'
+import { formatAffinityMode } from '../../protocol/affinity-mode.ts'
+import type { ListenerShare } from '../../protocol/listener-share.ts'
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import { asksForMore, formatTraits, PLAIN_TRAITS } from '../../cluster/listener-traits.ts'
 import type { ListenerTraits } from '../../cluster/listener-traits.ts'

@@ -1,4 +1,4 @@
-import { AFFINITY_MODES, parseAffinityMode } from '../../announcement/affinity-mode.ts'
+import { AFFINITY_MODES, parseAffinityMode } from '../../protocol/affinity-mode.ts'
 import { items, section, type ConfigOf, type Diagnostic } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { isToken } from '../../http/characters.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
+import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { listenerKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'

@@ -1,4 +1,4 @@
-import { formatAffinityMode } from '../../announcement/affinity-mode.ts'
+import { formatAffinityMode } from '../../protocol/affinity-mode.ts'
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import { sharesOf } from '../../cluster/listener-choice.ts'
 import type { ListenerTarget } from '../../cluster/listener-table.ts'

@@ -1,4 +1,4 @@
-import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
+import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'

@@ -1,4 +1,4 @@
-import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD } from '../../announcement/header-fields.ts'
+import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD } from '../../protocol/header-fields.ts'
 import type { Grant } from '../../auth/grant.ts'
 import type { Revocable } from '../../auth/revoked-tokens.ts'
 import { fieldValue, isField, listMembers, type Fields } from '../../http/fields.ts'

@@ -1,8 +1,4 @@
-import {
-  ENDPOINT_FIELD,
-  OLD_ENDPOINT_FIELD,
-  TOKEN_FIELD,
-} from '../../announcement/header-fields.ts'
+import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD, TOKEN_FIELD } from '../../protocol/header-fields.ts'
 
 /**
  * Kinds of fields by which a service identifies the client, and of Piko's own fields. Whether one

@@ -1,4 +1,4 @@
-import { HAS_TRAILERS, withLateTrailers } from '../../announcement/late-trailers.ts'
+import { HAS_TRAILERS, withLateTrailers } from '../../protocol/late-trailers.ts'
 import type { Fields } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'

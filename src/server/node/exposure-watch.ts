@@ -1,7 +1,7 @@
 import type { Logger } from '../../log/logger.ts'
 import { oncePerMicrotask } from '../../net/loop/once-per-microtask.ts'
 import type { AccessRules } from '../access/rules/access-rules.ts'
-import type { GossipPort } from '../peers/gossip-port.ts'
+import type { GossipPort } from '../membership/gossip-port.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { bypassesKeys, exposureWarnings, type PortSettings } from './port-exposure.ts'

@@ -1,5 +1,5 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { type Calls, type CallHandler, defineCall, handler, noBody } from '../calls/call.ts'
+import { type Calls, type CallHandler, defineCall, handler, noBody } from '../rpc/call.ts'
 import type { AccessRules } from '../access/rules/access-rules.ts'
 import { chooseRules, hasPath } from '../access/rules/rule-choice.ts'
 import { shownName } from '../tenants/route-key.ts'

@@ -1,6 +1,6 @@
 import type { Logger } from '../../log/logger.ts'
-import { MembershipEvents } from '../peers/membership-events.ts'
-import type { Announcer } from '../peers/membership.ts'
+import { MembershipEvents } from '../membership/membership-events.ts'
+import type { Announcer } from '../membership/membership.ts'
 import type { ServerConfig } from '../settings.ts'
 import { WorkerAnnouncer } from '../workers/worker-announcer.ts'
 import type { KeyChange } from '../workers/worker-messages.ts'

@@ -1,7 +1,7 @@
 import type { ClusterNode } from '../../cluster/node.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { DAY_MS, formatDuration } from '../../std/duration.ts'
-import { type Calls, defineCall, handler, noBody } from '../calls/call.ts'
+import { type Calls, defineCall, handler, noBody } from '../rpc/call.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import type { Written } from './record-backend.ts'
 import { RecordError } from './record-set.ts'

@@ -1,7 +1,7 @@
 import { describeError } from '../../std/errors.ts'
 import { isObject, shaped } from '../../std/shape.ts'
-import { type Call, defineCall, handler } from '../calls/call.ts'
-import type { MissingNode } from '../calls/gather.ts'
+import { type Call, defineCall, handler } from '../rpc/call.ts'
+import type { MissingNode } from '../rpc/gather.ts'
 import { type MajorityOptions, Majority } from './majority.ts'
 import { absentOf } from './members.ts'
 import {

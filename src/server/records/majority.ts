@@ -1,7 +1,7 @@
 import { type ClusterNode, reportedStatus } from '../../cluster/node.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import { shaped } from '../../std/shape.ts'
-import { type Calls, defineCall, handler } from '../calls/call.ts'
+import { type Calls, defineCall, handler } from '../rpc/call.ts'
 import { absentOf, isMajority, isQuorum, nextMembers } from './members.ts'
 import { RecordError } from './record-set.ts'
 import type { SharedRecord } from './record.ts'

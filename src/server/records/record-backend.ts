@@ -1,5 +1,5 @@
-import type { CallHandler } from '../calls/call.ts'
-import type { MissingNode } from '../calls/gather.ts'
+import type { CallHandler } from '../rpc/call.ts'
+import type { MissingNode } from '../rpc/gather.ts'
 import type { RecordId, SharedRecord } from './record.ts'
 
 /** The outcome of a write, as the API shows it. */

@@ -1,6 +1,6 @@
 import { DAY_MS } from '../../std/duration.ts'
 import { shaped } from '../../std/shape.ts'
-import type { CallHandler } from '../calls/call.ts'
+import type { CallHandler } from '../rpc/call.ts'
 import type { Database } from '../database/database.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import { asStored } from './as-stored.ts'

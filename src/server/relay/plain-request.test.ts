@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { fakeStream } from '../../../test/support/fake-upstream.ts'
-import { withLateTrailers } from '../../announcement/late-trailers.ts'
+import { withLateTrailers } from '../../protocol/late-trailers.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import { DISREGARD } from '../upstreams/connection-pin.ts'
 import { PlainRequest } from './plain-request.ts'

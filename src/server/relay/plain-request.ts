@@ -1,4 +1,4 @@
-import { withoutLateTrailers } from '../../announcement/late-trailers.ts'
+import { withoutLateTrailers } from '../../protocol/late-trailers.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'

@@ -2,7 +2,7 @@ import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 import { PROXY_HEADER_BYTES_WRITTEN } from '../../first-bytes/proxy-header.ts'
 import { assert } from '../../std/assert.ts'
 import type { SpanContext } from '../../tracing/trace-context.ts'
-import type { CallPreamble } from '../calls/call-handlers.ts'
+import type { CallPreamble } from '../rpc/call-handlers.ts'
 import { ROUTE_KEY_BYTES_MAX } from '../../net/endpoint-id.ts'
 import type { CarriedKind } from '../upstreams/upstream.ts'
 

@@ -1,4 +1,4 @@
-import type { Features, NodeFeature } from '../../announcement/features.ts'
+import type { Features, NodeFeature } from '../../protocol/features.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import {
@@ -16,11 +16,7 @@ import { GoAwayCode } from '../../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { DISREGARD } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import {
-  CallHandlers,
-  type CallHandlersOptions,
-  type CallPreamble,
-} from '../calls/call-handlers.ts'
+import { CallHandlers, type CallHandlersOptions, type CallPreamble } from '../rpc/call-handlers.ts'
 import { type RelayPreamble, encodeCallPreamble } from './preamble.ts'
 import type { RelayTracer } from './relay-span.ts'
 import { RelayUpstream, type ServiceUnreachable } from './relay-upstream.ts'

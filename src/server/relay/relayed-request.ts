@@ -1,4 +1,4 @@
-import { TRACE_FIELD } from '../../announcement/header-fields.ts'
+import { TRACE_FIELD } from '../../protocol/header-fields.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
@@ -10,7 +10,7 @@ import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { withConnectionId } from '../upstreams/connection-pin.ts'
 import { openStream } from '../upstreams/open-stream.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
-import type { CallHandlers } from '../calls/call-handlers.ts'
+import type { CallHandlers } from '../rpc/call-handlers.ts'
 import { FirstResponse, refuse } from './first-response.ts'
 import {
   decodePreamble,

@@ -1,5 +1,5 @@
-import { FAILURE_FIELD } from '../../announcement/header-fields.ts'
-import { parseFailure } from '../../announcement/service-failure.ts'
+import { FAILURE_FIELD } from '../../protocol/header-fields.ts'
+import { parseFailure } from '../../protocol/service-failure.ts'
 import { fieldValue } from '../../http/fields.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'

@@ -1,4 +1,4 @@
-import { TRACE_FIELD } from '../../announcement/header-fields.ts'
+import { TRACE_FIELD } from '../../protocol/header-fields.ts'
 import { RequestAttributes } from '../../tracing/request-attributes.ts'
 import { epochOffsetMs, newSpanId, newTraceId, type SpanAttributes } from '../../tracing/span.ts'
 import type { Span } from '../../tracing/span.ts'

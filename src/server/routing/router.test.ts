@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { fakeUpstream, routeTo } from '../../../test/support/fake-upstream.ts'
-import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
+import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { endpointKey, FEATURES_KEY } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
+import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import { AgentAnnouncements, movesFirst, noticeTo, shownAgent } from './agent-announcements.ts'

@@ -3,16 +3,16 @@ import {
   UNANNOUNCED,
   parseAgent,
   type AgentAnnouncement,
-} from '../../announcement/agent-announcement.ts'
+} from '../../protocol/agent-announcement.ts'
 import {
   AGENT_FIELD,
   LABELS_FIELD,
   CLIENT_FIELD,
   NODE_FEATURES_FIELD,
   NOTICE_FIELD,
-} from '../../announcement/header-fields.ts'
-import { NODE_FEATURES_VALUE } from '../../announcement/node-announcement.ts'
-import { serializeNotice } from '../../announcement/node-notice.ts'
+} from '../../protocol/header-fields.ts'
+import { NODE_FEATURES_VALUE } from '../../protocol/node-announcement.ts'
+import { serializeNotice } from '../../protocol/node-notice.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'

@@ -1,5 +1,5 @@
-import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
-import { OTHER_MACHINES_FIELD } from '../../announcement/header-fields.ts'
+import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
+import { OTHER_MACHINES_FIELD } from '../../protocol/header-fields.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import { BoundedSet } from '../../std/bounded-map.ts'

@@ -7,7 +7,7 @@ import {
   NODE_FIELD,
   OTHER_NODES_FIELD,
   WANTS_NODES_FIELD,
-} from '../../announcement/header-fields.ts'
+} from '../../protocol/header-fields.ts'
 import type { ListenerName } from './expected-listeners.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { DialledListeners } from './upstream-demand.ts'

@@ -1,4 +1,4 @@
-import { PUBLIC_URL_FIELD } from '../../announcement/header-fields.ts'
+import { PUBLIC_URL_FIELD } from '../../protocol/header-fields.ts'
 import { isHostLabel } from '../../std/host-label.ts'
 import { domainsOf } from '../../auth/settings.ts'
 

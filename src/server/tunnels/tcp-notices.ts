@@ -1,4 +1,4 @@
-import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
+import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { tcpKey } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { TlsNoticesOptions } from './tls-notices.ts'

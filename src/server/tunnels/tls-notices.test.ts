@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
+import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import { TlsNotices } from './tls-notices.ts'

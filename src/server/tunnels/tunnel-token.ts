@@ -3,7 +3,7 @@ import {
   RENEWAL_PAUSE_MS,
   serializeRenewalAnswer,
   type RenewalAnswer,
-} from '../../announcement/token-renewal.ts'
+} from '../../protocol/token-renewal.ts'
 import type { Grant } from '../../auth/grant.ts'
 import { whenKnown } from '../../auth/port-gate.ts'
 import { ShortMessage } from '../../mux/short-message.ts'
@@ -38,7 +38,7 @@ export interface TunnelTokenHandler {
 }
 
 /**
- * The token of a tunnel, from one renewal to the next (announcement/token-renewal.ts):
+ * The token of a tunnel, from one renewal to the next (protocol/token-renewal.ts):
  *
  *     ready ──stream──▶ busy ──refused──▶ over ──last seconds──▶ expiring ──▶ expired
  *       ▲                │

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { FakeListener } from '../../../test/support/fake-listener.ts'
-import { UNANNOUNCED, type AgentAnnouncement } from '../../announcement/agent-announcement.ts'
+import { UNANNOUNCED, type AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Counter } from '../../metrics/counter.ts'
 import { MuxShared } from '../../mux/mux-connection.ts'

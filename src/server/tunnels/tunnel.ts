@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
+import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import type { Grant } from '../../auth/grant.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import {

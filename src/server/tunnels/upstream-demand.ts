@@ -23,7 +23,7 @@ export interface DialledListeners {
  * further tunnels here (HOLDS_FIELD). That closes a small gap at once and disturbs no other
  * listener: after restarts, `soak:spread` takes up to four times as long without it. But a listener
  * holds twelve at most, and a node that joins late lacks more. Only upstreams of other nodes close
- * that gap (test/stress/cluster-spread.test.ts).
+ * that gap (test/fault-injection/cluster-spread.test.ts).
  */
 export class UpstreamDemand {
   private readonly listeners: DialledListeners

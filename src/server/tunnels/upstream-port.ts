@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
-import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
-import { PROBE_FIELD, RENEW_IN_FIELD, TENANT_FIELD } from '../../announcement/header-fields.ts'
+import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
+import { PROBE_FIELD, RENEW_IN_FIELD, TENANT_FIELD } from '../../protocol/header-fields.ts'
 import { whenKnown, type PortGate } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -96,7 +96,7 @@ export interface UpstreamPortOptions {
   readonly shedding?: DialShedding
 }
 
-/** Responds to agents that enroll, or want their next token (announcement/enrollment.ts). */
+/** Responds to agents that enroll, or want their next token (protocol/enrollment.ts). */
 export interface EnrollmentRoute {
   /** `address` is the one that trusted proxies name. Never rejects. */
   respond(request: LocalRequest, address: string): Promise<LocalReply>

@@ -6,7 +6,7 @@ import {
   type NetworkAnswer,
   type NetworkQuestion,
   parseNetworkAnswer,
-} from '../../announcement/network-header.ts'
+} from '../../protocol/network-header.ts'
 import { ShortMessage } from '../../mux/short-message.ts'
 import { DISREGARD } from './connection-pin.ts'
 import type { LocalUpstream } from './upstream.ts'

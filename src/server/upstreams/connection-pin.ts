@@ -1,5 +1,5 @@
-import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
-import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../announcement/header-fields.ts'
+import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
+import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../protocol/header-fields.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 

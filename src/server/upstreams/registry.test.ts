@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../announcement/agent-announcement.ts'
+import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
 import { EndpointRegistry } from './registry.ts'
 import type { LocalUpstream } from './upstream.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'

@@ -1,4 +1,4 @@
-import type { AgentAnnouncement } from '../../announcement/agent-announcement.ts'
+import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { SpanContext } from '../../tracing/trace-context.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
@@ -15,11 +15,11 @@ export interface Upstream {
   readonly confirms?: boolean | undefined
   /** Whether its agent reads which span a request belongs to, and returns its own spans. */
   readonly readsTrace?: boolean | undefined
-  /** Whether it reads and sends trailers after a length (announcement/late-trailers.ts). */
+  /** Whether it reads and sends trailers after a length (protocol/late-trailers.ts). */
   readonly readsLateTrailers?: boolean | undefined
   /** Whether each of its streams has to begin with a PROXY header. */
   readonly readsProxyHeader?: boolean | undefined
-  /** Whether it takes connections with a target, and nothing else (announcement/target.ts). */
+  /** Whether it takes connections with a target, and nothing else (protocol/target.ts). */
   readonly dialsTargets?: boolean | undefined
   /** The node that requests are relayed to; undefined for a tunnel of this node. */
   readonly nodeId?: string | undefined
@@ -67,7 +67,7 @@ export interface UpstreamSearch {
   readonly hasLateTrailers?: boolean
   /** Names the client of a TCP connection to services with the PROXY protocol. */
   readonly proxyHeader?: Uint8Array | undefined
-  /** Begins the stream of a TCP connection that names a target (announcement/target-header.ts). */
+  /** Begins the stream of a TCP connection that names a target (protocol/target-header.ts). */
   readonly targetHeader?: Uint8Array | undefined
   /** Nodes that have failed for this request, and listeners on a node: `<node>/<listener>`. */
   readonly triedNodes: Set<string>

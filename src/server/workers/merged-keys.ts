@@ -1,6 +1,6 @@
 import { endpointKey, parseCount, parseNodeKey, tcpKey } from '../../cluster/node.ts'
 import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
-import type { Announcer } from '../peers/membership.ts'
+import type { Announcer } from '../membership/membership.ts'
 import type { KeyChange, TableChange } from './worker-messages.ts'
 
 /**

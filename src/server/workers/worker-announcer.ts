@@ -1,7 +1,7 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import { endpointKey, hostKey } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Announcer } from '../peers/membership.ts'
+import type { Announcer } from '../membership/membership.ts'
 import type { KeyChange } from './worker-messages.ts'
 
 /**

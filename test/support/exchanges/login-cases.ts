@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { expect, onTestFinished } from 'vitest'
-import { listen } from '../../../src/client/index.ts'
+import { listen } from '../../../src/sdk/index.ts'
 import { ERROR_REPLIES } from '../../../src/net/http/local-reply.ts'
 import { knowsEndpoint } from '../cluster.ts'
 import { NtlmService, ntlmMessage } from '../ntlm-service.ts'

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { expect, type TestContext } from 'vitest'
-import { listen } from '../../../src/client/index.ts'
+import { listen } from '../../../src/sdk/index.ts'
 import type { LogFields } from '../../../src/log/logger.ts'
 import { cleanUp } from '../clean-up.ts'
 import { knowsEndpoint, metricOf, startCluster, type ClusterMember } from '../cluster.ts'

@@ -1,6 +1,6 @@
-import type { NodeFeature } from '../../../announcement/features.ts'
+import type { NodeFeature } from '../../../protocol/features.ts'
 import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { NodeCallError } from '../../calls/node-calls.ts'
+import { NodeCallError } from '../../rpc/node-calls.ts'
 import { type RecordErrorCode, RecordError } from '../../records/record-set.ts'
 import type { EventStream } from './event-stream.ts'
 import type { Input, Inputs, Members, MembersOf, Schema } from './schema.ts'

@@ -1,5 +1,5 @@
 import { describeError } from '../../../std/errors.ts'
-import { handler } from '../../calls/call.ts'
+import { handler } from '../../rpc/call.ts'
 import type { ListedCertificate } from '../../certificates/certificate-list.ts'
 import { defineFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { DIRECTORY, HAS_CHALLENGE } from './calls.ts'

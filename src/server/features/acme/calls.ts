@@ -1,5 +1,5 @@
 import { shaped } from '../../../std/shape.ts'
-import { defineCall, noBody } from '../../calls/call.ts'
+import { defineCall, noBody } from '../../rpc/call.ts'
 
 /** Asks whether all processes of a node have the response to a challenge. */
 export const HAS_CHALLENGE = defineCall<

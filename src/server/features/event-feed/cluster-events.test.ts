@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { FakeCalls } from '../../../../test/support/fake-calls.ts'
-import { listHandler } from '../../calls/peer-pages.ts'
+import { listHandler } from '../../rpc/peer-pages.ts'
 import type { Report } from './cluster-changes.ts'
 import { knownReports, REPORTS_CALL } from './cluster-events.ts'
 

@@ -1,4 +1,4 @@
-import { PeerLists, type PeerListsOptions, type PeerListsParts } from '../../calls/peer-lists.ts'
+import { PeerLists, type PeerListsOptions, type PeerListsParts } from '../../rpc/peer-lists.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { EventLog } from './event-log.ts'

@@ -1,4 +1,4 @@
-import { ENDPOINT_FIELD, TENANT_FIELD } from '../../../announcement/header-fields.ts'
+import { ENDPOINT_FIELD, TENANT_FIELD } from '../../../protocol/header-fields.ts'
 import { DENIALS } from '../../../auth/denial.ts'
 import { type Fields, fieldValues, isField } from '../../../http/fields.ts'
 import { withoutHopByHop } from '../../../http/hop-by-hop.ts'

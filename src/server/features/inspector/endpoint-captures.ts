@@ -3,7 +3,7 @@ import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shaped, jsonOf } from '../../../std/shape.ts'
 import { type EndpointName, endpointError } from '../../admin/api/members.ts'
 import { timeText } from '../../admin/api/schema.ts'
-import { defineCall, handler } from '../../calls/call.ts'
+import { defineCall, handler } from '../../rpc/call.ts'
 import { defineRecordKind, recordHandler, type LiveRecord } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
@@ -15,7 +15,7 @@ import {
   CAPTURE_OPERATIONS,
 } from './capture-operations.ts'
 import { ApiError } from '../../admin/api/operation.ts'
-import { gather, reachableIds } from '../../calls/gather.ts'
+import { gather, reachableIds } from '../../rpc/gather.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { type CapturePart, joinParts } from './capture-log.ts'
 import { CaptureRecorder } from './capture-recorder.ts'

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { shaped } from '../../../std/shape.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
-import { defineCall, handler } from '../../calls/call.ts'
+import { defineCall, handler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type RequestFilter,
@@ -9,7 +9,7 @@ import {
   type RequestSource,
   REQUEST_OPERATIONS,
 } from './request-operations.ts'
-import { gather, reachableIds } from '../../calls/gather.ts'
+import { gather, reachableIds } from '../../rpc/gather.ts'
 import { SHOWN_PER_SECOND, RequestTap, type SeenRequests } from './request-tap.ts'
 
 const parseQuestion = shaped({ viewerId: 'text', filter: 'object' })

@@ -1,5 +1,5 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import { clusterSecrets } from '../../peers/key-ring.ts'
+import { clusterSecrets } from '../../membership/key-ring.ts'
 import { callbackOrigin, hasLogin } from '../../access/login-settings.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { defineFeature, type FeatureParts, type NodeServices } from '../feature.ts'

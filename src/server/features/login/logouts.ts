@@ -1,6 +1,6 @@
 import { BoundedMap } from '../../../std/bounded-map.ts'
-import { defineCall, handler, textBody } from '../../calls/call.ts'
-import { gather, reachableIds } from '../../calls/gather.ts'
+import { defineCall, handler, textBody } from '../../rpc/call.ts'
+import { gather, reachableIds } from '../../rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 import { type Session, sessionId } from './sessions.ts'
 

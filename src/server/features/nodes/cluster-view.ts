@@ -4,9 +4,9 @@ import { buildInfo } from '../../../build-info.ts'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import { VERSION } from '../../../std/version.ts'
-import { defineCall, noBody, handler } from '../../calls/call.ts'
-import { gather, reachableIds } from '../../calls/gather.ts'
-import { statusWordOf } from '../../peers/cluster-status.ts'
+import { defineCall, noBody, handler } from '../../rpc/call.ts'
+import { gather, reachableIds } from '../../rpc/gather.ts'
+import { statusWordOf } from '../../membership/cluster-status.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type ClusterDocument,

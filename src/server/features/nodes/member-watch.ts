@@ -1,8 +1,8 @@
 import type { Logger } from '../../../log/logger.ts'
 import type { Timers } from '../../../net/loop/timers.ts'
 import { describeError } from '../../../std/errors.ts'
-import { type Calls, defineCall, handler, noBody } from '../../calls/call.ts'
-import type { NodeOrder } from '../../calls/node-order.ts'
+import { type Calls, defineCall, handler, noBody } from '../../rpc/call.ts'
+import type { NodeOrder } from '../../rpc/node-order.ts'
 import type { Fault } from '../../problems/problem-list.ts'
 import {
   type Majority,

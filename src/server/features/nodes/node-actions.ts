@@ -1,5 +1,5 @@
 import { upstreamsToShed } from '../../../cluster/rebalance.ts'
-import { noBody, defineCall, handler, type Call } from '../../calls/call.ts'
+import { noBody, defineCall, handler, type Call } from '../../rpc/call.ts'
 import { stayingPeers } from '../../tunnels/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import { unknownNode } from './cluster-operations.ts'

@@ -1,4 +1,4 @@
-import { TOKEN_FIELD } from '../../../announcement/header-fields.ts'
+import { TOKEN_FIELD } from '../../../protocol/header-fields.ts'
 import { DENIALS, type Denied } from '../../../auth/denial.ts'
 import type { CallerSettings } from '../../../auth/caller-settings.ts'
 import { type Claims, claimValues } from '../../../auth/claims.ts'

@@ -2,8 +2,8 @@ import type { ClusterNode } from '../../../cluster/node.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import type { EndpointName } from '../../admin/api/members.ts'
 import { timeText } from '../../admin/api/schema.ts'
-import type { CallHandler } from '../../calls/call.ts'
-import { gather } from '../../calls/gather.ts'
+import type { CallHandler } from '../../rpc/call.ts'
+import { gather } from '../../rpc/gather.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
 import {
   type EndpointDetailDocument,
@@ -15,7 +15,7 @@ import {
 } from './endpoint-operations.ts'
 import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
 import { EndpointHistory, type EndpointRecord } from './endpoint-history.ts'
-import { pageOf, type SortKey } from '../../calls/page.ts'
+import { pageOf, type SortKey } from '../../rpc/page.ts'
 import { HistorySync } from './history-sync.ts'
 import { ENDPOINT_CALL } from './tunnel-view.ts'
 

@@ -2,10 +2,10 @@ import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import type { ClusterNode } from '../../../cluster/node.ts'
 import type { Logger } from '../../../log/logger.ts'
 import { describeError } from '../../../std/errors.ts'
-import { defineCall, textBody, type Calls, handler } from '../../calls/call.ts'
-import { readPages } from '../../calls/peer-pages.ts'
+import { defineCall, textBody, type Calls, handler } from '../../rpc/call.ts'
+import { readPages } from '../../rpc/peer-pages.ts'
 import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
-import { pageOf } from '../../calls/page.ts'
+import { pageOf } from '../../rpc/page.ts'
 
 /** Asks for the page after a cursor, or the first one. */
 const HISTORY_CALL = defineCall<string | null, HistoryPage>({

@@ -1,9 +1,9 @@
-import { UNANNOUNCED } from '../../../announcement/agent-announcement.ts'
+import { UNANNOUNCED } from '../../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shaped } from '../../../std/shape.ts'
 import { compareCodeUnits } from '../../../std/natural-order.ts'
 import { timeText } from '../../admin/api/schema.ts'
-import { defineCall, textBody, handler, type Call } from '../../calls/call.ts'
+import { defineCall, textBody, handler, type Call } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type DisconnectedDocument,
@@ -16,8 +16,8 @@ import {
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
 import { askNetwork } from '../../upstreams/ask-network.ts'
-import { gather, reachableIds } from '../../calls/gather.ts'
-import { pageOf, type SortKey } from '../../calls/page.ts'
+import { gather, reachableIds } from '../../rpc/gather.ts'
+import { pageOf, type SortKey } from '../../rpc/page.ts'
 
 const SEARCH_CALL = defineCall<TunnelSearch, LocalSearch>({
   name: 'tunnels',

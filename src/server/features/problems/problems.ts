@@ -4,7 +4,7 @@ import { shaped } from '../../../std/shape.ts'
 import { missingNode } from '../../admin/api/members.ts'
 import { operation } from '../../admin/api/operation.ts'
 import { list, object, text, time, type ValueOf } from '../../admin/api/schema.ts'
-import { type Calls, defineCall, handler, noBody } from '../../calls/call.ts'
+import { type Calls, defineCall, handler, noBody } from '../../rpc/call.ts'
 import { PROBLEM_CODES, reportOf } from '../../problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 

@@ -2,8 +2,8 @@ import type { Revocable } from '../../../auth/revoked-tokens.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import { toError } from '../../../std/errors.ts'
-import { defineCall, handler, textBody } from '../../calls/call.ts'
-import { type MissingNode, reachableIds } from '../../calls/gather.ts'
+import { defineCall, handler, textBody } from '../../rpc/call.ts'
+import { type MissingNode, reachableIds } from '../../rpc/gather.ts'
 import type { NodeServices } from '../feature.ts'
 
 /** How many of each kind a revocation has ended, by the names of the API. */

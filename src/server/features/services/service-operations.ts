@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
-import { ROOT_CAS_CHARACTERS_MAX } from '../../../announcement/network-header.ts'
-import { parseTarget, parseTargetName, TARGET_FORMS } from '../../../announcement/target.ts'
+import { ROOT_CAS_CHARACTERS_MAX } from '../../../protocol/network-header.ts'
+import { parseTarget, parseTargetName, TARGET_FORMS } from '../../../protocol/target.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { isHostHeader } from '../../../net/http/head-rewrite.ts'
 import { formatHostPort } from '../../../std/host-port.ts'
@@ -27,7 +27,7 @@ import {
   type ValueOf,
   word,
 } from '../../admin/api/schema.ts'
-import { pageOf } from '../../calls/page.ts'
+import { pageOf } from '../../rpc/page.ts'
 import type { LiveRecord } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { NodeServices } from '../feature.ts'

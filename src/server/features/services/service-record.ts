@@ -1,4 +1,4 @@
-import { parseTarget } from '../../../announcement/target.ts'
+import { parseTarget } from '../../../protocol/target.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { shaped } from '../../../std/shape.ts'
 import { defineRecordKind } from '../../records/record-kind.ts'

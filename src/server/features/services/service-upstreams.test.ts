@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { UNANNOUNCED } from '../../../announcement/agent-announcement.ts'
+import { UNANNOUNCED } from '../../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { YamuxError } from '../../../yamux/errors.ts'
 import { routeKeyOf } from '../../tenants/route-key.ts'

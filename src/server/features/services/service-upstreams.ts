@@ -1,13 +1,13 @@
 import { createHash } from 'node:crypto'
-import type { AgentAnnouncement } from '../../../announcement/agent-announcement.ts'
-import type { AgentFeature } from '../../../announcement/features.ts'
+import type { AgentAnnouncement } from '../../../protocol/agent-announcement.ts'
+import type { AgentFeature } from '../../../protocol/features.ts'
 import {
   DEFINITION_RENEW_MS,
   encodeNetworkHeader,
   type ServiceDefinition,
-} from '../../../announcement/network-header.ts'
-import { encodeTargetHeader } from '../../../announcement/target-header.ts'
-import { parseTarget } from '../../../announcement/target.ts'
+} from '../../../protocol/network-header.ts'
+import { encodeTargetHeader } from '../../../protocol/target-header.ts'
+import { parseTarget } from '../../../protocol/target.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import type { HostPort } from '../../../std/host-port.ts'
 import type { Stream, StreamHandler } from '../../../yamux/session.ts'
@@ -25,7 +25,7 @@ export interface ServiceEntry {
   readonly definition: ServiceDefinition
   /** Only agents with `network-services` can serve it. */
   readonly needsHttp: boolean
-  /** The beginnings of its streams (announcement/network-header.ts), made at their first use. */
+  /** The beginnings of its streams (protocol/network-header.ts), made at their first use. */
   headers?: Readonly<Record<'target' | 'connection' | 'defining' | 'request', Uint8Array>>
   /** It was changed or deleted. A login that is bound to one of its upstreams gets no further. */
   isOver: boolean

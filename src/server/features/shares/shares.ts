@@ -4,7 +4,7 @@ import {
   type ListenerShare,
   isWeight,
   isPriority,
-} from '../../../announcement/listener-share.ts'
+} from '../../../protocol/listener-share.ts'
 import { DAY_MS } from '../../../std/duration.ts'
 import { shaped } from '../../../std/shape.ts'
 import { WRITTEN } from '../../admin/api/members.ts'

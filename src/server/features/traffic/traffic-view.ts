@@ -1,5 +1,5 @@
 import { type RouteKey, asRouteKey } from '../../../cluster/route-key.ts'
-import { defineCall, textBody, noBody, handler } from '../../calls/call.ts'
+import { defineCall, textBody, noBody, handler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type EndpointTrafficDocument,
@@ -9,7 +9,7 @@ import {
   TRAFFIC_OPERATIONS,
 } from './traffic-operations.ts'
 import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
-import { gather, reachableIds } from '../../calls/gather.ts'
+import { gather, reachableIds } from '../../rpc/gather.ts'
 import { STEP_MS, STEPS, TrafficHistory } from './traffic-history.ts'
 import {
   columnsOf,

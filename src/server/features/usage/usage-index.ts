@@ -1,5 +1,5 @@
 import { shaped } from '../../../std/shape.ts'
-import { defineCall } from '../../calls/call.ts'
+import { defineCall } from '../../rpc/call.ts'
 import { hourMsOf, isNewer, type BucketEntry } from './usage-store.ts'
 
 export interface Period {

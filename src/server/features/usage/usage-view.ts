@@ -1,6 +1,6 @@
 import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { timeText } from '../../admin/api/schema.ts'
-import type { Calls } from '../../calls/call.ts'
+import type { Calls } from '../../rpc/call.ts'
 import type {
   UsageCountsDocument,
   UsageDocument,
@@ -15,7 +15,7 @@ import { HOUR_MS } from './usage-bucket.ts'
 import { hourMsOf, KEPT_MS } from './usage-store.ts'
 import { type UsageFilter, UsageSum } from './usage-sum.ts'
 import type { Usage } from './usage-counts.ts'
-import { gather, reachableIds, type Gathered, type MissingNode } from '../../calls/gather.ts'
+import { gather, reachableIds, type Gathered, type MissingNode } from '../../rpc/gather.ts'
 import { type UsageTable, DATABASE_ID } from './usage-table.ts'
 import { describeError } from '../../../std/errors.ts'
 

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { reachableIds } from '../../../calls/gather.ts'
+import { reachableIds } from '../../../rpc/gather.ts'
 import { describeError } from '../../../../std/errors.ts'
 import type { NodeServices } from '../../feature.ts'
 import { HAS_CHALLENGE } from '../calls.ts'

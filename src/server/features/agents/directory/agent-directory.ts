@@ -1,9 +1,9 @@
 import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { timeText } from '../../../admin/api/schema.ts'
-import { defineCall, handler } from '../../../calls/call.ts'
-import { gather } from '../../../calls/gather.ts'
-import { type Page, type SortKey, pageOf } from '../../../calls/page.ts'
+import { defineCall, handler } from '../../../rpc/call.ts'
+import { gather } from '../../../rpc/gather.ts'
+import { type Page, type SortKey, pageOf } from '../../../rpc/page.ts'
 import { recordHandler } from '../../../records/record-kind.ts'
 import type { Tunnel } from '../../../tunnels/tunnel.ts'
 import {

@@ -1,4 +1,4 @@
-import { WAITING_TEXT } from '../../../../announcement/enrollment.ts'
+import { WAITING_TEXT } from '../../../../protocol/enrollment.ts'
 import { matches } from '../../../../auth/grant.ts'
 import type { LocalReply } from '../../../../net/http/local-reply.ts'
 import { agentKey, type Candidate, keyFingerprint, type Waiting } from '../agent-record.ts'

@@ -1,6 +1,6 @@
 import { shaped } from '../../../../std/shape.ts'
-import { defineCall, textBody } from '../../../calls/call.ts'
-import { gather, reachableIds } from '../../../calls/gather.ts'
+import { defineCall, textBody } from '../../../rpc/call.ts'
+import { gather, reachableIds } from '../../../rpc/gather.ts'
 import { eventId } from '../../../events/event-bus.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import { RecordError } from '../../../records/record-set.ts'

@@ -1,7 +1,7 @@
 import { matches } from '../../../../auth/grant.ts'
 import { oncePerMicrotask } from '../../../../net/loop/once-per-microtask.ts'
 import { describeError } from '../../../../std/errors.ts'
-import { handler } from '../../../calls/call.ts'
+import { handler } from '../../../rpc/call.ts'
 import { recordHandler } from '../../../records/record-kind.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import { splitRouteKey } from '../../../tenants/route-key.ts'

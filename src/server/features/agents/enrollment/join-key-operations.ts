@@ -1,4 +1,4 @@
-import { AGENT_NAME_RULE, isAgentName } from '../../../../announcement/enrollment.ts'
+import { AGENT_NAME_RULE, isAgentName } from '../../../../protocol/enrollment.ts'
 import { isAuthEnabled } from '../../../../auth/settings.ts'
 import { DAY_MS, parseDuration } from '../../../../std/duration.ts'
 import { unknownTenant, WRITTEN } from '../../../admin/api/members.ts'

@@ -1,6 +1,6 @@
 import { describeError } from '../../../../std/errors.ts'
 import { shaped } from '../../../../std/shape.ts'
-import { type CallHandler, defineCall, handler, noBody } from '../../../calls/call.ts'
+import { type CallHandler, defineCall, handler, noBody } from '../../../rpc/call.ts'
 import { RecordError } from '../../../records/record-set.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'

@@ -1,4 +1,4 @@
-import { isLabel, LABELS_MAX } from '../../../../announcement/agent-announcement.ts'
+import { isLabel, LABELS_MAX } from '../../../../protocol/agent-announcement.ts'
 import { endpointIdError } from '../../../../net/endpoint-id.ts'
 
 /** The patterns of one agent, with the shared ones. Each of its tokens carries them all. */

@@ -6,7 +6,7 @@ import {
   isAgentName,
   REMOVED_TEXT,
   signedText,
-} from '../../../../announcement/enrollment.ts'
+} from '../../../../protocol/enrollment.ts'
 import type { LocalRequest } from '../../../../net/edge/local-request.ts'
 import { type LocalReply, jsonReply } from '../../../../net/http/local-reply.ts'
 import { BoundedMap } from '../../../../std/bounded-map.ts'
@@ -40,7 +40,7 @@ const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as co
 const REPEAT_MS = 60_000
 
 /**
- * Serves `/piko/v1/enroll`, whose protocol announcement/enrollment.ts describes. A GET returns a
+ * Serves `/piko/v1/enroll`, whose protocol protocol/enrollment.ts describes. A GET returns a
  * challenge. A POST goes through these checks:
  *
  *     fresh challenge? ─▶ signed? ─▶ key pair enrolled? ─yes─▶ its name? approved? ─▶ token

@@ -1,0 +1,53 @@
+import { ENROLLMENT_PATH } from '../../protocol/enrollment.ts'
+import { maskUrl } from '../../std/mask-url.ts'
+import { PikoError } from './piko-error.ts'
+
+/**
+ * The URL to which a listener of `endpointId` connects: its route, after the path of `serverUrl`.
+ * Throws a PikoError when `serverUrl` is not an http(s) or ws(s) URL.
+ */
+export function listenerUrl(serverUrl: string, endpointId: string): URL {
+  return routeUrl(serverUrl, `/piko/v1/upstream/${encodeURIComponent(endpointId)}`)
+}
+
+/** The URL of TCP connections to `endpointId` at a proxy port; throws like `listenerUrl`. */
+export function dialUrl(serverUrl: string, endpointId: string): URL {
+  return routeUrl(serverUrl, `/_piko/v1/tcp/${encodeURIComponent(endpointId)}`)
+}
+
+/** The URL at which an agent enrolls and gets its tokens; throws like `listenerUrl`. */
+export function enrollmentUrl(serverUrl: string): URL {
+  return new URL(routeUrl(serverUrl, ENROLLMENT_PATH).href.replace(/^ws/, 'http'))
+}
+
+/** A URL for logs: without a name, a password and a query. */
+export function shownUrl(url: string): string {
+  const shown = URL.canParse(url) ? url.replace(/[?#].*/s, '') : maskUrl(url)
+  return shown.replace(/(?<=\/\/)[^/]*@/, '')
+}
+
+/** The URL of an HTTP proxy. Throws a PikoError without the URL, which may contain a password. */
+export function parseProxyUrl(text: string): URL {
+  const url = URL.canParse(text) ? new URL(text) : undefined
+  if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
+  throw new PikoError('invalid-option', 'proxyUrl: is neither an http nor an https URL')
+}
+
+function routeUrl(serverUrl: string, path: string): URL {
+  const url = URL.canParse(serverUrl) ? new URL(serverUrl) : undefined
+  const scheme = url && WEBSOCKET_SCHEMES.get(url.protocol)
+  if (url === undefined || scheme === undefined) {
+    const shown = shownUrl(serverUrl)
+    throw new PikoError('invalid-option', `url: ${shown} is neither an http nor an https URL`)
+  }
+  url.protocol = scheme
+  url.pathname = `${url.pathname.replace(/\/$/, '')}${path}`
+  return url
+}
+
+const WEBSOCKET_SCHEMES: ReadonlyMap<string, 'ws:' | 'wss:'> = new Map([
+  ['http:', 'ws:'],
+  ['ws:', 'ws:'],
+  ['https:', 'wss:'],
+  ['wss:', 'wss:'],
+])

@@ -1,0 +1,50 @@
+import { HALF_CLOSE_FIELD, TARGET_FIELD } from '../protocol/header-fields.ts'
+import { parseTarget, TARGET_FORMS } from '../protocol/target.ts'
+import { formatHostPort, type HostPort } from '../std/host-port.ts'
+import { WebSocketStream } from '../websocket/tcp-stream.ts'
+import { connect } from './connect/connect.ts'
+import type { ConnectTarget } from './connect/connect.ts'
+import { PikoError } from './connect/piko-error.ts'
+import { dialUrl } from './connect/piko-url.ts'
+
+/** Where a connection leads, and how it reaches Piko. */
+export interface DialPlan extends ConnectTarget {
+  /** The server's proxy port, `http://localhost:8000`; its path is kept. */
+  readonly url: string
+  readonly endpointId: string
+  /** The host and port in the network that the endpoint stands for. */
+  readonly target?: HostPort | undefined
+}
+
+/**
+ * Opens a TCP connection to an endpoint, for `dial` and `piko forward`. The two directions end
+ * separately if the server supports half-close; with the Go Piko, both end together. Rejects
+ * with a PikoError.
+ */
+export async function dialStream(
+  { url, endpointId, target, ...way }: DialPlan,
+  signal: AbortSignal,
+): Promise<WebSocketStream> {
+  let halfCloses = false
+  let answeredTarget: unknown
+  const asked = target && formatHostPort(target)
+  const transport = await connect(dialUrl(url, endpointId), way, {
+    signal,
+    fields: { [HALF_CLOSE_FIELD]: 'true', ...(asked !== undefined && { [TARGET_FIELD]: asked }) },
+    answered: (fields) => {
+      halfCloses = fields[HALF_CLOSE_FIELD] === 'true'
+      answeredTarget = fields[TARGET_FIELD]
+    },
+  })
+  if (answeredTarget === asked) return new WebSocketStream(transport, { halfCloses })
+  transport.destroy()
+  throw new PikoError('rejected', 'the node has ignored the target: upgrade it')
+}
+
+/** Reads the option `target`. Throws a PikoError when it is malformed. */
+export function readTarget(option: string | undefined): HostPort | undefined {
+  if (option === undefined) return undefined
+  const target = parseTarget(option)
+  if (target === undefined) throw new PikoError('invalid-option', `target: use ${TARGET_FORMS}`)
+  return target
+}

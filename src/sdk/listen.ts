@@ -1,0 +1,233 @@
+import { AFFINITY_MODES, parseAffinityMode } from '../protocol/affinity-mode.ts'
+import type { AffinityMode } from '../protocol/affinity-mode.ts'
+import {
+  DEFAULT_SHARE,
+  isPriority,
+  isWeight,
+  PRIORITY_MAX,
+  WEIGHT_MAX,
+  type ListenerShare,
+} from '../protocol/listener-share.ts'
+import {
+  isLabel,
+  LABEL_CHARACTERS_MAX,
+  LABEL_KEY,
+  LABELS_MAX,
+} from '../protocol/agent-announcement.ts'
+import { CLAIMED_HOSTS_MAX } from '../protocol/claimed-hosts.ts'
+import type { AgentFeature } from '../protocol/features.ts'
+import { MuxShared } from '../mux/mux-connection.ts'
+import { parseHostPattern } from '../net/http/host-pattern.ts'
+import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
+import { RECONNECT_BACKOFF } from '../std/backoff.ts'
+import type { BackoffOptions } from '../std/backoff.ts'
+import { OUTAGE_TIMEOUT_MS } from '../yamux/config.ts'
+import { DAY_MS } from '../std/duration.ts'
+import { describeError } from '../std/errors.ts'
+import { onAbort } from './connect/abort-hooks.ts'
+import type { ListenOptions } from './connect/connect-options.ts'
+import { abortedBy, connectTarget, timerMs } from './connect/connect-target.ts'
+import { type HttpForwardOptions, withHttpOptions } from './http-forward-options.ts'
+import { Listener } from './listener.ts'
+import { DialQueue } from './tunnels/dial-queue.ts'
+import { listenerAnnouncement } from './tunnels/listener-announcement.ts'
+import { PikoError } from './connect/piko-error.ts'
+import { shownUrl } from './connect/piko-url.ts'
+import { programLogger, warn } from './program-logger.ts'
+import { parseService } from './service-forward.ts'
+import { DEFAULT_TUNNELS } from './tunnels/tunnel-group.ts'
+import type { TunnelGroupOptions } from './tunnels/tunnel-group.ts'
+
+const DEFAULT_URL = 'http://localhost:8001'
+
+const FEATURES = ['connection-per-stream', 'confirms-connections'] as const
+
+const BACKOFF_MAX_MS = DAY_MS
+
+/** Shared by the tunnels of all listeners of a process: one timer, and memory to send from. */
+const MUX_SHARED = new MuxShared()
+const DIALS = new DialQueue()
+
+/** Options of `forward`. */
+export interface ForwardOptions extends ListenOptions, HttpForwardOptions {
+  /**
+   * Certificates for a service at an https URL: the trusted authorities, and the program's own
+   * certificate. Default: the authorities that Node and the system trust.
+   */
+  readonly serviceTls?: ClientTlsOptions | undefined
+}
+
+/**
+ * Registers this program as an upstream of `endpoint` and accepts its requests and connections.
+ * Resolves when a server has accepted it, and retries failed attempts until then, until
+ * `options.signal` aborts or `options.startTimeoutMs` has passed. Rejects with a PikoError that is
+ * not retryable: an invalid option, a refused token, a URL of another port.
+ *
+ *     const listener = await listen('my-endpoint', { url: 'https://piko.example.com:8001' })
+ *     listener.on('connection', (connection) => connection.pipe(connection))
+ */
+export async function listen(endpoint: string, options: ListenOptions = {}): Promise<Listener> {
+  return open(endpoint, options, () => {})
+}
+
+/**
+ * Registers `endpoint` and forwards its requests and connections to a TCP service: a port of this
+ * machine, `host:port`, an http or https URL, or the path of a Unix socket. Resolves and rejects as
+ * `listen` does.
+ *
+ *     await forward('my-endpoint', 8080)
+ */
+export async function forward(
+  endpoint: string,
+  service: string | number | URL,
+  options: ForwardOptions = {},
+): Promise<Listener> {
+  const about = { endpointId: endpoint, logger: programLogger(options.logger) }
+  // Before the listener exists, so that an invalid address leaves nothing open.
+  const forwarded = withHttpOptions(parseService(service, options.serviceTls), options, about)
+  return open(endpoint, options, (listener) => void listener.forwardToService(forwarded))
+}
+
+/** `prepare` runs before the first connection can arrive. */
+async function open(
+  endpoint: string,
+  options: ListenOptions,
+  prepare: (listener: Listener) => void,
+): Promise<Listener> {
+  const { signal, startTimeoutMs, allowHalfOpen = false, onStatus, ready } = options
+  const logger = programLogger(options.logger)
+  const tunnel = { ...tunnelOptions(endpoint, options), logger }
+  const limitMs =
+    startTimeoutMs === undefined ? undefined : timerMs('startTimeoutMs', startTimeoutMs)
+  if (signal?.aborted === true) throw abortedBy(signal)
+  return new Promise((resolve, reject) => {
+    let lastError: PikoError | undefined
+    let timer: NodeJS.Timeout | undefined
+    const opened = (refusal: PikoError | undefined): void => {
+      clearTimeout(timer)
+      listener.off('reconnecting', retrying)
+      if (refusal === undefined) resolve(listener)
+      else reject(refusal)
+    }
+    const retrying = (reason: PikoError): void => {
+      if (lastError === undefined && logger === undefined) warnOfRetries(tunnel, reason)
+      lastError = reason
+    }
+    const listener = new Listener({ tunnel, logger, allowHalfOpen, onStatus, ready, opened })
+    listener.on('reconnecting', retrying)
+    prepare(listener)
+    if (limitMs !== undefined) {
+      timer = setTimeout(() => {
+        reject(startTimeout(limitMs, lastError))
+        void listener.shutdown()
+      }, limitMs)
+    }
+    const close = (): void => {
+      clearTimeout(timer)
+      reject(abortedBy(signal))
+      void listener.close()
+    }
+    listener.once('close', onAbort(signal, close))
+  })
+}
+
+function warnOfRetries({ endpointId, url }: TunnelGroupOptions, reason: PikoError): void {
+  const fields = { 'endpoint-id': endpointId, url: shownUrl(url), reason: describeError(reason) }
+  warn(undefined, 'the listener cannot connect to Piko, and retries', fields)
+}
+
+function startTimeout(limitMs: number, cause: PikoError | undefined): PikoError {
+  const text = `the listener did not connect within ${limitMs} ms`
+  return new PikoError(cause?.code ?? 'unreachable', text, { status: cause?.status, cause })
+}
+
+function tunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOptions {
+  const { backoff, name, labels, affinity, servesTls = false, servesHttp = true } = options
+  const features: AgentFeature[] = [...FEATURES]
+  if (servesTls) features.push('serves-tls')
+  if (!servesHttp) features.push('tcp-only')
+  const outageTimeoutMs = readOutageTimeout(options)
+  return {
+    ...connectTarget(endpoint, options, DEFAULT_URL),
+    tunnels: tunnelCount(options),
+    hosts: readHosts(options.hosts),
+    runtime: MUX_SHARED,
+    dials: DIALS,
+    outageTimeoutMs,
+    announcement: listenerAnnouncement({
+      outageTimeoutMs,
+      features,
+      name,
+      labels: readLabels(labels),
+      affinity: readAffinity(affinity),
+      share: readShare(options),
+    }),
+    ...(backoff !== undefined && { backoff: readBackoff(backoff) }),
+  }
+}
+
+/** How many tunnels to hold, by either name of the option. */
+function tunnelCount({ tunnels, connections }: ListenOptions): number {
+  if (tunnels !== undefined && connections !== undefined && tunnels !== connections) {
+    const text = 'tunnels and connections are two names of one option: set tunnels only'
+    throw new PikoError('invalid-option', text)
+  }
+  const count = tunnels ?? connections ?? DEFAULT_TUNNELS
+  if (Number.isSafeInteger(count) && count >= 1) return count
+  const name = tunnels === undefined ? 'connections' : 'tunnels'
+  throw new PikoError('invalid-option', `${name}: must be at least 1, and a whole number`)
+}
+
+function readOutageTimeout(options: ListenOptions): number {
+  const { default: defaultMs, max } = OUTAGE_TIMEOUT_MS
+  const timeoutMs = options.outageTimeoutMs ?? defaultMs
+  if (Number.isFinite(timeoutMs) && timeoutMs >= 0 && timeoutMs <= max) return timeoutMs
+  throw new PikoError('invalid-option', `outageTimeoutMs: must be from 0 to ${max}`)
+}
+
+function readBackoff(bounds: NonNullable<ListenOptions['backoff']>): BackoffOptions {
+  const { minMs = RECONNECT_BACKOFF.minMs, maxMs = RECONNECT_BACKOFF.maxMs } = bounds
+  if (minMs > 0 && maxMs >= minMs) {
+    return { ...RECONNECT_BACKOFF, minMs, maxMs: Math.min(maxMs, BACKOFF_MAX_MS) }
+  }
+  throw new PikoError('invalid-option', 'backoff: minMs must be above 0, maxMs not below minMs')
+}
+
+function readHosts(hosts: readonly string[] = []): readonly string[] {
+  if (hosts.length > CLAIMED_HOSTS_MAX) {
+    throw new PikoError('invalid-option', `hosts: are more than ${CLAIMED_HOSTS_MAX}`)
+  }
+  return hosts.map((host) => {
+    const read = parseHostPattern(host)
+    if (read !== undefined) return read
+    throw new PikoError('invalid-option', `hosts: ${host} is not a host name`)
+  })
+}
+
+function readAffinity(affinity: ListenOptions['affinity'] = 'none'): AffinityMode {
+  const mode = parseAffinityMode(affinity)
+  if (mode !== undefined) return mode
+  throw new PikoError('invalid-option', `affinity: ${affinity} is none of ${AFFINITY_MODES}`)
+}
+
+function readShare(options: ListenOptions): ListenerShare {
+  const { weight = DEFAULT_SHARE.weight, priority = DEFAULT_SHARE.priority } = options
+  if (!isWeight(weight)) {
+    throw new PikoError('invalid-option', `weight: must be a whole number from 0 to ${WEIGHT_MAX}`)
+  }
+  if (isPriority(priority)) return { weight, priority }
+  const text = `priority: must be a whole number from 1 to ${PRIORITY_MAX}`
+  throw new PikoError('invalid-option', text)
+}
+
+function readLabels(labels: ListenOptions['labels'] = {}): ReadonlyMap<string, string> {
+  const entries = Object.entries(labels)
+  if (entries.length > LABELS_MAX) {
+    throw new PikoError('invalid-option', `labels: are more than ${LABELS_MAX}`)
+  }
+  const malformed = entries.find(([key, value]) => !isLabel(key, value))
+  if (malformed === undefined) return new Map(entries)
+  const values = `values have up to ${LABEL_CHARACTERS_MAX} characters`
+  const rule = `keys match ${LABEL_KEY.source}, ${values}`
+  throw new PikoError('invalid-option', `labels: ${malformed[0]} is invalid; ${rule}`)
+}

@@ -1,0 +1,146 @@
+import { createSocket, type Socket } from 'node:dgram'
+import { once } from 'node:events'
+import { afterEach, expect, test } from 'vitest'
+import { freePorts } from '../../../benchmarks/free-ports.ts'
+import { DatagramGate, DatagramSocket } from './datagram-socket.ts'
+
+const sockets: Socket[] = []
+const ports: DatagramSocket[] = []
+
+afterEach(async () => {
+  for (const socket of sockets.splice(0)) socket.close()
+  await Promise.all(ports.splice(0).map(async (port) => port.close()))
+})
+
+async function openSocket(host: string): Promise<Socket> {
+  const socket = createSocket('udp4')
+  sockets.push(socket)
+  socket.bind(0, host)
+  await once(socket, 'listening')
+  return socket
+}
+
+function addressOf(node: Socket): string {
+  return `127.0.0.1:${node.address().port}`
+}
+
+interface OpenPort {
+  readonly datagrams: DatagramSocket
+  readonly number: number
+  readonly heard: readonly string[]
+}
+
+/** A port that receives ten datagrams of strangers a second. */
+async function openPort(nodeAddresses: readonly string[]): Promise<OpenPort> {
+  const heard: string[] = []
+  const handler = {
+    packet: (_from: string, bytes: Buffer) => heard.push(bytes.toString()),
+    refused: () => {},
+    nodeAddresses: () => nodeAddresses,
+  }
+  const datagrams = new DatagramSocket(handler, 10)
+  ports.push(datagrams)
+  const { number } = await freePorts('number')
+  await datagrams.bind({ host: '127.0.0.1', port: number })
+  return { datagrams, number, heard }
+}
+
+/** Sends again and again, because datagrams may be lost, until one has arrived. */
+async function tell(socket: Socket, { number, heard }: OpenPort, text: string): Promise<void> {
+  while (!heard.includes(text)) {
+    await new Promise((sent) => socket.send(text, number, '127.0.0.1', sent))
+    await new Promise(setImmediate)
+  }
+}
+
+/** Floods the port until its shared socket closes, which the sender sees as an error. */
+async function flood(number: number): Promise<void> {
+  const socket = await openSocket('127.0.0.2')
+  const errors: Error[] = []
+  socket.on('error', (error) => errors.push(error))
+  socket.connect(number, '127.0.0.1')
+  await once(socket, 'connect')
+  while (errors.length === 0) {
+    socket.send('flood')
+    await new Promise(setImmediate)
+  }
+}
+
+test('DatagramSocket: in a flood strangers are not even read, and nodes are', async () => {
+  const nodes = [await openSocket('127.0.0.1'), await openSocket('127.0.0.1')]
+  const port = await openPort(nodes.map(addressOf))
+  await flood(port.number)
+  for (const [i, node] of nodes.entries()) {
+    await tell(node, port, `from node ${i}`)
+    port.datagrams.send(addressOf(node), Buffer.from('answer'))
+    const [answer] = (await once(node, 'message')) as [Buffer]
+    expect(answer.toString()).toBe('answer')
+  }
+})
+
+test('DatagramSocket: in a flood, an address that the node has sent to can reply', async () => {
+  const node = await openSocket('127.0.0.1')
+  const port = await openPort([])
+  await flood(port.number)
+  for (const text of ['one', 'two']) port.datagrams.send(addressOf(node), Buffer.from(text))
+  const [question] = (await once(node, 'message')) as [Buffer]
+  expect(['one', 'two']).toContain(question.toString())
+  await tell(node, port, 'answer')
+})
+
+test('DatagramSocket: datagrams of strangers are received again after a flood', async () => {
+  const node = await openSocket('127.0.0.1')
+  const port = await openPort([addressOf(node)])
+  await flood(port.number)
+  await tell(await openSocket('127.0.0.3'), port, 'new here')
+  await flood(port.number)
+  await tell(node, port, 'still here')
+  expect(port.heard).toContain('still here')
+})
+
+test('DatagramSocket: a known node of another address family disturbs no other', async () => {
+  const node = await openSocket('127.0.0.1')
+  const port = await openPort(['[::1]:8003', addressOf(node)])
+  await flood(port.number)
+  await tell(node, port, 'here')
+  expect(port.heard).toContain('here')
+})
+
+test('DatagramSocket: a port that is closed in a flood leaves its number free', async () => {
+  const { datagrams, number } = await openPort([addressOf(await openSocket('127.0.0.1'))])
+  await flood(number)
+  await datagrams.close()
+  const next = createSocket('udp4')
+  sockets.push(next)
+  next.bind(number, '127.0.0.1')
+  await once(next, 'listening')
+  expect(next.address().port).toBe(number)
+})
+
+test('DatagramSocket: a port that is taken is named in the error', async () => {
+  const taken = (await openSocket('127.0.0.1')).address().port
+  const handler = { packet: () => {}, refused: () => {}, nodeAddresses: () => [] }
+  const bound = new DatagramSocket(handler, 10).bind({ host: '127.0.0.1', port: taken })
+  await expect(bound).rejects.toThrow(`listen on 127.0.0.1:${taken} (UDP)`)
+})
+
+test('DatagramGate: above the limit only known addresses pass, until the next second', () => {
+  const gate = new DatagramGate(3, () => ['10.0.0.1:8003'])
+  const allowed = (from: string, nowMs: number) => gate.admits(from, nowMs)
+  expect([1, 2, 3, 4].map(() => allowed('stranger', 0))).toEqual([true, true, true, false])
+  expect(allowed('10.0.0.1:8003', 500)).toBe(true)
+  expect(allowed('stranger', 999)).toBe(false)
+  expect(allowed('stranger', 1_000)).toBe(true)
+})
+
+test('DatagramGate: known addresses are read once a second at most, and only in a flood', () => {
+  let asked = 0
+  const gate = new DatagramGate(1, () => {
+    asked += 1
+    return []
+  })
+  gate.admits('a', 0)
+  expect(asked).toBe(0)
+  for (let i = 0; i < 100; i++) gate.admits('a', 1)
+  expect(asked).toBe(1)
+})

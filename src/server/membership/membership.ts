@@ -1,0 +1,390 @@
+import { randomInt } from 'node:crypto'
+import { Socket } from 'node:net'
+import { GOSSIPED_FEATURES } from '../../protocol/node-announcement.ts'
+import { endpointKey, hostKey, LEAVING_KEY, RELAY_VERSION_KEY } from '../../cluster/node.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
+import type { MembershipEvent } from '../../gossip/events.ts'
+import { Gossiper, type GossipHost } from '../../gossip/gossiper.ts'
+import { readSurvey, surveyAsk, type Survey } from '../../gossip/survey.ts'
+import type { Logger } from '../../log/logger.ts'
+import { assert } from '../../std/assert.ts'
+import { errorCode } from '../../std/errors.ts'
+import { formatHostPort } from '../../std/host-port.ts'
+import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
+import { RELAY_VERSION } from '../relay/preamble.ts'
+import type { Fault } from '../problems/problem-list.ts'
+import { ClusterJoin } from './cluster-join.ts'
+import { SEAL_BYTES } from './datagram-seal.ts'
+import { Isolation } from './isolation.ts'
+import { StreamKind, type GossipPort } from './gossip-port.ts'
+import { IdConflicts } from './id-conflicts.ts'
+import {
+  MembershipEvents,
+  type MembershipEventsOptions,
+  type PeerEvent,
+} from './membership-events.ts'
+import { NodeVisits } from './node-visits.ts'
+import type { GossipPlace } from './own-addresses.ts'
+import type { ClusterConfig } from './settings.ts'
+import { SyncTally, runSync } from './sync-stream.ts'
+
+const UNINFORMED: Fault = {
+  code: 'uninformed',
+  text: 'the node serves without the records of the cluster, so it may admit revoked tokens',
+  remedy: 'make each address of cluster.join answer, or remove it; the log names the silent ones',
+}
+
+const ISOLATED: Fault = {
+  code: 'isolated',
+  text: 'other nodes live, but no datagram reaches the gossip port, so the node is not ready',
+  remedy: 'open the gossip port for UDP between the nodes',
+}
+
+interface MembershipOptions extends MembershipEventsOptions {
+  readonly nodeId: string
+  readonly config: ClusterConfig
+  readonly port: Pick<GossipPort, 'send' | 'dial'>
+  readonly logger: Logger
+  /** Merges the records of another node; undefined where the nodes share none. */
+  readonly catchUp?: ((nodeId: string) => Promise<void>) | undefined
+  /** Whether the node must get its records from other nodes. `start` asks this once. */
+  readonly needsRecords?: () => boolean
+  /** Called with each event of another node, after the routing table has been updated. */
+  readonly changed?: ((event: PeerEvent) => void) | undefined
+}
+
+/** The part of Membership that publishes this node's keys to the other nodes. */
+export type Announcer = Pick<
+  Membership,
+  'advertise' | 'withdraw' | 'advertiseEndpoint' | 'advertiseHost'
+>
+
+/** How many peers should confirm that this node leaves, and how long it waits for them. */
+const LEAVE_ACKS = 3
+const LEAVE_MS = 1_000
+/** An address that does not answer a survey within this time counts as silent. */
+const SURVEY_MS = 5_000
+
+/** The parts that exist from `start` on, when the address of this node is known. */
+interface Started {
+  readonly gossiper: Gossiper
+  readonly join: ClusterJoin
+}
+
+/**
+ * This node's membership in the cluster. It connects the gossip core to a clock and to the gossip
+ * port, and feeds the core's events to the routing table.
+ *
+ * The view of the cluster is eventually consistent. A node that crashes stays reachable in the
+ * table until the failure detector notices, so relays to it can fail meanwhile. In a partition,
+ * each side sees the other as unreachable and keeps serving with its own nodes.
+ */
+export class Membership implements GossipHost {
+  readonly syncs = new SyncTally()
+  private readonly options: MembershipOptions
+  private readonly idConflicts: IdConflicts
+  private readonly events: MembershipEvents
+  private readonly isolation = new Isolation()
+  private started: Started | undefined
+  private timer: NodeJS.Timeout | undefined
+  private checkLeaveAcks: (() => void) | undefined
+
+  constructor(options: MembershipOptions) {
+    this.options = options
+    this.idConflicts = new IdConflicts(options.nodeId, options.logger)
+    this.events = new MembershipEvents(options)
+  }
+
+  /** Resolves when this node has left the cluster because an older node has its id. */
+  get displaced(): Promise<Error> {
+    return this.idConflicts.displaced
+  }
+
+  /** The gossip core; undefined before `start`. */
+  get core(): Gossiper | undefined {
+    return this.started?.gossiper
+  }
+
+  /** Whether this node receives no datagrams although other nodes are alive (isolation.ts). */
+  get isIsolated(): boolean {
+    return this.isolation.isIsolated(performance.now())
+  }
+
+  /** Whether this node began to serve without the state of the cluster, and still lacks it. */
+  get isUnsynced(): boolean {
+    return this.started?.join.isUnsynced === true
+  }
+
+  faults(): readonly Fault[] {
+    return [...(this.isUnsynced ? [UNINFORMED] : []), ...(this.isIsolated ? [ISOLATED] : [])]
+  }
+
+  /** Whether this node has reason to think that there are nodes which it has never heard. */
+  get mayMissNodes(): boolean {
+    return this.isIsolated || this.started?.join.mayMissNodes === true
+  }
+
+  /** Begins to gossip. A join address without a port gets the port of the advertised address. */
+  start(place: GossipPlace): void {
+    const { config, table, logger } = this.options
+    const address = formatHostPort(place.advertised)
+    table.settle(address)
+    this.idConflicts.ownAddress = address
+    const gossiper = this.createGossiper(address)
+    const visits = this.createVisits(gossiper)
+    const join = new ClusterJoin({
+      config,
+      needsRecords: config.waitForSilent && (this.options.needsRecords?.() ?? config.secret.isSet),
+      place,
+      visit: async (visited) => visits.visit(visited),
+      contact: (addresses, nowMs) => gossiper.contact(addresses, nowMs),
+      idTaken: () => {
+        const holder = gossiper.idHolder
+        return holder === undefined ? undefined : this.idConflicts.describe(holder)
+      },
+      timers: SYSTEM_TIMERS,
+      logger,
+    })
+    this.started = { gossiper, join }
+    // Publish these before any endpoint: other nodes need them to relay requests to this node.
+    this.advertise(RELAY_VERSION_KEY, String(RELAY_VERSION))
+    for (const [key, value] of GOSSIPED_FEATURES) this.advertise(key, value)
+    this.schedule()
+  }
+
+  /** Resolves when this node may serve. Rejects with a JoinError (`ClusterJoin.wait`). */
+  async join(): Promise<void> {
+    const { join, gossiper } = this.running
+    if (this.options.config.join.length === 0) return join.cancel()
+    await join.wait()
+    // If no other node has answered, the node now claims its id without a confirmation.
+    gossiper.beginAlone()
+  }
+
+  /** Sets one of this node's keys, in its own routing table and in gossip. */
+  advertise(key: string, value: string): void {
+    this.options.table.upserted(this.options.nodeId, key, value, performance.now())
+    this.running.gossiper.upsertLocal(key, value)
+  }
+
+  /** Removes one of this node's keys. */
+  withdraw(key: string): void {
+    this.options.table.deleted(this.options.nodeId, key, performance.now())
+    this.running.gossiper.deleteLocal(key)
+  }
+
+  /** Tells the other nodes how many upstreams an endpoint has here. */
+  advertiseEndpoint(routeKey: RouteKey, upstreamCount: number): void {
+    const { nodeId, table, logger } = this.options
+    const key = endpointKey(routeKey)
+    if (upstreamCount === 0) return this.withdraw(key)
+    table.upserted(nodeId, key, String(upstreamCount), performance.now())
+    const isAdvertised = this.running.gossiper.upsertLocal(key, String(upstreamCount))
+    if (!isAdvertised) logger.error('too many endpoints to advertise', { 'endpoint-id': routeKey })
+  }
+
+  /** Tells the other nodes which endpoint has claimed a host name here; undefined releases it. */
+  advertiseHost(host: string, routeKey: RouteKey | undefined): void {
+    if (routeKey === undefined) this.withdraw(hostKey(host))
+    else this.advertise(hostKey(host), routeKey)
+  }
+
+  /** Tells the other nodes that this node is draining and accepts no more upstreams. */
+  tellLeaving(): void {
+    // A node that failed to start has published nothing, so it has nothing to announce.
+    if (this.started !== undefined) this.advertise(LEAVING_KEY, 'true')
+  }
+
+  /** Undoes `tellLeaving`. */
+  tellStaying(): void {
+    this.advertise(LEAVING_KEY, 'false')
+  }
+
+  /** Leaves the cluster. Resolves when enough peers have confirmed that, or after a second. */
+  async leave(): Promise<void> {
+    const { join, gossiper } = this.running
+    join.cancel()
+    const peers = [...this.options.table.nodes()].filter(({ status }) => status === 'reachable')
+    gossiper.leave(performance.now())
+    const enough = Math.min(LEAVE_ACKS, peers.length - 1)
+    if (enough > 0) await this.awaitLeaveAcks(enough)
+    clearTimeout(this.timer)
+  }
+
+  /** The gossip addresses of the other nodes that this one knows. */
+  *peerAddresses(): Generator<string> {
+    for (const { address } of this.core?.cluster.peers() ?? []) yield address
+  }
+
+  /** Handles a datagram from any sender. */
+  packet(from: string, bytes: Uint8Array): void {
+    this.core?.receivePacket(from, bytes, performance.now())
+  }
+
+  /** Answers a reconciliation that another node has opened. */
+  syncAsked(socket: Socket): void {
+    this.runSync(socket)
+  }
+
+  // The next four methods implement GossipHost.
+
+  send(address: string, packet: Uint8Array): void {
+    this.options.port.send(address, packet)
+  }
+
+  requestSync(address: string, message: Uint8Array): void {
+    this.options.port.dial(address, StreamKind.sync, (outcome) => {
+      if (outcome instanceof Socket) this.runSync(outcome, message)
+      else this.options.logger.debug('node not reached', { address, reason: outcome.message })
+    })
+  }
+
+  resolve(joinAddress: string): void {
+    this.running.join.lookUp(joinAddress)
+  }
+
+  event(event: MembershipEvent): void {
+    switch (event.type) {
+      case 'rival':
+        return this.idConflicts.report(event)
+      case 'claimed':
+        return
+      case 'reborn':
+        return this.options.logger.info('node reborn', { 'node-id': event.id })
+      case 'reflected':
+        this.options.logger.info('join address leads back to this node', {
+          address: event.address,
+        })
+        return this.started?.join.cameBack(event.address)
+      default:
+        this.events.apply(event, performance.now())
+        this.options.changed?.(event)
+        if (event.type === 'joined') this.started?.join.met(event.address)
+    }
+  }
+
+  private get running(): Started {
+    assert(this.started !== undefined, 'membership was started')
+    return this.started
+  }
+
+  private createGossiper(address: string): Gossiper {
+    const { nodeId, config } = this.options
+    return new Gossiper(
+      {
+        id: nodeId,
+        config: {
+          ...DEFAULT_GOSSIP,
+          address,
+          generation: Date.now(),
+          join: config.join,
+          intervalMs: config.gossip.intervalMs,
+          packetBytesMax: config.gossip.maxPacketSize,
+          packetOverheadBytes: SEAL_BYTES,
+        },
+        random: secureRandom,
+        host: this,
+      },
+      performance.now(),
+    )
+  }
+
+  private createVisits({ cluster }: Gossiper): NodeVisits {
+    const { table, catchUp } = this.options
+    return new NodeVisits({
+      cluster,
+      table,
+      survey: async (address) => this.survey(address),
+      catchUp:
+        catchUp &&
+        (async (nodeId) => {
+          if (this.running.join.isVisiting) await catchUp(nodeId)
+        }),
+      sleep: async (delayMs) => SYSTEM_TIMERS.wait(delayMs),
+    })
+  }
+
+  /** Asks the node at an address, over TCP, who it is and which nodes it knows. Never rejects. */
+  private async survey(address: string): Promise<Survey | 'refused' | 'silent'> {
+    return new Promise((resolve) => {
+      const cancel = this.options.port.dial(address, StreamKind.sync, (outcome) => {
+        if (!(outcome instanceof Socket)) {
+          return resolve(errorCode(outcome) === 'ECONNREFUSED' ? 'refused' : 'silent')
+        }
+        outcome.once('close', () => resolve('silent'))
+        return runSync(outcome, {
+          first: surveyAsk(),
+          bytesMax: DEFAULT_GOSSIP.syncBytesMax,
+          tally: this.syncs,
+          receive: (message): undefined => {
+            resolve(readSurvey(message) ?? 'silent')
+          },
+        })
+      })
+      const giveUp = (): void => {
+        cancel()
+        resolve('silent')
+      }
+      setTimeout(giveUp, SURVEY_MS).unref()
+    })
+  }
+
+  private runSync(socket: Socket, first?: Uint8Array): void {
+    runSync(socket, {
+      first,
+      bytesMax: DEFAULT_GOSSIP.syncBytesMax,
+      tally: this.syncs,
+      receive: (message) => this.running.gossiper.receiveSync(message, performance.now()),
+    })
+  }
+
+  private schedule(): void {
+    const delayMs = Math.max(0, this.running.gossiper.deadline - performance.now())
+    this.timer = setTimeout(() => this.tick(), delayMs)
+  }
+
+  private tick(): void {
+    this.running.gossiper.tick(performance.now())
+    this.checkIsolation()
+    this.checkLeaveAcks?.()
+    this.schedule()
+  }
+
+  private checkIsolation(): void {
+    const { gossiper } = this.running
+    if (gossiper.isHearing) return this.isolation.hears()
+    for (const address of this.isolation.due(() => gossiper.otherAddresses(), performance.now())) {
+      void this.probe(address)
+    }
+  }
+
+  private async probe(address: string): Promise<void> {
+    const { nodeId, logger } = this.options
+    const survey = await this.survey(address)
+    if (typeof survey === 'string' || survey.sender.id === nodeId) return
+    if (this.running.gossiper.isHearing) return
+    const wasIsolated = this.isIsolated
+    this.isolation.answered(address, survey.sender, performance.now())
+    if (wasIsolated || !this.isIsolated) return
+    logger.warn('not ready: other nodes live, but no datagram reaches the gossip port', { address })
+  }
+
+  private async awaitLeaveAcks(enough: number): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const timeout = setTimeout(resolve, LEAVE_MS)
+      this.checkLeaveAcks = () => {
+        if (this.running.gossiper.farewellsHeard < enough) return
+        clearTimeout(timeout)
+        resolve()
+      }
+    })
+  }
+}
+
+const RANDOM_RANGE = 2 ** 47
+
+/** Gossip derives its address proofs from these numbers, so they must not be predictable. */
+function secureRandom(): number {
+  return randomInt(RANDOM_RANGE) / RANDOM_RANGE
+}

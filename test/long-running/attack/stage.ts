@@ -1,0 +1,173 @@
+import { randomUUID } from 'node:crypto'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { hashSync } from 'bcryptjs'
+import { withDescendants } from '../../../benchmarks/process-usage.ts'
+import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
+import { ADDRESSES, BUFFERED_MAX_BYTES, USER } from './layout.ts'
+import { LISTED_NAME } from './name-server.ts'
+import type { Services } from './services.ts'
+
+/** The ways from the clients to the agents: the columns of the table. */
+export const WAYS = ['own', 'relayed', 'workers'] as const
+
+export type Way = (typeof WAYS)[number]
+
+type Command = readonly [string, ...string[]]
+
+const BUNDLE = fileURLToPath(new URL('../../../build/piko.cjs', import.meta.url))
+
+/** A list of exempt addresses replaces the default, which has the loopback. */
+const LIMITS = { exempt: ['192.0.2.1'] }
+
+const BCRYPT_COST = 10
+
+interface LimitList {
+  readonly nodes: readonly { readonly bans: readonly { readonly address: string }[] }[]
+}
+
+/** The nodes and agents of one way. No address but the trusted proxy's is exempt from bans. */
+export class Stage {
+  readonly services: Services
+  /** The median of quiet clients without a noisy party, by what they ask for. */
+  readonly quietMs = new Map<string, number>()
+  private readonly piko: Command
+  private readonly nodes: PikoProcess[] = []
+  private readonly agents: PikoProcess[] = []
+  private readonly harm = new Set<string>()
+
+  private constructor(services: Services, piko: Command) {
+    this.services = services
+    this.piko = piko
+  }
+
+  /** `program` is `piko`; the bundle of this checkout by default. */
+  static async start(services: Services, way: Way, program?: string): Promise<Stage> {
+    const stage = new Stage(services, program ? [program] : [process.execPath, BUNDLE])
+    await stage.startNodes(way)
+    await stage.startAgents()
+    return stage
+  }
+
+  /** The processes of the nodes, with their workers. */
+  pids(): number[] {
+    return withDescendants(this.nodes.map(({ pid }) => pid as number))
+  }
+
+  /** The lost tunnels and ended processes so far, and the bans of others than noisy parties. */
+  async harmDone(): Promise<string[]> {
+    const response = await this.api('limits').catch(() => undefined)
+    if (response?.ok !== true) return [...this.harm, 'the node does not list its bans']
+    const { nodes } = (await response.json()) as LimitList
+    const banned = new Set(nodes.flatMap(({ bans }) => bans.map(({ address }) => address)))
+    const parties = Object.entries({ ...ADDRESSES, node: '127.0.0.1' })
+    const bans = parties.filter(([, address]) => banned.has(address))
+    return [...this.harm, ...bans.map(([party]) => `${party} is banned`)]
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([...this.agents, ...this.nodes].map(async (program) => program.stop()))
+  }
+
+  private async startNodes(way: Way): Promise<void> {
+    const { proxy, upstream, admin, gossip } = this.services.ports
+    if (way !== 'relayed') return this.startNode({ proxy, upstream, admin, gossip }, way)
+    await this.startNode({ proxy, admin, gossip }, way)
+    await this.startNode({ upstream, seed: gossip }, way)
+  }
+
+  private async startNode(ports: Readonly<Record<string, number>>, way: Way): Promise<void> {
+    const { services } = this
+    const at = (name: string) => ({ bind_addr: `127.0.0.1:${ports[name] ?? 0}` })
+    const users = services.file('users', `${USER.name}:${hashSync(USER.password, BCRYPT_COST)}\n`)
+    const node = this.run('server', this.piko, ['server'], {
+      workers: way === 'workers' ? 2 : 1,
+      state_dir: join(services.folder, randomUUID()),
+      proxy: {
+        ...at('proxy'),
+        limits: LIMITS,
+        access_log: { disable: true },
+        trusted_proxies: [ADDRESSES.trustedProxy],
+        access: [{ endpoint: 'guarded', allow: ['basic'], users_file: users }],
+      },
+      upstream: { ...at('upstream'), limits: LIMITS },
+      admin: { ...at('admin'), limits: LIMITS },
+      cluster: {
+        gossip: at('gossip'),
+        secret: 'the secret of the table of neighbours',
+        join: 'seed' in ports ? [`127.0.0.1:${ports['seed']}`] : [],
+      },
+      limits: { max_buffered_bytes: BUFFERED_MAX_BYTES },
+      shutdown: { delay: '0s' },
+    })
+    this.nodes.push(node)
+    await node.logged('node started')
+  }
+
+  private async startAgents(): Promise<void> {
+    const { ports, authority, names } = this.services
+    const https = (id: string, port: number) => ({
+      endpoint_id: id,
+      addr: `https://127.0.0.1:${port}`,
+      tls: { root_cas: authority.cert },
+      access_log: { disable: true },
+    })
+    const named = (['go', 'nginx', 'rotating', 'haproxy'] as const).map((it) =>
+      https(it, ports[it]),
+    )
+    const http1 = { ...https('http1', ports.go), http_client: { http2: 'off' } }
+    await Promise.all([
+      this.startAgent('agent', [...named, http1, https('guarded', ports.go)]),
+      this.startAgent('otherAgent', [https('other', ports.go)]),
+      names.obstacle === undefined ? this.startNetwork() : undefined,
+    ])
+  }
+
+  /** The entry with an address makes the agent resolve every name that a caller asks for. */
+  private async startNetwork(): Promise<void> {
+    const { ports, names } = this.services
+    const target = `${LISTED_NAME}:${ports.plain}`
+    const allow = [target, `127.0.0.1:${ports.plain}`]
+    const listener = { endpoint_id: 'network', protocol: 'network', allow }
+    await this.startAgent('networkAgent', [listener], [...names.prefix, ...this.piko])
+    const response = await this.api('services', {
+      id: 'listed',
+      via: 'network',
+      target,
+      protocol: 'http',
+    })
+    if (!response.ok) throw new Error(`no service in the network: ${await response.text()}`)
+  }
+
+  private async startAgent(
+    name: 'agent' | 'otherAgent' | 'networkAgent',
+    listeners: readonly object[],
+    piko = this.piko,
+  ): Promise<void> {
+    const connect = { url: `http://127.0.0.1:${this.services.ports[name]}`, tunnels: 1 }
+    const agent = this.run(name, piko, ['agent', 'start'], { listeners, connect })
+    this.agents.push(agent)
+    await agent.logged('connected', listeners.length)
+    agent.onLine(({ fields: { msg, reason } }) => {
+      if (msg === 'disconnected') this.harm.add(`${name} lost a tunnel: ${String(reason)}`)
+      // A tunnel that ended in an orderly way shows only by its successor.
+      if (msg === 'connected') this.harm.add(`${name} connected again`)
+    })
+  }
+
+  private run(name: string, piko: Command, words: string[], settings: object): PikoProcess {
+    const text = JSON.stringify({ ...settings, grace_period: '100ms' })
+    const file = this.services.file(`${randomUUID()}.yaml`, text)
+    const program = new PikoProcess(name, [...piko, ...words, '--config.path', file])
+    void program.ended.then(({ message }) => this.harm.add(message))
+    return program
+  }
+
+  private async api(path: string, body?: object): Promise<Response> {
+    return fetch(`http://127.0.0.1:${this.services.ports.admin}/api/v1/${path}`, {
+      headers: { 'content-type': 'application/json', connection: 'close' },
+      signal: AbortSignal.timeout(10_000),
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    })
+  }
+}

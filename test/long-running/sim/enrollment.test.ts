@@ -1,0 +1,192 @@
+import { expect, test } from 'vitest'
+import { VotingDisk } from './enrollment/enrolling-node.ts'
+import {
+  EnrollmentRun,
+  FORGOTTEN_MS,
+  runEnrollmentSeed,
+  YEARS_MS,
+} from './enrollment/enrollment-run.ts'
+
+const SEEDS_MAX = 20
+const MINORITY = expect.stringMatching(/^503 .*no majority/)
+
+test('runs of enrollment under partitions keep all invariants', async () => {
+  const unreached = new Set(['enrolled in a partition', 'key used up', 'minority refused'])
+  for (let seed = 1; unreached.size > 0 && seed <= SEEDS_MAX; seed++) {
+    const result = await runEnrollmentSeed(seed)
+    for (const situation of result.reached.keys()) unreached.delete(situation)
+    const again = `npm run long-test -- sim:enrollment --runs 1 --seed ${seed}`
+    expect(result.violation && `${again}: ${result.violation}`).toBeUndefined()
+  }
+  expect([...unreached]).toEqual([])
+})
+
+/** A calm cluster. `ask` lets an agent enroll at a site, and `operate` calls the API there. */
+async function cluster(size, hasRandomIds = false) {
+  const run = new EnrollmentRun(1, { size, hasRandomIds })
+  await run.begin()
+  let count = 0
+  const ask = async (site, name = `agent-${++count}`) => run.enrollPatiently(site.node, name)
+  const operate = async (site, id, name) => run.finish(run.operate(site.node, id, name))
+  const heal = async () => {
+    await run.heal()
+    expect(run.sim.violation).toBeUndefined()
+  }
+  // The oldest node first: it coordinates.
+  return { run, sim: run.sim, sites: run.sites, ask, operate, heal }
+}
+
+const faultsOf = ({ node }) => node.members.faults().map(({ code }) => code)
+
+test('a minority refuses from the first moment, also when forgotten and restarted', async () => {
+  const { run, sim, sites, ask, operate, heal } = await cluster(3, true)
+  const [alone, other] = sites
+  await ask(alone, 'known')
+  await ask(alone, 'stolen')
+  run.isolate([alone])
+  expect(await run.finish(run.enroll(alone.node, 'pump'))).toMatch(/^503/)
+  expect(faultsOf(alone)).toEqual([])
+  await sim.run(FORGOTTEN_MS)
+  expect([faultsOf(alone), faultsOf(other)]).toEqual([['minority'], []])
+  expect(await ask(other, 'pump')).toBe('enrolled')
+  const removal = await operate(alone, 'removeAgent', 'known')
+  expect(removal).toMatchObject({ status: 200, missing_nodes: [{}, {}] })
+
+  await run.finish(run.stop(alone.node))
+  run.start(alone)
+  await sim.run(10_000)
+  expect(await ask(alone, 'pump')).toEqual(MINORITY)
+  expect(await operate(alone, 'clearAgent', 'known')).toMatchObject({ status: 503 })
+  const warnings = [expect.stringContaining('its name is not free')]
+  expect(await operate(alone, 'clearAgent', 'stolen')).toMatchObject({ status: 200, warnings })
+  expect(alone.node.roster.get('stolen').state).toBe('removed')
+  const backup = alone.node.records.restore([], true)
+  expect(await run.finish(backup.catch(({ code }) => code))).toBe('minority')
+  expect(await run.finish(alone.node.records.lease('order', 'me', 1_000))).toBe(true)
+  await heal()
+  expect(faultsOf(alone)).toEqual([])
+})
+
+test('a removal in a minority outlasts a later approval, and spares the next owner', async () => {
+  const { run, sim, sites, operate, heal } = await cluster(3)
+  const [first, , last] = sites
+  const joinKey = await run.finish(run.makeJoinKey(first.node, 3, { needsApproval: true }))
+  for (const name of ['a', 'b']) await run.finish(run.enroll(first.node, name, joinKey))
+  run.isolate([last])
+  await sim.run(15_000)
+  await operate(last, 'removeAgent', 'a')
+  for (let i = 0; i < 3; i++) {
+    expect(await operate(first, 'approveAgent', 'a')).toMatchObject({ status: 200 })
+  }
+  await operate(first, 'clearAgent', 'b')
+  expect(await run.finish(run.enroll(first.node, 'b', joinKey))).toBe('enrolled')
+  await operate(last, 'removeAgent', 'b')
+  await heal()
+  expect(['a', 'b'].map((name) => first.node.roster.get(name).state)).toEqual([
+    'removed',
+    'pending',
+  ])
+})
+
+test('a removal in a minority outlasts later changes and re-imaged devices', async () => {
+  const { run, sim, sites, operate } = await cluster(3)
+  const [{ node }, , last] = sites
+  const joinKey = await run.finish(run.makeJoinKey(node, 2, { reenroll: 'allow' }))
+  for (const name of ['a', 'b']) await run.finish(run.enroll(node, name, joinKey))
+  run.isolate([last])
+  await sim.run(15_000)
+  const change = async (at, i) => run.finish(at.operate('changeAgent', 'a', { listen: [`a${i}`] }))
+  expect(await change(last.node, 0)).toMatchObject({ status: 503 })
+  for (const name of ['a', 'b']) await operate(last, 'removeAgent', name)
+  for (let i = 0; i < 40; i++) expect(await change(node, i)).toMatchObject({ status: 200 })
+  for (let i = 0; i < 28; i++) {
+    expect(await run.finish(run.enroll(node, 'b', joinKey))).toBe('enrolled')
+  }
+  await run.heal()
+  expect(['a', 'b'].map((name) => node.roster.get(name).state)).toEqual(['removed', 'removed'])
+  expect(sim.violation).toBeUndefined()
+})
+
+test('a wrong clock on the oldest node stops only the enrollments at that node', async () => {
+  const { run, sim, sites, ask, operate } = await cluster(3)
+  const [wrong, other] = sites
+  run.jump(wrong, YEARS_MS)
+  expect(await ask(wrong)).toMatch(/^503 the clock of this node is wrong/)
+  expect(await ask(other, 'pump')).toBe('enrolled')
+  expect(await operate(wrong, 'clearAgent', 'pump')).toMatchObject({ status: 200 })
+  expect(other.node.roster.get('pump')).toBeUndefined()
+  expect(sim.violation).toBeUndefined()
+})
+
+test('a clock that jumps during an enrollment brings back no cleared agent', async () => {
+  const { run, sim, sites, ask, operate } = await cluster(3)
+  const [first] = sites
+  await ask(first, 'stolen')
+  await operate(first, 'clearAgent', 'stolen')
+  const enrolling = run.enroll(first.node, 'pump')
+  await sim.run(1)
+  run.jump(first, YEARS_MS)
+  await run.finish(enrolling)
+  expect(first.node.roster.get('stolen')).toBeUndefined()
+})
+
+test('the last of three nodes enrolls after the two others have stopped at once', async () => {
+  const { run, sim, sites, ask } = await cluster(3)
+  await run.finish(Promise.all(sites.slice(0, 2).map(async ({ node }) => run.stop(node))))
+  expect(await ask(sites[2])).toBe('enrolled')
+  expect(sites[2].node.majority.members).toEqual(['n2'])
+  expect(sim.violation).toBeUndefined()
+})
+
+test('two of three nodes enroll under new ids after all have stopped at once', async () => {
+  const { run, sim, sites, ask } = await cluster(3, true)
+  await run.finish(Promise.all(sites.map(async ({ node }) => run.stop(node))))
+  for (const site of sites.slice(1)) run.start(site)
+  await run.until(() => run.unsettled())
+  expect(await ask(sites[1])).toBe('enrolled')
+  expect(sim.violation).toBeUndefined()
+})
+
+test('crashed pods that return with new ids and empty disks do not add up', async () => {
+  const { run, sim, sites, ask } = await cluster(3, true)
+  for (const site of [...sites, ...sites]) {
+    site.node.end()
+    site.disk = new VotingDisk()
+    run.start(site)
+    await run.until(() => run.unsettled())
+  }
+  expect(sites[0].node.majority.members.toSorted()).toEqual(sites.map(({ id }) => id).sort())
+  expect(await ask(sites[0])).toBe('enrolled')
+  expect(sim.violation).toBeUndefined()
+})
+
+test('a node that has lost its disk neither begins alone nor completes a majority', async () => {
+  const { run, sim, sites, ask, heal } = await cluster(3)
+  const [first, wiped, stale] = sites
+  run.isolate([stale])
+  await sim.run(15_000)
+  expect(await ask(first, 'pump')).toBe('enrolled')
+  wiped.node.end()
+  wiped.disk = new VotingDisk()
+  run.isolate([wiped])
+  run.start(wiped)
+  await sim.run(10_000)
+  expect(await ask(wiped)).toEqual(MINORITY)
+  run.mend()
+  run.isolate([first])
+  await sim.run(15_000)
+  expect(await ask(stale, 'pump')).toEqual(MINORITY)
+  await heal()
+})
+
+test('of two nodes the first member goes on, and the second when an operator says so', async () => {
+  const { run, sim, sites, ask } = await cluster(2)
+  const { members } = sites[0].node.majority
+  const [first, second] = members.map((id) => sites.find((site) => site.id === id))
+  run.isolate([first])
+  await sim.run(15_000)
+  expect([await ask(first), await ask(second)]).toEqual(['enrolled', MINORITY])
+  first.node.end()
+  expect(await run.finish(second.node.majority.forgetAbsent())).toEqual([first.id])
+  expect(await ask(second)).toBe('enrolled')
+})

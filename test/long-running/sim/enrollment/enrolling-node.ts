@@ -1,0 +1,119 @@
+import { ApiError } from '../../../../src/server/admin/api/operation.ts'
+import { handler } from '../../../../src/server/rpc/call.ts'
+import {
+  AGENT,
+  AGENT_CHANGE,
+  type AgentRecord,
+} from '../../../../src/server/features/agents/agent-record.ts'
+import type { Applicant } from '../../../../src/server/features/agents/enrollment/admission.ts'
+import { AGENT_OPERATIONS } from '../../../../src/server/features/agents/enrollment/agent-operations.ts'
+import {
+  ENROLLMENT_LEDGER,
+  IS_ONLINE,
+} from '../../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
+import { CLEARED, JOIN_KEY } from '../../../../src/server/features/agents/enrollment/join-key.ts'
+import { ENROLL, Registrar } from '../../../../src/server/features/agents/enrollment/registrar.ts'
+import { Roster } from '../../../../src/server/features/agents/enrollment/roster.ts'
+import type { NodeServices, PrimaryServices } from '../../../../src/server/features/feature.ts'
+import { MemberWatch } from '../../../../src/server/features/nodes/member-watch.ts'
+import type { Majority } from '../../../../src/server/records/majority.ts'
+import { recordHandler } from '../../../../src/server/records/record-kind.ts'
+import type { VoterFile } from '../../../../src/server/records/voter.ts'
+import { TenantDirectory } from '../../../../src/server/tenants/tenant-directory.ts'
+import type { Machine, RecordWorld } from '../records/record-world.ts'
+import { SimDisk } from '../records/sim-disk.ts'
+import { type NodeWatch, SimNode } from '../records/sim-node.ts'
+
+const OUT_OF_REACH = { status: 503, error: 'the registrar is out of reach' }
+
+/** A `state_dir` that also holds the votes of its node. */
+export class VotingDisk extends SimDisk {
+  private votes: string | undefined
+
+  votesFile(pause: () => Promise<void>): VoterFile {
+    return {
+      read: async () => (this.votes === undefined ? undefined : JSON.parse(this.votes)),
+      write: async (content) => {
+        await pause()
+        if (this.isFull) throw new Error('no space left on device')
+        this.votes = JSON.stringify(content())
+        await pause()
+      },
+      damaged: (reason) => {
+        throw new Error(reason)
+      },
+    }
+  }
+}
+
+/** What a node comes to hold, for the checks. */
+export interface AgentWatch {
+  holds(node: EnrollingNode, key: string, agent: AgentRecord | undefined): void
+  cleared(enrollmentId: string): void
+}
+
+const UNWATCHED: NodeWatch = {
+  joins: () => {},
+  givesUp: () => {},
+  serves: () => {},
+  posts: async () => 200,
+}
+
+/** A SimNode that also runs the production code of members, enrollment and its operations. */
+export class EnrollingNode extends SimNode {
+  readonly majority = this.records.majority as Majority
+  readonly members: MemberWatch
+  readonly roster: Roster
+  private readonly services: NodeServices
+
+  constructor(sim: RecordWorld, machine: Machine & { disk?: VotingDisk }, watch: AgentWatch) {
+    super(sim, machine, UNWATCHED)
+    const { id: nodeId, records, calls, order, timers, logger, majority } = this
+    const tenants = new TenantDirectory([])
+    const config = { stateDir: machine.disk ? 'disk' : '', stateUrl: { isSet: false } }
+    const table = {
+      localNode: { id: nodeId },
+      node: (id: string) => this.process.table.node(id),
+      nodes: () => this.process.table.nodes(),
+      watch: () => {},
+    }
+    const services = { nodeId, records, calls, logger, tenants, config, table, events: this.bus }
+    this.services = services as unknown as NodeServices
+    this.roster = new Roster(tenants, true)
+    records.declare(AGENT_CHANGE, JOIN_KEY, ENROLLMENT_LEDGER)
+    records.handle(
+      recordHandler(CLEARED, (id) => watch.cleared(id)),
+      recordHandler(AGENT, (key, record) => {
+        this.roster.set(key, record?.value)
+        watch.holds(this, key, record?.value)
+      }),
+    )
+    const file = machine.disk?.votesFile(async () => timers.wait(20 * sim.random()))
+    const isInDoubt = () => this.mayMissNodes
+    const shared = { nodeId, calls, order, timers, logger }
+    this.members = new MemberWatch({ ...shared, majority, file, isInDoubt })
+    const registrar = new Registrar(this.services, { order } as PrimaryServices, this.roster)
+    // The simulation has no tunnels.
+    this.features.push(this.members, registrar, { handlers: [handler(IS_ONLINE, () => false)] })
+  }
+
+  /** Resolves with `enrolled`, or with the status and the text of the refusal. Never rejects. */
+  async enroll(applicant: Applicant): Promise<string> {
+    const outcome = await this.calls.call(this.id, ENROLL, applicant).catch(() => OUT_OF_REACH)
+    return 'error' in outcome ? `${outcome.status} ${outcome.error}` : 'enrolled'
+  }
+
+  /** Calls an operation of the API, such as `removeAgent`. */
+  async operate(id: string, name: string, body?: object): Promise<{ readonly status: number }> {
+    const bound = AGENT_OPERATIONS.find((operation) => operation.id === id)?.bind({
+      node: this.services,
+      roster: this.roster,
+    })
+    const response = await bound?.respond({
+      params: { name },
+      query: { tenant: '' },
+      body,
+    } as never)
+    return response instanceof ApiError ? response : { status: 200, ...(response as object) }
+  }
+}

@@ -1,0 +1,53 @@
+import type { Mutant } from './mutant.ts'
+
+/** Mutants by which a restriction is empty, or matches nothing. */
+export const EMPTY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'empty-flag-accepted',
+    file: 'src/config/read/empty-values.ts',
+    search: 'flags.filter(({ text }) => NO_MEMBERS.test(text))',
+    replace: "flags.filter(({ text }) => text === '')",
+    why: 'A rule with --networks , admits every address.',
+    tests: ['test/empty-values.test.ts'],
+  },
+  {
+    name: 'any-rule-counts-as-printed',
+    file: 'src/config/read/resolver.ts',
+    search: 'printedKeys?.every(',
+    replace: 'printedKeys?.some(',
+    why: 'A rule with networks: [] admits every address.',
+    tests: ['src/server/features/access/rule-records.test.ts'],
+  },
+  {
+    name: 'pattern-loses-its-variable',
+    file: 'src/config/read/value-reader.ts',
+    search: " || rest.includes('*')",
+    replace: '',
+    why: 'A mapping with an unset variable before * permits all endpoints.',
+    tests: ['test/empty-values.test.ts'],
+  },
+  {
+    name: 'api-takes-blank-restriction',
+    file: 'src/server/admin/api/value-error.ts',
+    search: "value.trim() === ''",
+    replace: 'false',
+    why: 'A revocation with an empty tenant hits all tenants.',
+    tests: ['test/empty-values.test.ts'],
+  },
+  {
+    name: 'invalid-rule-closes-nothing',
+    file: 'src/server/features/access/rule-records.ts',
+    search: '[written, ...meant]',
+    replace: '[written]',
+    why: 'A stored rule for a list of endpoints leaves them open.',
+    tests: ['src/server/features/access/rule-records.test.ts'],
+  },
+  {
+    name: 'invalid-rule-opens-its-own-id',
+    file: 'src/server/features/access/rule-records.ts',
+    search: '[written, ...meant]',
+    replace: 'meant',
+    why: 'An endpoint with a comma in its id loses its stored rule.',
+    tests: ['src/server/features/access/rule-records.test.ts'],
+  },
+]

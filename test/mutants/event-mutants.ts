@@ -1,0 +1,63 @@
+import type { Mutant } from './mutant.ts'
+
+const SIM = 'test/long-running/sim/records.test.ts'
+
+/** Mutants in the events that nodes share and send to webhooks. */
+export const EVENT_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'missed-events-not-logged',
+    file: 'src/server/features/event-feed/event-sharing.ts',
+    search: 'log.addMissed(missed)',
+    replace: '',
+    why: 'A node shows no events from before its start, or from a partition.',
+    tests: [SIM],
+  },
+  {
+    name: 'peers-not-compared',
+    file: 'src/server/rpc/peer-lists.ts',
+    search: 'if (id === compared) peer.reading ??= this.compare(id, peer).then(ended, ended)',
+    replace: '',
+    why: 'The last event of a node that died stays with the nodes that it reached.',
+    tests: [SIM],
+  },
+  {
+    name: 'webhook-file-not-read',
+    file: 'src/server/features/webhooks/webhooks.ts',
+    search: 'if (Array.isArray(events)) this.addMissed(events, key)',
+    replace: '',
+    why: 'Waiting events end with a stop of all nodes.',
+    tests: [SIM],
+  },
+  {
+    name: 'webhook-file-not-flushed',
+    file: 'src/server/features/webhooks/webhooks.ts',
+    search: 'await this.saved.close()',
+    replace: '',
+    why: 'A node that stops in order loses the events of its last second.',
+    tests: [SIM],
+  },
+  {
+    name: 'settled-at-failure',
+    file: 'src/server/features/webhooks/webhook-queue.ts',
+    search: 'const askedMs = Math.min(outcome.retryAfterMs, OFFERED_MS)',
+    replace: 'const askedMs = 0\n      this.host.settled(event)',
+    why: 'Other nodes forget an event that failed, and it ends with its sender.',
+    tests: [SIM],
+  },
+  {
+    name: 'missed-events-aged-by-date',
+    file: 'src/server/features/webhooks/webhook-queue.ts',
+    search: '({ event, lane: this.laneOf(event), heardMs: nowMs }))',
+    replace: '({ event, lane: this.laneOf(event), heardMs: nowMs - Date.now() + event.timeMs }))',
+    why: 'One start with a clock that is ahead erases the waiting events on all nodes.',
+    tests: ['src/server/features/webhooks/webhook-queue.test.ts'],
+  },
+  {
+    name: 'late-events-not-sorted',
+    file: 'src/server/features/webhooks/webhook-queue.ts',
+    search: 'if (lane.isMixed) sortLane(lane)',
+    replace: '',
+    why: 'A receiver gets `offline` before the `online` that came first.',
+    tests: [SIM],
+  },
+]

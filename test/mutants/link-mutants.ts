@@ -1,0 +1,47 @@
+import type { Mutant } from './mutant.ts'
+
+const tests = ['test/system/access/links.test.ts']
+
+/** Mutants in links and their sessions. */
+export const LINK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'link-is-bearer-token',
+    file: 'src/auth/port-gate.ts',
+    search: 'outcome.grant?.link === undefined',
+    replace: 'true',
+    why: 'Whoever has a link reads the admin port and opens TCP connections.',
+    tests,
+  },
+  {
+    name: 'any-token-is-link',
+    file: 'src/auth/proxy-gate.ts',
+    search: 'grant.link !== hostNameOf(host)',
+    replace: 'false',
+    why: 'Ordinary tokens work in URLs, and links at any host.',
+    tests,
+  },
+  {
+    name: 'link-outlives-key',
+    file: 'src/auth/proxy-gate.ts',
+    search: 'hasKey ? grant.expiresAtMs : 0',
+    replace: 'grant.expiresAtMs',
+    why: 'The WebSockets of forged links stay open after the leaked key was removed.',
+    tests,
+  },
+  {
+    name: 'link-serves-siblings',
+    file: 'src/server/access/links.ts',
+    search: 'isOfOtherOrigin(fields, originOf(check)) &&',
+    replace: 'false &&',
+    why: "The page of one preview uses the visitor's session at another.",
+    tests: ['test/system/access/access-table.test.ts'],
+  },
+  {
+    name: 'link-reaches-service',
+    file: 'src/server/access/links.ts',
+    search: 'check.request = withoutLinks(request)',
+    replace: '',
+    why: 'Services and logs get the token of a link.',
+    tests,
+  },
+]

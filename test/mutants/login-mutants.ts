@@ -1,0 +1,77 @@
+import type { Mutant } from './mutant.ts'
+
+/** Mutants in the login with OpenID Connect. */
+export const LOGIN_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'hand-off-serves-any-browser',
+    file: 'src/server/features/login/login-flow.ts',
+    search: 'hashed(nonce) !== handOff.browser',
+    replace: 'false',
+    why: "A link logs its victim in to the attacker's account.",
+    tests: ['test/system/access/login.test.ts'],
+  },
+  {
+    name: 'one-nonce-for-all-logins',
+    file: 'src/server/features/login/provider.ts',
+    search: '`nonce ${verifier}`',
+    replace: "'nonce'",
+    why: 'At a provider that ignores PKCE, a stolen code logs the thief in.',
+    tests: ['test/system/access/login.test.ts'],
+  },
+  {
+    name: 'old-login-counts-after-logout',
+    file: 'src/server/features/login/provider.ts',
+    search: 'authenticatedAtMs + ROUNDING_MS < freshSinceMs',
+    replace: 'false',
+    why: 'After a logout, the next person at the browser gets in without credentials.',
+    tests: ['test/system/access/login-providers.test.ts'],
+  },
+  {
+    name: 'missing-auth-time-passes',
+    file: 'src/server/features/login/provider.ts',
+    search: "supported.includes('auth_time')",
+    replace: 'false',
+    why: 'A user who takes max_age out of the URL is not asked again.',
+    tests: ['test/system/access/login-providers.test.ts'],
+  },
+  {
+    name: 'revoked-user-not-asked',
+    file: 'src/server/features/login/login-flow.ts',
+    search: 'wasRevoked(askedAtMs)',
+    replace: 'false',
+    why: 'A revoked user deletes a cookie, and the provider lets them in unasked.',
+    tests: ['test/system/access/login-providers.test.ts'],
+  },
+  {
+    name: 'metadata-of-any-issuer',
+    file: 'src/auth/issuer-metadata.ts',
+    search: 'spellingsOf(href).includes(new URL(found).href)',
+    replace: 'true',
+    why: 'One issuer passes for another.',
+    tests: ['src/auth/issuer-metadata.test.ts'],
+  },
+  {
+    name: 'cached-session-valid-anywhere',
+    file: 'src/server/features/login/sessions.ts',
+    search: ' && known.place === place',
+    replace: '',
+    why: 'A session that was used at its own endpoint then opens all others.',
+    tests: ['src/server/features/login/sessions.test.ts'],
+  },
+  {
+    name: 'used-session-never-ends',
+    file: 'src/server/features/login/sessions.ts',
+    search: 'issuedAtMs + this.config.lifetimeMs',
+    replace: 'Infinity',
+    why: 'A user whom the provider has removed stays logged in by staying active.',
+    tests: ['src/server/features/login/sessions.test.ts'],
+  },
+  {
+    name: 'unverified-email-trusted',
+    file: 'src/server/access/caller.ts',
+    search: "flag === 'true'",
+    replace: 'true',
+    why: "A user who enters another's address at the provider gets that person's access.",
+    tests: ['src/server/features/login/sessions.test.ts'],
+  },
+]

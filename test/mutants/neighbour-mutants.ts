@@ -1,0 +1,80 @@
+import type { Mutant } from './mutant.ts'
+
+const NEIGHBOURS = ['test/neighbours.test.ts']
+
+/** Mutants by which one client or service hurts others. */
+export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'late-frames-flood',
+    file: 'src/yamux/session.ts',
+    search: 'if (!this.streams.late.explains(isData ? length : 0, this.streams.nowMs)) ',
+    replace: '',
+    why: 'Clients that cancel downloads of small pieces get the agent banned.',
+    tests: NEIGHBOURS,
+  },
+  {
+    name: 'small-payloads-flood',
+    file: 'src/yamux/session.ts',
+    search: ' && bytes.length !== this.decoder.payloadLeft',
+    replace: '',
+    why: 'A service that writes small pieces ends the tunnel of a Go agent.',
+    tests: NEIGHBOURS,
+  },
+  {
+    name: 'cancellations-of-clients-flood',
+    file: 'src/yamux/session.ts',
+    search: 'this.streams.config.peerOpensForClients === true ? !this.isOver : this.count(kind)',
+    replace: 'this.count(kind)',
+    why: 'A client that cancels many requests ends the tunnel.',
+    tests: NEIGHBOURS,
+  },
+  {
+    name: 'tiny-frames-reset',
+    file: 'src/yamux/mux-stream.ts',
+    search: 'if (isBehind) this.pieces ??= new SmallPieces(TINY_BYTES, TINY_FRAMES_MAX)',
+    replace:
+      "if (bytes.length < TINY_BYTES && this.heldBytes > 8_192 * bytes.length) this.evict('own')",
+    why: 'A stream of small messages is cut when its client pauses.',
+    tests: NEIGHBOURS,
+  },
+  {
+    name: 'evicts-any-client',
+    file: 'src/std/held-budget.ts',
+    search: 'b.clientBytes - a.clientBytes || ',
+    replace: '',
+    why: 'A client that reads nothing has the downloads of others cut.',
+    tests: ['src/std/held-budget.test.ts'],
+  },
+  {
+    name: 'shared-http2-floods',
+    file: 'src/http2/flood-guard.ts',
+    search: 'if (this.isShared && OF_CLIENTS.has(kind)) return true',
+    replace: '',
+    why: 'One client ends the connection of a proxy, or the one to a service, for all.',
+    tests: NEIGHBOURS,
+  },
+  {
+    name: 'small-pieces-not-joined',
+    file: 'src/mux/frame-batch.ts',
+    search: 'const JOINED_BYTES = 256',
+    replace: 'const JOINED_BYTES = 0',
+    why: 'Nodes and agents of 0.3.0 take the frames of one client for a flood.',
+    tests: ['src/mux/frame-batch.test.ts'],
+  },
+  {
+    name: 'turn-never-ends',
+    file: 'src/net/loop/turn-share.ts',
+    search: 'if (share.isSpent) {',
+    replace: 'if (false) {',
+    why: 'Costly reads of one client hold up all others.',
+    tests: ['src/net/loop/turn-share.test.ts'],
+  },
+  {
+    name: 'members-are-free',
+    file: 'src/server/proxy/client-limits.ts',
+    search: 'return bytes + MEMBER_BYTES * members',
+    replace: 'return bytes',
+    why: 'Heads with long lists cost ten times what they are charged.',
+    tests: ['src/server/proxy/client-limits.test.ts'],
+  },
+]

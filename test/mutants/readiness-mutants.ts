@@ -1,0 +1,39 @@
+import type { Mutant } from './mutant.ts'
+
+const SIM = 'test/long-running/sim/records.test.ts'
+
+/** Mutants in the decision when a starting node serves. */
+export const READINESS_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'silence-is-final',
+    file: 'src/server/membership/readiness.ts',
+    search: "text: 'no answer', isFinal: false",
+    replace: "text: 'no answer', isFinal: true",
+    why: 'A node that reaches nobody serves at once, without a warning.',
+    tests: [SIM],
+  },
+  {
+    name: 'failed-fetch-counts',
+    file: 'src/server/membership/node-visits.ts',
+    search: 'this.pulls.run(async () => catchUp(id))',
+    replace: 'this.pulls.run(async () => catchUp(id)).catch(() => {})',
+    why: 'A node is ready although the records have not arrived.',
+    tests: [SIM],
+  },
+  {
+    name: 'records-not-awaited',
+    file: 'src/server/membership/node-visits.ts',
+    search: 'if (catchUp === undefined) return finding',
+    replace: 'return finding',
+    why: 'A node is ready with the endpoints, and admits revoked tokens for a moment.',
+    tests: [SIM],
+  },
+  {
+    name: 'uninformed-for-ever',
+    file: 'src/server/membership/cluster-join.ts',
+    search: "this.state === 'waiting' || this.isUnsynced",
+    replace: "this.state === 'waiting'",
+    why: 'The alert of a node that began without the records never ends.',
+    tests: [SIM],
+  },
+]

@@ -1,0 +1,45 @@
+import type { Mutant } from './mutant.ts'
+
+/** Mutants in the verification and revocation of tokens. */
+export const TOKEN_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'audience-ignored',
+    file: 'src/auth/jwt-verifier.ts',
+    search: "...(audience !== '' && { audience }),",
+    replace: '',
+    why: 'A token that the issuer made for another service opens Piko.',
+    tests: ['src/auth/jwt-verifier.test.ts'],
+  },
+  {
+    name: 'cached-token-never-expires',
+    file: 'src/auth/jwt-verifier.ts',
+    search: 'known.expiresAtMs > this.now()',
+    replace: 'true',
+    why: 'A token that was used once stays valid after its expiry.',
+    tests: ['src/auth/jwt-verifier.test.ts'],
+  },
+  {
+    name: 'cached-token-outlives-key',
+    file: 'src/auth/token-cache.ts',
+    search: 'entry.keysVersion !== keysVersion',
+    replace: 'false',
+    why: 'Tokens of a leaked key stay valid after the key was withdrawn.',
+    tests: ['src/auth/token-cache.test.ts'],
+  },
+  {
+    name: 'foreign-token-needs-no-expiry',
+    file: 'src/auth/jwt-verifier.ts',
+    search: "requiredClaims: ['exp']",
+    replace: 'requiredClaims: []',
+    why: 'A token of another issuer that has no expiry is valid for ever.',
+    tests: ['src/auth/jwt-verifier.test.ts'],
+  },
+  {
+    name: 'revocation-misses-tenants',
+    file: 'src/auth/revoked-tokens.ts',
+    search: "within('') ?? (tenantId === '' ? undefined : within(tenantId))",
+    replace: 'within(tenantId)',
+    why: 'A token that was revoked for the whole cluster still works in its tenant.',
+    tests: ['src/auth/revoked-tokens.test.ts'],
+  },
+]

@@ -1,0 +1,34 @@
+import { expect, onTestFinished, test } from 'vitest'
+import { whyNoHaproxy } from '../long-running/soak/balancer.ts'
+import { runUpgrade } from '../long-running/soak/campaign.ts'
+import { Build } from '../releases/build.ts'
+import { PREVIOUS_RELEASES, whyNoPreviousRelease } from '../support/previous-release.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+
+/** A cluster under load is upgraded from an earlier release, node by node, and goes back. */
+
+skipTestsIf(whyNoHaproxy() ?? whyNoPreviousRelease())
+
+test.each(PREVIOUS_RELEASES)(
+  'a roll from $version and back fails no request and repeats no order',
+  async ({ commit }) => {
+    const previous = await Build.of(commit)
+    onTestFinished(() => previous.remove())
+    const report = await runUpgrade({
+      previous: previous.program,
+      rate: 60,
+      shutdownDelayMs: 800,
+      // On a busy machine a program may stand still for seconds; what it has begun must not be cut.
+      gracePeriodMs: 15_000,
+      connectionMs: 1_500,
+      say: () => {},
+    })
+    const failures = report.orderly.map(({ name, failuresByCause }) => [name, failuresByCause])
+    expect(failures).toEqual(report.orderly.map(({ name }) => [name, {}]))
+    expect(report.orderly).toHaveLength(7)
+    expect(report.unsettled).toEqual([])
+    expect(report.duplicates).toEqual([])
+    expect(report.orders).toBeGreaterThan(100)
+    expect(report.done).toMatchObject({ upgrade: expect.any(Number), tcp: expect.any(Number) })
+  },
+)

@@ -1,0 +1,60 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { startNodeProcess } from '../../support/cluster.ts'
+import { basic, HTPASSWD } from '../../support/htpasswd.ts'
+import { send } from '../../support/http-client.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { startAgent, startServer } from '../../support/piko.ts'
+
+test('the built program admits the users of a file, and follows its changes', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'piko-users-'))
+  const [users, config] = [join(folder, 'htpasswd'), join(folder, 'server.yaml')]
+  writeFileSync(users, `${HTPASSWD.ann}\n${HTPASSWD.old}\n`)
+  const access = [{ endpoint: '*', allow: ['basic'], users_file: users }]
+  writeFileSync(config, JSON.stringify({ proxy: { access } }))
+  const node = await startNodeProcess('n1', ['--config.path', config])
+  const service = await HttpService.start(({ headers }, response) => {
+    response.end(JSON.stringify([headers['x-forwarded-user'], headers.authorization]))
+  })
+  onTestFinished(async () => service.close())
+  await startAgent(node.upstream, service)
+  await node.program.line(/"upstream connected"/)
+  await node.program.line(/line 2 is not a name and a bcrypt hash/)
+  const status = async (user: string, password: string) =>
+    (await send(node.proxy, { headers: basic(user, password) })).status
+
+  const asked = await send(node.proxy)
+  expect(asked.status).toBe(401)
+  expect(asked.headers['www-authenticate']).toBe('Basic realm="piko", charset="UTF-8"')
+  const admitted = await send(node.proxy, { headers: basic('ann', 'pass:wört') })
+  expect(String(admitted.body)).toBe('["ann",null]')
+  expect(await status('ann', 'secret')).toBe(401)
+  expect(await status('old', 'secret')).toBe(401)
+
+  writeFileSync(users, HTPASSWD.bob)
+  await expect.poll(async () => status('bob', 'secret')).toBe(200)
+  expect(await status('ann', 'pass:wört')).toBe(401)
+  rmSync(users)
+  await expect.poll(async () => status('bob', 'secret')).toBe(503)
+})
+
+test('behind a trusted proxy, only the client that guesses is refused', async () => {
+  const users = join(mkdtempSync(join(tmpdir(), 'piko-users-')), 'htpasswd')
+  // The first hash has a cost of 12, and no known password.
+  writeFileSync(users, `slow:$2y$12$${'.'.repeat(53)}\n${HTPASSWD.bob}\n`)
+  const access = [{ endpoint: '*', allow: ['basic'], users_file: users }]
+  const node = await startServer(
+    [],
+    JSON.stringify({ proxy: { access, trusted_proxies: ['127.0.0.1'] } }),
+  )
+  const status = async (client, user, password) => {
+    const headers = { ...basic(user, password), 'x-forwarded-for': client }
+    return (await send(node.addresses.proxy, { headers })).status
+  }
+  const guess = async (_, i) => status(`2001:db8::${i + 1}`, 'slow', `guess ${i}`)
+  expect(new Set(await Promise.all(Array.from({ length: 60 }, guess)))).toEqual(new Set([401, 429]))
+  // Admitted: the endpoint has no agent.
+  expect(await status('2001:db8:0:1::1', 'bob', 'secret')).toBe(502)
+})

@@ -1,0 +1,166 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { ApiClient } from '../../support/api-client.ts'
+import { startCluster, startMember } from '../../support/cluster.ts'
+import type { ClusterMember } from '../../support/cluster.ts'
+import { KeyServer } from '../../support/key-server.ts'
+import { knock } from '../../support/knock.ts'
+import { startServer } from '../../support/piko.ts'
+import type { RunningServer } from '../../support/piko.ts'
+import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { atNode, runPiko } from '../../support/run-piko.ts'
+
+/** A key that other ports have, too, opens the admin port with a claim of its own only. */
+
+const shared = makeSigningKey('HS256')
+const own = makeSigningKey('RS256')
+const HMAC = (port: string) => `--${port}.auth.hmac-secret-key=${shared.verifier}`
+const READ_REQUIRED = '403 {"error":"admin scope required: piko.admin must be read or write"}'
+const WRITE_REQUIRED = '403 {"error":"admin scope required: piko.admin must be write"}'
+const STATUS = '/status/upstream/endpoints'
+const WARNING = 'admin keys are shared; tokens need the claim piko.admin on the admin port'
+
+const tokens = {
+  endpoints: await signToken(shared, { piko: { endpoints: ['orders'] } }),
+  everything: await signToken(shared),
+  read: await signToken(shared, { piko: { admin: 'read' } }),
+  write: await signToken(shared, { piko: { admin: 'write' } }),
+  own: await signToken(own),
+}
+
+/** What the admin port says to a token. */
+async function answerTo(
+  node: RunningServer,
+  token: keyof typeof tokens,
+  { path = STATUS, method = 'GET' } = {},
+): Promise<string> {
+  const url = `http://127.0.0.1:${node.addresses.admin.port}${path}`
+  const headers = { authorization: `Bearer ${tokens[token]}` }
+  const response = await fetch(url, { method, headers })
+  const body = await response.text()
+  return response.status === 200 ? '200' : `${response.status} ${body}`.trim()
+}
+
+const TENANT_YAML = `
+upstream:
+  tenants: [{ id: acme, auth: { hmac_secret_key: ${shared.verifier} } }]
+`
+
+describe.each([
+  ['proxy', 'proxy', [HMAC('proxy')], ''],
+  ['upstream', 'upstream', [HMAC('upstream')], ''],
+  ['a tenant', 'tenant acme', [], TENANT_YAML],
+])('with the key of %s', (_, name, flags, yaml) => {
+  test('admin asks for piko.admin, and says so at the start', async () => {
+    const node = await startServer([HMAC('admin'), ...flags], yaml)
+    expect(await answerTo(node, 'endpoints')).toBe(READ_REQUIRED)
+    expect(await answerTo(node, 'everything', { path: '/metrics' })).toBe(READ_REQUIRED)
+    expect(await answerTo(node, 'read')).toBe('200')
+    expect(await answerTo(node, 'write')).toBe('200')
+    expect(node.log.fieldsOf(WARNING)).toEqual([{ 'shared-with': name }])
+    expect((await knock(node.addresses.admin, { path: '/health' })).status).toBe(200)
+  })
+})
+
+test('a key that only admin has reads without a claim, and writes with one only', async () => {
+  const node = await startServer([HMAC('admin')])
+  expect(await answerTo(node, 'everything')).toBe('200')
+  for (const path of [STATUS, '/metrics', '/nothing', `${STATUS}?forward=local`]) {
+    for (const method of ['POST', 'PUT', 'DELETE', 'PATCH']) {
+      expect(await answerTo(node, 'everything', { path, method })).toBe(WRITE_REQUIRED)
+      expect(await answerTo(node, 'read', { path, method })).toBe(WRITE_REQUIRED)
+    }
+  }
+  // There is nothing to write yet.
+  expect(await answerTo(node, 'write', { method: 'POST' })).toBe('405')
+  expect(node.log.count(WARNING)).toBe(0)
+})
+
+test('of two keys of admin, the one that is shared asks for the claim', async () => {
+  const rsa = `--admin.auth.rsa-public-key=${own.verifier}`
+  const node = await startServer([HMAC('admin'), rsa, HMAC('upstream')])
+  expect(await answerTo(node, 'own')).toBe('200')
+  expect(await answerTo(node, 'everything')).toBe(READ_REQUIRED)
+})
+
+test('through another node the claim is asked for, too', async () => {
+  const flags = [HMAC('admin'), HMAC('proxy')]
+  const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
+  const path = `${STATUS}?forward=n2`
+  expect(await answerTo(n1, 'endpoints', { path })).toBe(READ_REQUIRED)
+  expect(await answerTo(n1, 'read', { path })).toBe('200')
+})
+
+test('a node that shares keys refuses what another one lets through to it', async () => {
+  const n1 = await startMember('n1', [HMAC('admin')])
+  const { host, port } = n1.addresses.gossip
+  const n2 = await startMember('n2', [
+    HMAC('admin'),
+    HMAC('upstream'),
+    `--cluster.join=${host}:${port}`,
+  ])
+  await n1.log.logged('node told its address', 2)
+  expect(await answerTo(n1, 'endpoints')).toBe('200')
+  expect(await answerTo(n1, 'endpoints', { path: `${STATUS}?forward=n2` })).toBe(READ_REQUIRED)
+  expect(await answerTo(n2, 'endpoints')).toBe(READ_REQUIRED)
+})
+
+test('of one key set every key is shared, unless audiences tell tokens apart', async () => {
+  const server = await KeyServer.start()
+  server.serve({ a: own })
+  const jwks = (port: string) => `--${port}.auth.jwks.endpoint=${server.url.href}`
+  const other = '--proxy.auth.jwks.cache-ttl=17m'
+  const node = await startServer([jwks('admin'), jwks('proxy'), other])
+  expect(await answerTo(node, 'own')).toBe(READ_REQUIRED)
+  const apart = ['--admin.auth.audience=operators', '--proxy.auth.audience=clients']
+  const second = await startServer([jwks('admin'), jwks('proxy'), ...apart])
+  const token = await signToken(own, { aud: 'operators' }, 'a')
+  const fields = { authorization: `Bearer ${token}` }
+  expect((await knock(second.addresses.admin, { path: STATUS, fields })).status).toBe(200)
+  expect(second.log.count(WARNING)).toBe(0)
+})
+
+async function status(node: RunningServer, token: readonly string[]): Promise<string> {
+  return (await runPiko(['status', 'upstream', 'endpoints', atNode(node), ...token])).stderr
+}
+
+test('piko status says what its token lacks', async () => {
+  const node = await startServer([HMAC('admin'), HMAC('upstream')])
+  expect(await status(node, [])).toContain(
+    '401 (missing authorization; set PIKO_ADMIN_TOKEN, or give a token with --token-file)',
+  )
+  expect(await status(node, ['--token', tokens.endpoints])).toContain(
+    '403 (admin scope required: piko.admin must be read or write)',
+  )
+  expect(await status(node, ['--token', tokens.read])).toBe('')
+})
+
+test('token create --admin read makes a token that reads, and does nothing else', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'piko-admin-token-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const keyFile = join(folder, 'admin.key')
+  writeFileSync(keyFile, shared.verifier)
+  const argv = ['token', 'create', '--key-file', keyFile, '--admin', 'read']
+  const { stdout: minted } = await runPiko(argv)
+  const node = await startServer([HMAC('admin'), HMAC('proxy')])
+  const fields = { authorization: `Bearer ${minted.trim()}`, 'x-piko-endpoint': 'orders' }
+  expect((await knock(node.addresses.admin, { path: STATUS, fields })).status).toBe(200)
+  expect((await knock(node.addresses.proxy, { fields })).body).toContain('endpoint not permitted')
+})
+
+test('a stream of events ends when the token of its reader is revoked', async () => {
+  const node = await startServer([HMAC('admin')])
+  const clientOf = (token) => new ApiClient(node, { authorization: `Bearer ${token}` })
+  const reader = clientOf(await signToken(shared, { sub: 'eve', piko: { admin: 'read' } }))
+  const operator = clientOf(tokens.write)
+  await operator.get('revokeTokens', { body: { sub: 'other' } })
+  const events = reader.events('followEvents', { query: { types: 'token.revoked', last: '1' } })
+  await events.next()
+  await operator.get('revokeTokens', { body: { sub: 'eve' } })
+  const readAll = async () => {
+    for await (const { type } of events) expect(type).toBe('token.revoked')
+  }
+  await expect(readAll()).rejects.toThrow('terminated')
+})

@@ -1,0 +1,237 @@
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:https'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { ApiClient } from '../../support/api-client.ts'
+import { readCertificate, TestAuthority } from '../../support/certificates.ts'
+import { send } from '../../support/http-client.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { KeyServer } from '../../support/key-server.ts'
+import { knock } from '../../support/knock.ts'
+import { ENDPOINT, type RunningServer, startAgent, startServer } from '../../support/piko.ts'
+import { startListener, startNode } from '../../support/sdk.ts'
+import { makeSigningKey, publicJwk, secondsFromNow, signToken } from '../../support/token-keys.ts'
+
+/** Tokens of Kubernetes and CI services, whose permissions come from mappings. */
+
+const authority = new TestAuthority()
+const SUB = 'system:serviceaccount:shop:cart'
+const ACCOUNT = { sub: 'system:serviceaccount:{ns}:{name}' }
+const MAPPINGS = [
+  { claims: { sub: 'operator' }, admin: 'read' },
+  { claims: ACCOUNT, listen: ['{ns}--{name}', ENDPOINT], connect: ['{ns}--*'] },
+]
+
+/** An issuer with discovery over TLS. It notes the Authorization of each request. */
+async function startIssuer() {
+  const key = makeSigningKey('ES256')
+  const asked: (string | undefined)[] = []
+  const keys = [publicJwk(key, { kid: 'a' })]
+  const server = createServer(readCertificate(authority.issue()), (request, response) => {
+    asked.push(request.headers.authorization)
+    const isMetadata = request.url === '/.well-known/openid-configuration'
+    response.end(JSON.stringify(isMetadata ? metadata : { keys }))
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  onTestFinished(() => void server.close())
+  const issuer = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const metadata = { issuer, jwks_uri: `${issuer}/keys` }
+  const settings = { issuer, audience: 'piko', root_cas: authority.cert, mappings: MAPPINGS }
+  const sign = async (claims = {}, by = key, kid = 'a') =>
+    signToken(by, { iss: issuer, aud: 'piko', sub: SUB, exp: secondsFromNow(600), ...claims }, kid)
+  return { asked, keys, metadata, settings, sign }
+}
+
+function onAllPorts(auth: object): string {
+  return JSON.stringify({ proxy: { auth }, upstream: { auth }, admin: { auth } })
+}
+
+async function listenStatus(node: RunningServer, token: string, id = 'shop--cart', more = {}) {
+  const fields = { authorization: `Bearer ${token}`, ...more }
+  const path = `/piko/v1/upstream/${id}`
+  return (await knock(node.addresses.upstream, { fields, upgrade: true, path })).status
+}
+
+/** What the token gets on the upstream, proxy and admin port. 502: admitted, no listener. */
+async function statusesOf(node: RunningServer, token: string, namespace = 'shop') {
+  const fields = { authorization: `Bearer ${token}`, 'x-piko-endpoint': `${namespace}--none` }
+  return [
+    await listenStatus(node, token, `${namespace}--cart`),
+    (await knock(node.addresses.proxy, { fields })).status,
+    (await knock(node.addresses.admin, { fields, path: '/status/upstream/endpoints' })).status,
+  ]
+}
+
+test('mappings alone say what the tokens of issuers permit, beside other keys', async () => {
+  const [one, two, stranger] = await Promise.all([startIssuer(), startIssuer(), startIssuer()])
+  const own = makeSigningKey('HS256')
+  const auth = { hmac_secret_key: own.verifier, issuers: [one.settings, two.settings] }
+  const node = await startServer([], onAllPorts(auth))
+  const piko = { endpoints: ['*'], admin: 'write' }
+  expect(await statusesOf(node, await signToken(own, { piko }))).toEqual([101, 502, 200])
+  expect(await statusesOf(node, await one.sign())).toEqual([101, 502, 403])
+  expect(await statusesOf(node, await two.sign())).toEqual([101, 502, 403])
+  expect(await statusesOf(node, await one.sign({ piko }), 'bank')).toEqual([401, 401, 403])
+  expect(await statusesOf(node, await one.sign({ sub: 'operator' }))).toEqual([401, 401, 200])
+  const refused = {
+    'no mapping': one.sign({ sub: 'somebody', piko }),
+    'another audience': one.sign({ aud: 'vault' }),
+    'no audience': one.sign({ aud: undefined }),
+    'no expiry': one.sign({ exp: undefined }),
+    'the key of the other issuer': one.sign({ iss: two.settings.issuer }),
+    'an issuer that is not listed': stranger.sign(),
+  }
+  for (const [what, token] of Object.entries(refused)) {
+    expect([what, ...(await statusesOf(node, await token))]).toEqual([what, 401, 401, 401])
+  }
+  expect(stranger.asked).toEqual([])
+  // The three ports share one load: the metadata and the keys.
+  expect(one.asked).toHaveLength(2)
+})
+
+test('the admin port with the key set of an issuer gives its tokens no right to read', async () => {
+  const [server, key] = [await KeyServer.start(), makeSigningKey('ES256')]
+  server.serve({ a: key })
+  const { href } = server.url
+  const issuers = [{ issuer: 'ci', audience: 'piko', jwks_url: href, mappings: MAPPINGS }]
+  const settings = {
+    upstream: { auth: { issuers } },
+    admin: { auth: { jwks: { endpoint: href } } },
+  }
+  const node = await startServer([], JSON.stringify(settings))
+  const token = await signToken(key, { iss: 'ci', aud: 'piko', sub: SUB, exp: secondsFromNow(600) })
+  expect(await statusesOf(node, token)).toEqual([101, 502, 403])
+})
+
+test('a public endpoint takes the tokens of its service, which no issuer has signed', async () => {
+  const auth = { issuers: [(await startIssuer()).settings] }
+  const access = [{ endpoint: 'www', allow: ['public'] }]
+  const node = await startServer([], JSON.stringify({ proxy: { auth, access } }))
+  const fields = { authorization: 'Bearer of-the-service', 'x-piko-endpoint': 'www' }
+  expect((await knock(node.addresses.proxy, { fields })).status).toBe(502)
+})
+
+test('the token for the keys is read again, and goes to no other origin', async () => {
+  const [issuer, other] = await Promise.all([startIssuer(), startIssuer()])
+  const file = join(mkdtempSync(join(tmpdir(), 'piko-issuer-')), 'token')
+  writeFileSync(file, 'first\n')
+  const issuers = [{ ...issuer.settings, token_file: file }]
+  const node = await startServer([], JSON.stringify({ upstream: { auth: { issuers } } }))
+  writeFileSync(file, 'second\n')
+  issuer.metadata.jwks_uri = other.metadata.jwks_uri
+  const next = makeSigningKey('ES256')
+  other.keys.push(publicJwk(next, { kid: 'b' }))
+  expect(await listenStatus(node, await issuer.sign({}, next, 'b'))).toBe(101)
+  expect(issuer.asked).toEqual(['Bearer first', 'Bearer first', 'Bearer second'])
+  expect(other.asked).toEqual([undefined])
+})
+
+test.each([
+  [{ issuer: 'https://other.example.com' }, 'the metadata is of another issuer'],
+  [{ jwks_uri: 'http://127.0.0.1:1/keys' }, 'is not https'],
+  [{ jwks_uri: 'file:///keys.json' }, 'is not https'],
+  [{ jwks_uri: 17 }, 'has no jwks_uri'],
+])('metadata with %j gives no keys', async (change, reason) => {
+  const { settings, metadata, sign } = await startIssuer()
+  Object.assign(metadata, change)
+  const node = await startServer([], onAllPorts({ issuers: [settings] }))
+  expect(await listenStatus(node, await sign())).toBe(503)
+  expect(node.log.fieldsOf('key set not loaded')[0]?.reason).toContain(reason)
+})
+
+test('secrets in the key set of an issuer verify nothing', async () => {
+  const { settings, keys, sign } = await startIssuer()
+  const secrets = [makeSigningKey('HS256'), makeSigningKey('ES256')]
+  keys.push(...secrets.map((key) => ({ ...key.privateKey.export({ format: 'jwk' }), kid: 'a' })))
+  const node = await startServer([], onAllPorts({ issuers: [settings] }))
+  for (const key of secrets) expect(await listenStatus(node, await sign({}, key))).toBe(401)
+  expect(await listenStatus(node, await sign())).toBe(101)
+})
+
+test('a tunnel renews its token, and revocations by sub and jti apply', async () => {
+  const { settings, sign } = await startIssuer()
+  const yaml = JSON.stringify({ upstream: { auth: { issuers: [settings] } } })
+  const { node, url } = await startNode([], yaml)
+  let calls = 0
+  const token = async () => sign(calls++ === 0 ? { exp: secondsFromNow(4) } : { jti: 'next' })
+  const listener = await startListener(url, { token })
+  listener.on('error', () => {})
+  await node.log.logged('upstream token renewed')
+  const api = new ApiClient(node)
+  await api.get('revokeTokens', { body: { jti: 'next' } })
+  await node.log.logged('upstream disconnected')
+  expect(await listenStatus(node, await sign())).toBe(101)
+  await api.get('revokeTokens', { body: { sub: SUB } })
+  expect(await listenStatus(node, await sign())).toBe(401)
+})
+
+test('tenants have issuers, and a mapping binds a token to its tenant', async () => {
+  const [server, key] = [await KeyServer.start(), makeSigningKey('ES256')]
+  server.serve({ a: key })
+  const issuer = { issuer: 'k8s', audience: 'piko', jwks_url: server.url.href }
+  const mappings = [{ claims: ACCOUNT, connect: ['*'], tenant: '{ns}' }]
+  const yaml = JSON.stringify({ proxy: { auth: { issuers: [{ ...issuer, mappings }] } } })
+  const node = await startServer([], yaml)
+  const api = new ApiClient(node)
+  const authOf = (id: string, more = {}) => {
+    const mapping = { claims: [`sub: system:serviceaccount:${id}:{name}`], listen: ['{name}'] }
+    return { issuers: [{ ...issuer, ...more, mappings: [{ ...mapping, connect: ['*'] }] }] }
+  }
+  for (const id of ['shop', 'bank'])
+    await api.get('createTenant', { body: { id, auth: authOf(id) } })
+  const token = await signToken(key, { iss: 'k8s', aud: 'piko', sub: SUB, exp: secondsFromNow(60) })
+  const statuses = async (tenant: string) => {
+    const named = { 'x-piko-tenant-id': tenant }
+    const fields = { ...named, authorization: `Bearer ${token}`, 'x-piko-endpoint': 'none' }
+    const { status } = await knock(node.addresses.proxy, { fields })
+    return [await listenStatus(node, token, 'cart', named), status]
+  }
+  expect(await statuses('shop')).toEqual([101, 502])
+  expect(await statuses('bank')).toEqual([401, 401])
+  // Callers of the API cannot make a node read its files.
+  const files = [
+    { token_file: authority.cert },
+    { root_cas: authority.cert },
+    { jwks_url: 'file:///a' },
+  ]
+  for (const more of files) {
+    const body = {
+      id: 'other',
+      auth: authOf('other', { jwks_url: 'https://127.0.0.1:1', ...more }),
+    }
+    expect((await api.call('createTenant', { body })).status).toBe(400)
+  }
+})
+
+test("an issuer's settings name the caller for rules, services and revocations", async () => {
+  const { settings, sign } = await startIssuer()
+  const chosen = { name_claim: 'upn', groups_claim: 'realm_access/roles', trust_email: true }
+  const mappings = [{ claims: { sub: '*' }, connect: ['*'] }]
+  const claims = { groups: ['ops'], email: '*@example.com' }
+  const proxy = {
+    auth: { issuers: [{ ...settings, ...chosen, mappings }] },
+    access: [{ endpoint: ENDPOINT, allow: ['token'], claims }],
+  }
+  const node = await startServer([], JSON.stringify({ proxy }))
+  const service = await HttpService.start((_, response) => void response.end())
+  onTestFinished(async () => service.close())
+  await startAgent(node.addresses.upstream, service)
+  await node.log.logged('upstream connected')
+  const ann = { upn: 'ann', email: 'ann@example.com', realm_access: { roles: ['ops'] } }
+  const statusOf = async (more = {}) => {
+    const headers = { authorization: `Bearer ${await sign({ ...ann, ...more })}` }
+    return (await send(node.addresses.proxy, { headers })).status
+  }
+  expect(await statusOf()).toBe(200)
+  expect(service.requests[0].headers).toMatchObject({
+    'x-forwarded-user': 'ann',
+    'x-forwarded-email': 'ann@example.com',
+    'x-forwarded-groups': 'ops',
+  })
+  expect(await statusOf({ email_verified: false })).toBe(403)
+  expect(await statusOf({ realm_access: {}, groups: ['ops'] })).toBe(403)
+  await new ApiClient(node).get('revokeTokens', { body: { sub: 'ann' } })
+  expect([await statusOf(), await statusOf({ upn: 'bob' })]).toEqual([401, 200])
+})

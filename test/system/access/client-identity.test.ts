@@ -1,0 +1,172 @@
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { expect, onTestFinished, test } from 'vitest'
+import { IDENTITY_FIELDS } from '../../../src/server/edge/identity-fields.ts'
+import { knowsEndpoint, startCluster } from '../../support/cluster.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko.ts'
+import { startListener } from '../../support/sdk.ts'
+import type { HostPort } from '../../../src/std/host-port.ts'
+
+/** docs/reference/forwarded-fields.md, held against every way that a request can take. */
+
+const COLUMNS = ['replace', 'append', 'trust'] as const
+type Policy = (typeof COLUMNS)[number]
+
+/** What the table promises: for each field, what a service sees under each policy. */
+interface Row {
+  readonly name: string
+  readonly seen: Readonly<Record<Policy, string>>
+}
+
+const page = readFileSync('docs/reference/forwarded-fields.md', 'utf8')
+const section = page.split('\n## ').find((text) => text.startsWith('What services get')) ?? ''
+const rows: readonly Row[] = section
+  .split('\n')
+  .filter((line) => line.startsWith('| `'))
+  .flatMap((line) => {
+    const [names = '', replace = '', append = '', trust = ''] = line.slice(2, -2).split(' | ')
+    const seen = { replace, append, trust }
+    const sent = Array.from(names.matchAll(/`([^`]+)`/g), ([, name = '']) => name)
+    return sent.filter((name) => !name.endsWith('…')).map((name) => ({ name, seen }))
+  })
+
+/** The value that is sent in a field, and what of it arrives. */
+function sentValue(name: string): string {
+  // The node has no tenants.
+  if (name === 'x-piko-tenant-id') return ''
+  return /^x-pi[ck]o-endpoint$/.test(name) ? ENDPOINT : `said-in-${name.toLowerCase()}`
+}
+
+function expected({ name, seen }: Row, policy: Policy): string | undefined {
+  const meaning: Readonly<Record<string, string | undefined>> = {
+    removed: undefined,
+    'as sent': sentValue(name),
+    address: '127.0.0.1',
+    appended: `${sentValue(name)}, 127.0.0.1`,
+    '`Host`': `${ENDPOINT}.example`,
+    scheme: 'http',
+  }
+  const word = seen[policy]
+  expect(Object.keys(meaning)).toContain(word)
+  return meaning[word]
+}
+
+/** A service that says which fields it got, of requests and of upgrades. */
+function fieldService(server: ReturnType<typeof createServer>): void {
+  server.on('upgrade', (request, socket) => {
+    const body = JSON.stringify(request.rawHeaders)
+    socket.end(
+      `HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+    )
+  })
+}
+
+async function startFieldService(): Promise<HttpService> {
+  const service = await HttpService.start((request, response) => {
+    response.end(JSON.stringify(request.rawHeaders))
+  })
+  fieldService(service.server)
+  onTestFinished(async () => service.close())
+  return service
+}
+
+/** Sends fields over a connection of their own; the fields that the service got, in lower case. */
+async function seenBy(proxy: HostPort, fields: string, upgrade = ''): Promise<Map<string, string>> {
+  const wire = await dialPort(proxy)
+  wire.send(`GET / HTTP/1.1\r\nHost: ${ENDPOINT}.example\r\n${upgrade}${fields}\r\n`)
+  const { status, body } = await wire.message()
+  expect([fields, status]).toEqual([fields, 200])
+  wire.finish()
+  const raw = JSON.parse(body.toString()) as string[]
+  return new Map(
+    raw.flatMap((name, i) => (i % 2 === 0 ? [[name.toLowerCase(), raw[i + 1] as string]] : [])),
+  )
+}
+
+const UPGRADE = 'Connection: Upgrade\r\nUpgrade: chat\r\n'
+
+/** The fields of the table that a port does not treat as it says, requests and upgrades alike. */
+async function mismatches(proxy: HostPort, policy: Policy): Promise<unknown[]> {
+  const checks = rows.flatMap((row) =>
+    ['', UPGRADE].map(async (upgrade) => {
+      const fields = `${row.name}: ${sentValue(row.name)}\r\n`
+      const seen = await seenBy(proxy, fields, upgrade)
+      const promised = expected(row, policy)
+      const found = seen.get(row.name.toLowerCase())
+      // Whatever it was called: where it shall not be seen, its value is nowhere.
+      const isHidden = promised?.includes('said-in') !== true
+      const isLeaked = isHidden && [...seen.values()].join().includes('said-in')
+      return found === promised && !isLeaked ? [] : [{ row: row.name, upgrade, found, promised }]
+    }),
+  )
+  return (await Promise.all(checks)).flat()
+}
+
+const POLICIES = [
+  [[], 'replace'],
+  [['--proxy.forwarded', 'append'], 'append'],
+  [['--proxy.forwarded', 'trust'], 'trust'],
+  [['--proxy.trusted-proxies', '127.0.0.0/8'], 'trust'],
+  [['--proxy.trusted-proxies', '127.0.0.0/8', '--proxy.forwarded', 'append'], 'trust'],
+  [['--proxy.trusted-proxies', '192.0.2.0/24'], 'replace'],
+] as const
+
+test('the table names every field that is taken from clients', () => {
+  const named = new Set(rows.map(({ name }) => name.toLowerCase()))
+  expect(IDENTITY_FIELDS.filter((name) => !named.has(name))).toEqual([])
+  expect(rows.length).toBeGreaterThan(50)
+})
+
+test.each(POLICIES)('the table of fields holds with %j: %s', async (flags, policy) => {
+  const node = await startServer(flags)
+  await startAgent(node.addresses.upstream, await startFieldService())
+  expect(await mismatches(node.addresses.proxy, policy)).toEqual([])
+})
+
+test('the table of fields holds for requests through another node', async () => {
+  const [owner, edge] = await startCluster(2)
+  if (owner === undefined || edge === undefined) throw new Error('two nodes')
+  await startAgent(owner.addresses.upstream, await startFieldService())
+  await knowsEndpoint(edge, 'n1')
+  expect(await mismatches(edge.addresses.proxy, 'replace')).toEqual([])
+})
+
+test('the table of fields holds for an SDK listener', async () => {
+  const node = await startServer()
+  const server = createServer((request, response) => {
+    response.end(JSON.stringify(request.rawHeaders))
+  })
+  fieldService(server)
+  ;(await startListener(`http://127.0.0.1:${node.addresses.upstream.port}`)).serve(server)
+  expect(await mismatches(node.addresses.proxy, 'replace')).toEqual([])
+})
+
+test('a request for h2c goes on without it, as do its settings', async () => {
+  const node = await startServer()
+  await startAgent(node.addresses.upstream, await startFieldService())
+  for (const asked of ['h2c', 'H2C', 'h2c-14, h2c']) {
+    for (const names of ['Upgrade, HTTP2-Settings', 'Upgrade']) {
+      const fields = `Connection: ${names}\r\nUpgrade: ${asked}\r\nHTTP2-Settings: AAMAAABk\r\n`
+      const seen = await seenBy(node.addresses.proxy, fields)
+      expect([seen.get('upgrade'), seen.get('http2-settings')]).toEqual([undefined, undefined])
+    }
+  }
+  const both = 'Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c, chat\r\nHTTP2-Settings: A\r\n'
+  const seen = await seenBy(node.addresses.proxy, both)
+  expect([seen.get('upgrade'), seen.get('http2-settings')]).toEqual(['chat', undefined])
+})
+
+test("an Authorization that repeats Piko's token reaches no service", async () => {
+  const node = await startServer()
+  await startAgent(node.addresses.upstream, await startFieldService())
+  for (const upgrade of ['', UPGRADE]) {
+    const own = 'x-piko-authorization: Bearer a.b.c\r\n'
+    for (const copy of ['Bearer a.b.c', 'bearer a.b.c', 'Token a.b.c']) {
+      const seen = await seenBy(node.addresses.proxy, `Authorization: ${copy}\r\n${own}`, upgrade)
+      expect(seen.has('authorization')).toBe(false)
+    }
+    const seen = await seenBy(node.addresses.proxy, `${own}Authorization: Basic d\r\n`, upgrade)
+    expect(seen.get('authorization')).toBe('Basic d')
+  }
+})

@@ -1,0 +1,173 @@
+import { expect, test } from 'vitest'
+import { ApiClient } from '../../support/api-client.ts'
+import { metricOf } from '../../support/cluster.ts'
+import { ENTRA, type Habits, ImitatedProvider } from '../../support/imitated-provider.ts'
+import { LoginScene, Visitor } from '../../support/login-scene.ts'
+
+/** How Piko finds a provider, and what it makes of one that is unusual or wrong. */
+
+const ACCESS = [
+  { endpoint: 'wiki', allow: ['login'] },
+  { endpoint: 'grafana', allow: ['login'], claims: { groups: ['ops'] } },
+  { endpoint: 'www', allow: ['oauth'], audiences: ['api'] },
+]
+
+async function start(habits: Habits = { path: '/realm' }) {
+  const provider = await ImitatedProvider.start(habits)
+  const scene = await LoginScene.with(provider)
+  const visitor = new Visitor(scene)
+  const startNode = async (options = {}) => scene.startNode({ access: ACCESS, ...options })
+  /** The response of the callback host. */
+  const callback = async (url = scene.url('wiki')) =>
+    visitor.ask(await visitor.callbackUrl(url, 'alice'))
+  const withToken = async (url: string, claims = {}) => {
+    const authorization = `Bearer ${await provider.accessToken('alice', 'api', claims)}`
+    return (await new Visitor(scene).ask(url, { authorization })).status
+  }
+  return { provider, scene, visitor, startNode, callback, withToken }
+}
+
+test.each([
+  ['', '/', '/.well-known/oauth-authorization-server'],
+  ['/', '', '/.well-known/openid-configuration'],
+  ['/a/b/', '/a/b', '/.well-known/oauth-authorization-server/a/b'],
+  ['/a', '/a/', '/.well-known/openid-configuration/a'],
+])('the issuer %j is found as %j, by %s', async (path, written, metadataPath) => {
+  const { provider, scene, visitor, startNode, withToken } = await start({ path })
+  provider.metadataPath = metadataPath
+  const issuer = provider.origin + written
+  const mappings = [{ claims: { sub: '*' }, admin: 'read' }]
+  const read = { sub: [provider.subjectOf('alice')] }
+  const admin = {
+    login: { ...scene.adminLogin, issuer, read },
+    auth: { issuers: [{ issuer, audience: 'api', mappings }] },
+  }
+  await startNode({ login: { issuer }, admin })
+  expect((await visitor.logIn(scene.url('wiki'), 'alice')).status).toBe(200)
+  await visitor.logIn(`${scene.adminUrl}/_piko/login`, 'alice')
+  const api = `${scene.adminUrl}/api/v1/cluster`
+  expect((await visitor.ask(api, {})).status).toBe(200)
+  for (const url of [api, scene.url('www')]) {
+    expect([await withToken(url), await withToken(url, { iss: issuer })]).toEqual([200, 401])
+  }
+  const { text } = await visitor.ask(scene.url('www', '/.well-known/oauth-protected-resource'), {})
+  expect(JSON.parse(text).authorization_servers).toEqual([provider.issuer])
+})
+
+test('metadata of another issuer is refused; only the log has its address', async () => {
+  const { provider, scene, visitor, startNode } = await start(ENTRA)
+  provider.metadataPath = '/common/v2.0/.well-known/openid-configuration'
+  provider.metadata.issuer = `${provider.origin}/{tenantid}/v2.0`
+  const issuer = `${provider.origin}/common/v2.0`
+  const node = await startNode({ login: { issuer } })
+  const { status, text } = await visitor.ask(scene.url('wiki'))
+  expect([status, text.includes('another issuer'), text.includes(provider.origin)]).toEqual([
+    502,
+    true,
+    false,
+  ])
+  for (const message of ['login failed', 'key set not loaded']) {
+    const { reason } = await node.log.entry(message)
+    expect(reason).toContain(`expected "${issuer}", found "${provider.origin}/{tenantid}/v2.0"`)
+    expect(reason).toContain('all tenants of Entra')
+  }
+})
+
+test('a wrong ID token is refused, with what was expected and found', async () => {
+  const { provider, scene, startNode, callback } = await start()
+  const node = await startNode()
+  const cases = [
+    [{ nonce: 'other' }, /nonce of the ID token: expected "[\w-]{43}", found "other"/],
+    [
+      { iss: 'https://other' },
+      /iss of the ID token: expected "http.*realm", found "https:..other"/,
+    ],
+    [{ aud: ['a', 'b'] }, /aud of the ID token: expected "piko", found \["a","b"\]/],
+    [{ exp: 1 }, /exp of the ID token: expected after 2\S+, found 1970-01-01T00:00:01/],
+    [{ nbf: 1e15 }, /nbf of the ID token: expected by 2\S+, found 1000000000000000;/],
+    [{ nonce: undefined }, /"nonce" .* missing/],
+    [{ sub: 'other' }, /sub of userinfo: expected "other", found "[\w-]{43}"/],
+  ]
+  for (const [claims, reason] of cases) {
+    provider.habits = { path: '', idToken: () => claims }
+    const { status, text } = await callback(scene.url('grafana'))
+    expect(text.replaceAll('&#34;', '"')).toMatch(reason)
+    expect(status).toBe(502)
+  }
+  expect((await node.log.entry('login failed')).reason).toMatch(cases[0][1])
+  expect(await metricOf(node, 'piko_logins_total{port="proxy",outcome="refused"}')).toBe(
+    cases.length,
+  )
+})
+
+test('userinfo that refuses the token adds nothing, and one that fails is an outage', async () => {
+  const { provider, scene, visitor, startNode, callback } = await start()
+  const node = await startNode()
+  provider.habits = { path: '', userinfo: () => 500 }
+  expect((await callback(scene.url('grafana'))).status).toBe(503)
+  provider.habits = { path: '', userinfo: () => 401 }
+  expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(403)
+  expect((await node.log.entry('login lacks claims')).reason).toContain('status 401')
+})
+
+test('auth.leeway holds for ID tokens and access tokens; ID tokens get at least 30 s', async () => {
+  const { provider, scene, startNode, callback, withToken } = await start()
+  const statusesAt = async (aheadS: number) => {
+    provider.aheadS = aheadS
+    const urls = [scene.url('wiki'), `${scene.adminUrl}/_piko/login`]
+    const logins = [(await callback(urls[0])).status, (await callback(urls[1])).status]
+    return [...logins, await withToken(scene.url('www'))]
+  }
+  await startNode({ admin: { login: scene.adminLogin } })
+  expect(await statusesAt(29)).toEqual([302, 302, 401])
+  expect(await statusesAt(200)).toEqual([502, 502, 401])
+  await startNode({
+    flags: ['--proxy.auth.leeway=5m'],
+    admin: { login: scene.adminLogin, auth: { leeway: '8m' } },
+  })
+  expect(await statusesAt(200)).toEqual([302, 302, 200])
+  expect(await statusesAt(450)).toEqual([502, 302, 401])
+})
+
+test('after a logout the provider must have asked, whatever its clock says', async () => {
+  const { provider, scene, visitor, startNode, callback } = await start()
+  await startNode({ flags: ['--proxy.auth.leeway=10m'] })
+  const wiki = scene.url('wiki')
+  await visitor.ask(`${wiki}/_piko/logout`)
+  for (const stripped of [['prompt'], ['prompt', 'max_age']]) {
+    const url = new URL((await visitor.ask(wiki)).next)
+    for (const name of stripped) url.searchParams.delete(name)
+    const { status, text } = await visitor.ask(await provider.logIn(url, 'alice'))
+    expect([status, /auth_time of the ID token: expected after/.test(text)]).toEqual([403, true])
+  }
+  Object.assign(provider, { ignoresPrompt: true, aheadS: 500, sessionAgeS: 400 })
+  expect((await callback()).status).toBe(403)
+  Object.assign(provider, { ignoresPrompt: false, aheadS: -500 })
+  expect((await visitor.logIn(wiki, 'alice')).status).toBe(200)
+})
+
+test('a provider that knows no auth_time locks nobody out after a logout', async () => {
+  const { provider, scene, visitor, startNode } = await start({
+    path: '',
+    idToken: () => ({ auth_time: undefined }),
+  })
+  provider.metadata.claims_supported = ['sub']
+  const node = await startNode()
+  await visitor.ask(scene.url('wiki', '/_piko/logout'))
+  expect((await visitor.logIn(scene.url('wiki'), 'alice')).status).toBe(200)
+  await node.log.logged('login not checked')
+})
+
+test('a revoked user is asked again, also in a browser without the revoked cookie', async () => {
+  const { provider, scene, visitor, startNode, callback } = await start()
+  const node = await startNode()
+  await new ApiClient(node).call('revokeTokens', { body: { sub: provider.subjectOf('alice') } })
+  const { next: again } = await callback()
+  expect(again).toContain('prompt=login')
+  provider.ignoresPrompt = true
+  expect((await visitor.ask(await provider.logIn(again, 'alice'))).status).toBe(403)
+  provider.ignoresPrompt = false
+  const { next: handOff } = await visitor.ask(await provider.logIn(again, 'alice'))
+  expect((await visitor.ask((await visitor.ask(handOff)).next)).status).toBe(200)
+  expect((await new Visitor(scene).logIn(scene.url('wiki'), 'bob')).status).toBe(200)
+})

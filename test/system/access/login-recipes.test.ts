@@ -1,0 +1,128 @@
+import { randomUUID } from 'node:crypto'
+import { expect, test } from 'vitest'
+import { parse } from 'yaml'
+import { ApiClient } from '../../support/api-client.ts'
+import { guideBlocks } from '../../support/guide-blocks.ts'
+import {
+  AD_FS,
+  ENTRA,
+  type Habits,
+  ImitatedProvider,
+  TENANT_ID,
+} from '../../support/imitated-provider.ts'
+import { CLIENT_SECRET, LoginScene, Visitor } from '../../support/login-scene.ts'
+
+/** The manual's settings for Entra and AD FS, at a provider that imitates them. */
+
+const GROUP_RULE = { endpoint: 'wiki', allow: ['login'], claims: { groups: ['staff'] } }
+
+async function start(heading: string, habits: Habits, more = {}) {
+  const { proxy } = parse(guideBlocks('docs/manage/providers.md', heading, 'yaml')[0])
+  const provider = await ImitatedProvider.start(habits)
+  const scene = await LoginScene.with(provider)
+  const issuer = provider.origin + new URL(proxy.login.issuer).pathname
+  delete proxy.login.client_secret_file
+  const login = { ...proxy.login, issuer, client_secret: CLIENT_SECRET, ...more }
+  // The scene has an agent for www.
+  for (const rule of proxy.access) rule.endpoint = rule.endpoint.replace('tools', 'www')
+  const node = await scene.startNode({ login, access: [...proxy.access, GROUP_RULE] })
+  /** The status, and with 200 the name, address and groups that the service got. */
+  const outcome = ({ status }) => {
+    if (status !== 200) return [status]
+    const { headers } = scene.service.requests.at(-1)
+    return [status, ...['user', 'email', 'groups'].map((name) => headers[`x-forwarded-${name}`])]
+  }
+  const logIn = async (endpoint: string, user: string) =>
+    outcome(await new Visitor(scene).logIn(scene.url(endpoint), user))
+  const call = async (token: Promise<string>) =>
+    outcome(
+      await new Visitor(scene).ask(scene.url('www', '/mcp'), {
+        authorization: `Bearer ${await token}`,
+      }),
+    )
+  return { provider, scene, node, logIn, call, clientId: login.client_id }
+}
+
+test('Entra: roles admit, users have names, and addresses count for nothing', async () => {
+  const { provider, logIn, call, clientId } = await start('Microsoft Entra ID', ENTRA)
+  const alice = [200, 'alice@example.com', undefined, 'ops,staff']
+  expect(await logIn('grafana', 'alice')).toEqual(alice)
+  expect(provider.asked).not.toContain('/userinfo')
+  expect(await logIn('grafana', 'bob')).toEqual([403])
+  expect(await call(provider.accessToken('alice', clientId))).toEqual(alice)
+  expect(await call(provider.accessToken('bob', clientId))).toEqual([403])
+  for (const other of [
+    { iss: `https://sts.windows.net/${TENANT_ID}/`, ver: '1.0' },
+    { scp: undefined },
+  ]) {
+    expect(await call(provider.accessToken('alice', clientId, other))).toEqual([401])
+  }
+})
+
+test('Entra: 200 groups fit; with more only roles admit, and the log says why', async () => {
+  const { provider, node, logIn } = await start('Microsoft Entra ID', ENTRA, { trust_email: true })
+  const groups = [...Array.from({ length: 199 }, () => randomUUID()), 'staff']
+  const upn = 'carol@example.com'
+  provider.users.carol = { upn, groups, roles: ['Ops'] }
+  expect(await logIn('wiki', 'carol')).toEqual([200, upn, upn, 'staff'])
+  groups.push('one more')
+  expect(await logIn('wiki', 'carol')).toEqual([403])
+  expect((await node.log.entry('login lacks claims')).reason).toContain('where to fetch groups')
+  expect(await logIn('grafana', 'carol')).toEqual([200, upn, upn, undefined])
+  expect(provider.asked).not.toContain('/getMemberObjects')
+})
+
+test('Entra: a revocation by name ends sessions and tokens, whose subjects differ', async () => {
+  const { provider, scene, node, call, clientId } = await start('Microsoft Entra ID', ENTRA)
+  const visitor = new Visitor(scene)
+  expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
+  const token = provider.accessToken('alice', clientId, { sub: provider.subjectOf('alice', 'api') })
+  await new ApiClient(node).call('revokeTokens', { body: { sub: 'alice@example.com' } })
+  expect((await visitor.ask(scene.url('grafana'), {})).status).toBe(401)
+  expect(await call(token)).toEqual([401])
+  expect((await visitor.logIn(scene.url('grafana'), 'alice')).status).toBe(200)
+})
+
+test('AD FS: groups admit, also a single one, though userinfo refuses the token', async () => {
+  const { provider, logIn } = await start('AD FS', AD_FS)
+  provider.users.carol = { upn: 'carol@example.com' }
+  expect(await logIn('grafana', 'alice')).toEqual([
+    200,
+    'alice@example.com',
+    undefined,
+    'ops,staff',
+  ])
+  expect(await logIn('wiki', 'bob')).toEqual([200, 'bob@example.com', undefined, 'staff'])
+  expect(await logIn('grafana', 'bob')).toEqual([403])
+  expect(provider.asked).not.toContain('/userinfo')
+  expect(await logIn('wiki', 'carol')).toEqual([403])
+  expect(provider.asked).toContain('/userinfo')
+})
+
+test('AD FS: unique_name names a user, and upn can be the address', async () => {
+  const more = { name_claim: 'unique_name', email_claim: 'upn', trust_email: true }
+  const { logIn } = await start('AD FS', AD_FS, more)
+  expect(await logIn('wiki', 'bob')).toEqual([
+    200,
+    String.raw`CORP\bob`,
+    'bob@example.com',
+    'staff',
+  ])
+})
+
+test('AD FS: without allatclaims there are no groups, as userinfo has only sub', async () => {
+  const { logIn } = await start('AD FS', AD_FS, { scopes: ['openid'] })
+  expect(await logIn('wiki', 'bob')).toEqual([403])
+})
+
+test('AD FS: access tokens have an issuer of their own, which ID tokens lack', async () => {
+  const { provider, scene, call } = await start('AD FS', AD_FS)
+  const token = async (more = {}) => provider.accessToken('alice', scene.url('www', '/mcp'), more)
+  expect(await call(token())).toEqual([200, 'alice@example.com', undefined, 'ops,staff'])
+  expect(await call(token({ iss: provider.issuer }))).toEqual([401])
+  const { text } = await new Visitor(scene).ask(
+    scene.url('www', '/.well-known/oauth-protected-resource'),
+    {},
+  )
+  expect(JSON.parse(text).authorization_servers).toEqual([provider.issuer])
+})

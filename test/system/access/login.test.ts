@@ -1,0 +1,359 @@
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:https'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { WebSocket } from 'ws'
+import { loadConfig } from '../../../src/config/read/load-config.ts'
+import { serverConfig } from '../../../src/server/settings.ts'
+import { ApiClient } from '../../support/api-client.ts'
+import { TestAuthority } from '../../support/certificates.ts'
+import { adminPage, metricOf } from '../../support/cluster.ts'
+import { CLIENT_SECRET, CLUSTER_SECRET, LoginScene } from '../../support/login-scene.ts'
+import { NAVIGATION, Visitor, type NodeOptions } from '../../support/login-scene.ts'
+import { startTcpAgent, WORKERS } from '../../support/piko.ts'
+import { visitTls } from '../../support/tls-visit.ts'
+
+/** `proxy.login` and `admin.login` against a real provider; test/browser has them in Chromium. */
+
+async function start(options: NodeOptions = {}) {
+  const scene = await LoginScene.start()
+  const node = await scene.startNode(options)
+  return { scene, node, visitor: new Visitor(scene), seen: scene.service.requests }
+}
+
+/** Moves the clock of the nodes in this process. */
+function later(ms: number): void {
+  const nowMs = Date.now() + ms
+  vi.useFakeTimers({ toFake: ['Date'], now: nowMs, shouldAdvanceTime: true })
+  onTestFinished(() => void vi.useRealTimers())
+}
+
+const POST = { method: 'POST' }
+
+test('login: the service learns the user, and never sees a cookie of Piko’s', async () => {
+  const { scene, node, visitor, seen } = await start()
+  const url = scene.url('grafana', '/d/1?x=%20y')
+  expect((await visitor.ask(url, { accept: 'text/html' })).status).toBe(401)
+  expect((await visitor.ask(url, NAVIGATION, POST)).status).toBe(401)
+  expect(seen).toEqual([])
+  expect((await visitor.logIn(url, 'alice')).status).toBe(200)
+  expect(seen[0]).toMatchObject({
+    url: '/d/1?x=%20y',
+    headers: { 'x-forwarded-email': 'alice@example.com', 'x-forwarded-groups': 'ops,staff' },
+  })
+  const cookie = `a=1; ${visitor.cookieFor(url)}; b=2`
+  await visitor.ask(url, { cookie })
+  await visitor.ask(scene.url('grafana', '/open'), { cookie })
+  await visitor.ask(url, { cookie, 'x-piko-endpoint': 'www' })
+  expect(seen.slice(1).map(({ headers }) => headers.cookie)).toEqual(Array(3).fill('a=1; b=2'))
+  expect(await metricOf(node, 'piko_logins_total{port="proxy",outcome="done"}')).toBe(1)
+  expect((await adminPage(node, '/api/v1/config')).text).not.toContain(CLIENT_SECRET)
+})
+
+test('login: a session is for one host and endpoint, and no other value is one', async () => {
+  const { scene, visitor, seen } = await start()
+  const wiki = scene.url('wiki')
+  const callback = await visitor.callbackUrl(wiki, 'alice')
+  const handOff = new URL((await visitor.ask(callback)).next)
+  await visitor.ask(handOff)
+  const cookie = visitor.cookieFor(wiki)
+  const [, session] = /session=([^;]+)/.exec(cookie) ?? []
+  const [state, ticket] = [callback.searchParams.get('state'), handOff.searchParams.get('ticket')]
+  for (const [url, headers] of [
+    [scene.url('grafana'), { cookie }],
+    [wiki, { 'x-piko-endpoint': 'grafana' }],
+    [wiki, { host: 'wiki.other.example' }],
+    [wiki, { cookie: `__Host-piko-proxy-session=${ticket}` }],
+    [wiki, { cookie: `__Host-piko-proxy-session=${state}` }],
+  ]) {
+    expect((await visitor.ask(url, headers)).status).toBe(401)
+  }
+  for (const url of [
+    `${wiki}/_piko/signed-in?ticket=${session}`,
+    `${wiki}/_piko/signed-in?ticket=${state}`,
+    scene.url('grafana', `/_piko/signed-in?ticket=${ticket}`),
+    scene.url('piko-login', `/_piko/callback?code=x&state=${ticket}`),
+  ]) {
+    expect((await visitor.ask(url)).status).toBe(400)
+  }
+  expect((await visitor.ask(scene.url('piko-login', '/'))).status).toBe(404)
+  expect(seen).toEqual([])
+})
+
+test('login: it begins at hosts of the settings only, and returns to no other origin', async () => {
+  const { scene, visitor } = await start()
+  const wiki = scene.url('wiki')
+  for (const headers of [{ host: 'wiki.other.example' }, { 'x-piko-endpoint': 'grafana' }]) {
+    expect((await visitor.ask(wiki, { ...NAVIGATION, ...headers })).status).toBe(401)
+  }
+  for (const [path, back = path] of [
+    ['//other.example/'],
+    [String.raw`/\other.example/`],
+    [`/long?${'x'.repeat(2_000)}`, '/long'],
+  ]) {
+    const { next } = await new Visitor(scene).ask(await visitor.handOffUrl(wiki, 'bob', { path }), {
+      cookie: visitor.cookieFor(wiki),
+    })
+    expect(next).toBe(wiki + back)
+  }
+  expect(visitor.cookieFor(wiki).split('; ')).toHaveLength(1)
+})
+
+test('login: /_piko/login returns to a path of its own site only', async () => {
+  const { scene, visitor } = await start()
+  const wiki = scene.url('wiki')
+  for (const [path, back] of [
+    ['/ä?b=c', '/%c3%a4?b=c'],
+    ['//other.example/', '//other.example/'],
+    ['@other.example', '/'],
+    ['https://other.example/', '/'],
+    ['/a\r\nb: c', '/a%0d%0ab:%20c'],
+  ]) {
+    const url = `${wiki}/_piko/login?return=${encodeURIComponent(path)}`
+    expect((await visitor.ask(await visitor.handOffUrl(url, 'bob'))).next).toBe(wiki + back)
+  }
+})
+
+test('login: a hand-off serves only the browser that began, and a code only once', async () => {
+  const { scene, visitor } = await start()
+  const wiki = scene.url('wiki', '/')
+  const callback = await visitor.callbackUrl(wiki, 'alice')
+  const { next: handOff } = await visitor.ask(callback)
+  const other = new Visitor(scene)
+  expect((await other.ask(handOff)).text).toContain('Sign-in needs cookies')
+  await other.ask(wiki)
+  expect((await other.ask(handOff)).next).toBe(wiki)
+  expect((await other.ask(wiki, {})).status).toBe(401)
+  expect((await visitor.ask(callback)).text).toContain('invalid_grant')
+})
+
+test('login: the code of another attempt is refused, also where PKCE lets it pass', async () => {
+  const { scene, visitor: thief } = await start()
+  const stolen = new URL((await new Visitor(scene).ask(scene.url('wiki'))).next)
+  const own = new URL((await thief.ask(scene.url('wiki'))).next).searchParams
+  // Only the nonce stays the victim's, as at a provider that ignores PKCE.
+  for (const name of ['state', 'code_challenge']) stolen.searchParams.set(name, own.get(name))
+  const { status, next } = await thief.ask(await scene.provider.logIn(stolen, 'alice'))
+  expect(scene.provider.asked).toContain('/token')
+  expect([status, next]).toEqual([502, ''])
+})
+
+test.skipIf(WORKERS > 1)('login: hand-offs, attempts and sessions end in time', async () => {
+  const { scene, visitor } = await start({ login: { idle_timeout: '1h', lifetime: '2h' } })
+  const wiki = scene.url('wiki', '/?Cache-Control=public,max-age=60')
+  const [handOff, callback] = [
+    await visitor.handOffUrl(wiki, 'bob'),
+    await visitor.callbackUrl(wiki, 'bob'),
+  ]
+  const { headers: first } = await visitor.logIn(wiki, 'bob')
+  expect([first['cache-control'], first['set-cookie']]).toEqual(['private, max-age=60', undefined])
+  const cookie = visitor.cookieFor(wiki)
+  later(61_000)
+  expect((await visitor.ask(handOff)).text).toContain('Sign-in expired')
+  later(50 * 60_000)
+  expect((await visitor.ask(callback)).text).toContain('Sign-in expired')
+  const { headers: renewed } = await visitor.ask(wiki)
+  expect(renewed['set-cookie']).toHaveLength(1)
+  expect(renewed['cache-control']).toMatch(/^private(?!.*public)/)
+  later(50 * 60_000)
+  expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
+  expect((await visitor.ask(wiki, {})).status).toBe(200)
+  later(20 * 60_000)
+  expect((await visitor.ask(wiki, {})).status).toBe(401)
+})
+
+test('login: no service sets a cookie of Piko’s, also none without rules', async () => {
+  const { scene, visitor } = await start()
+  const query = '/?Set-Cookie=__Host-piko-proxy-session%3Dx&Set-Cookie=own%3D1'
+  await visitor.logIn(scene.url('wiki'), 'bob')
+  for (const id of ['wiki', 'www']) {
+    expect((await visitor.ask(scene.url(id, query))).headers['set-cookie']).toEqual(['own=1'])
+  }
+})
+
+test('login: other origins cannot act with a session, and a revocation ends it', async () => {
+  const { scene, node, visitor } = await start()
+  const [wiki, sibling] = [scene.url('wiki'), scene.url('www')]
+  await visitor.logIn(wiki, 'bob')
+  for (const [headers, status] of [
+    [{ origin: sibling }, 403],
+    [{ origin: 'null' }, 403],
+    [{ 'sec-fetch-site': 'same-site' }, 403],
+    [{ origin: wiki }, 200],
+    [{ origin: 'null', 'sec-fetch-site': 'same-origin' }, 200],
+  ]) {
+    expect((await visitor.ask(wiki, headers, POST)).status).toBe(status)
+  }
+  await visitor.ask(`${wiki}/_piko/logout`, { ...NAVIGATION, 'sec-fetch-site': 'same-site' })
+  const headers = { host: new URL(wiki).host, cookie: visitor.cookieFor(wiki) }
+  const open = (origin) => new WebSocket(`ws://127.0.0.1:${scene.proxy.port}`, { origin, headers })
+  await expect(once(open(sibling), 'open')).rejects.toThrow('403')
+  const socket = open(wiki).on('error', () => {})
+  await once(socket, 'open')
+  const closed = new Promise((resolve) => socket.once('close', resolve))
+  const revoked = await new ApiClient(node).call('revokeTokens', { body: { sub: 'bob' } })
+  expect(revoked.body).toMatchObject({ websockets: 1 })
+  await closed
+  expect((await visitor.ask(wiki, {})).status).toBe(401)
+  expect((await visitor.ask(wiki)).next).toContain('prompt=login')
+})
+
+test('login: a response that brings the cookie back does not undo a logout', async () => {
+  const { scene, visitor } = await start()
+  const wiki = scene.url('wiki')
+  await visitor.logIn(wiki, 'bob')
+  const before = visitor.cookieFor(wiki)
+  expect((await visitor.ask(`${wiki}/_piko/logout`)).status).toBe(200)
+  const cookie = `${before}; ${visitor.cookieFor(wiki)}`
+  expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
+  expect((await visitor.logIn(wiki, 'alice')).text).toContain('Hello alice')
+})
+
+test('login: 200 groups fit, and an address that is not verified counts for nothing', async () => {
+  const access = [
+    { endpoint: 'grafana', allow: ['login'], claims: { groups: ['ops'] } },
+    { endpoint: 'wiki', allow: ['login'], claims: { email: ['alice@example.com'] } },
+  ]
+  const { scene, visitor, seen } = await start({ access })
+  const groups = [...Array.from({ length: 199 }, () => randomUUID()), 'ops']
+  scene.provider.users.carol = { email: 'alice@example.com', email_verified: false, groups }
+  expect((await visitor.logIn(scene.url('grafana'), 'carol')).status).toBe(200)
+  expect(visitor.cookieFor(scene.url('grafana')).length).toBeLessThan(1_000)
+  expect(seen[0].headers['x-forwarded-groups']).toBe('ops')
+  expect(seen[0].headers['x-forwarded-email']).toBeUndefined()
+  expect((await visitor.logIn(scene.url('wiki'), 'carol')).status).toBe(403)
+  expect((await new Visitor(scene).logIn(scene.url('wiki'), 'alice')).status).toBe(200)
+})
+
+test('login: a rule that names a new claim asks for one login, then decides', async () => {
+  const { scene, visitor: alice } = await start()
+  const [bob, wiki] = [new Visitor(scene), scene.url('wiki')]
+  scene.provider.users.alice.team = 'red'
+  await alice.logIn(wiki, 'alice')
+  await bob.logIn(wiki, 'bob')
+  await scene.startNode({ access: [{ endpoint: '*', allow: ['login'], claims: { team: 'red' } }] })
+  expect((await alice.ask(wiki, {})).status).toBe(401)
+  expect((await alice.logIn(wiki, 'alice')).status).toBe(200)
+  expect((await bob.logIn(wiki, 'bob')).status).toBe(403)
+})
+
+test('login: a session that is used outlives the replacement of cluster.secret', async () => {
+  const { scene, visitor } = await start()
+  const [wiki, secret] = [scene.url('wiki'), `${CLUSTER_SECRET}, the next`]
+  await visitor.logIn(wiki, 'bob')
+  const cookie = visitor.cookieFor(wiki)
+  await scene.startNode({ cluster: { secret, previous_secrets: [CLUSTER_SECRET] } })
+  expect((await visitor.ask(wiki, {})).status).toBe(200)
+  await scene.startNode({ cluster: { secret } })
+  expect((await visitor.ask(wiki, {})).status).toBe(200)
+  expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
+})
+
+test('login: no listener gets the TLS connections of the callback host', async () => {
+  const { scene, node } = await start({ flags: ['--proxy.tls.passthrough', 'on'] })
+  const { cert, key } = new TestAuthority().issue()
+  const files = { cert: readFileSync(cert), key: readFileSync(key) }
+  const service = createServer(files, (_request, response) => response.end()).listen(0, '127.0.0.1')
+  onTestFinished(() => void service.close())
+  await once(service, 'listening')
+  const served = []
+  for (const endpointId of ['other', 'piko-login']) {
+    await startTcpAgent(node.addresses.upstream, service.address(), { endpointId, protocol: 'tls' })
+    await node.log.logged('upstream connected', 4 + served.length)
+    const tls = { servername: `${endpointId}.piko.localhost`, rejectUnauthorized: false }
+    served.push((await visitTls(scene.proxy.port, tls)).isServed)
+  }
+  expect(served).toEqual([true, false])
+})
+
+test('login: with the provider down, only new logins fail, and not for good', async () => {
+  const { scene, visitor } = await start()
+  const [wiki, stranger] = [scene.url('wiki'), new Visitor(scene)]
+  expect(scene.provider.asked).toEqual([])
+  await visitor.logIn(wiki, 'bob')
+  const callback = await stranger.callbackUrl(wiki, 'alice')
+  scene.provider.isDown = true
+  const polled = { timeout: 20_000 }
+  await expect.poll(async () => (await stranger.ask(wiki)).status, polled).toBe(503)
+  const node = await scene.startNode()
+  expect((await adminPage(node, '/ready')).status).toBe(200)
+  expect((await stranger.ask(callback)).text).toContain('Sign-in not available')
+  expect((await visitor.ask(wiki)).status).toBe(200)
+  expect((await stranger.ask(scene.url('www'))).status).toBe(200)
+  scene.provider.isDown = false
+  await expect.poll(async () => (await stranger.ask(wiki)).status, polled).toBe(302)
+})
+
+test.skipIf(WORKERS > 1)('login: the codes of one client keep no other out', async () => {
+  const { scene, visitor } = await start({ flags: ['--proxy.trusted-proxies=127.0.0.1'] })
+  const wiki = scene.url('wiki')
+  const own = await visitor.callbackUrl(wiki, 'alice')
+  const forged = new URL(own)
+  forged.searchParams.set('code', 'forged')
+  const from = async (client, url) => (await visitor.ask(url, { 'x-forwarded-for': client })).status
+  scene.provider.ignoresTokenRequests = true
+  const flood = Array.from({ length: 120 }, async (_, i) => from(`2001:db8::${i + 1}`, forged))
+  expect(await Promise.race(flood)).toBe(503)
+  await expect.poll(() => scene.provider.asked.filter((path) => path === '/token')).toHaveLength(50)
+  scene.provider.ignoresTokenRequests = false
+  expect(await from('203.0.113.9', own)).toBe(302)
+  await Promise.all(flood)
+})
+
+test('login: the words of the provider remain text, and a wrong secret is named', async () => {
+  const { scene, node, visitor } = await start({ login: { client_secret: 'not the right one' } })
+  const denied = await visitor.ask(await visitor.callbackUrl(scene.url('wiki'), '<b>eve</b>'))
+  expect([denied.status, denied.text.includes('<b>')]).toEqual([403, false])
+  expect(denied.text).toContain('eve')
+  const refused = await visitor.ask(await visitor.callbackUrl(scene.url('wiki'), 'bob'))
+  expect(refused.status).toBe(502)
+  await node.log.entry('login failed', ({ reason }) => reason.startsWith('invalid_client'))
+  expect(refused.text).not.toContain('not the right one')
+})
+
+test('admin.login: claims decide who reads and writes; the port is closed to others', async () => {
+  const scene = await LoginScene.start()
+  const node = await scene.startNode({ admin: { login: scene.adminLogin } })
+  const url = scene.adminUrl
+  scene.provider.users.carol = { groups: ['guests'] }
+  const json = { 'content-type': 'application/json' }
+  const statuses = async (visitor: Visitor, headers = {}) => [
+    (await visitor.ask(`${url}/api/v1/cluster`, headers)).status,
+    (await visitor.ask(`${url}/status/cluster/nodes?forward=n1`, headers)).status,
+    (await visitor.ask(`${url}/api/v1/endpoints/x/block`, { ...json, ...headers }, POST)).status,
+  ]
+  const [alice, bob, carol, stranger] = Array.from({ length: 4 }, () => new Visitor(scene))
+  for (const [name, visitor] of Object.entries({ alice, bob, carol })) {
+    await visitor.logIn(`${url}/_piko/login`, name)
+  }
+  expect(await statuses(alice)).toEqual([200, 200, 200])
+  await node.log.entry('admin action', ({ caller }) => caller === 'alice')
+  expect(await statuses(alice, { 'sec-fetch-site': 'same-site' })).toEqual([403, 200, 403])
+  expect(await statuses(bob)).toEqual([200, 200, 403])
+  expect(await statuses(carol)).toEqual([403, 403, 403])
+  expect(await statuses(stranger, { authorization: 'Bearer x' })).toEqual([401, 401, 401])
+  expect((await adminPage(node, '/api/v1/cluster')).status).toBe(401)
+  expect((await adminPage(node, '/ready')).status).toBe(200)
+  await stranger.logIn(scene.url('wiki'), 'alice')
+  const cookie = stranger.cookieFor(scene.url('wiki')).replaceAll('-proxy-', '-admin-')
+  expect(await statuses(stranger, { cookie })).toEqual([401, 401, 401])
+})
+
+const PROVIDER = '--proxy.login.issuer=https://id.example.com --proxy.login.client-id=piko'
+const SECRET = `--cluster.secret=${'s'.repeat(32)}`
+const ADMIN = `${SECRET} ${PROVIDER.replaceAll('proxy', 'admin')}`
+
+test.each([
+  [`${PROVIDER} --proxy.public-url=https://*.example.com`, 'needs cluster.secret'],
+  [`${PROVIDER} ${SECRET}`, 'proxy.login needs url'],
+  [`${PROVIDER} ${SECRET} --proxy.public-url=http://*.example.com`, 'only over TLS'],
+  [`${PROVIDER} ${SECRET} --proxy.login.url=http://login.example.com`, 'must begin with https://'],
+  [`${PROVIDER} ${SECRET} --proxy.login.url=https://example.com/x`, 'must not have a path'],
+  ['--proxy.login.issuer=http://id.example.com', 'issuer must begin with https://'],
+  ['--proxy.login.client-id=piko', 'missing issuer'],
+  [ADMIN, 'missing url'],
+  [`${ADMIN} --admin.login.url=https://example.com`, 'missing read or write'],
+])('login: %s is refused: %s', (flags, text) => {
+  expect(() => loadConfig(serverConfig, { argv: flags.split(' ') })).toThrow(text)
+})

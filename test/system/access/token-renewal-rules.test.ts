@@ -1,0 +1,185 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { FakeListener } from '../../support/fake-listener.ts'
+import { RENEWAL_BYTES_MAX } from '../../../src/protocol/token-renewal.ts'
+import { TokenRenewal } from '../../../src/sdk/tunnels/token-renewal.ts'
+import { RecordingLogger } from '../../support/recording-logger.ts'
+import { MuxConnection, MuxShared } from '../../../src/mux/mux-connection.ts'
+import { ShortMessage } from '../../../src/mux/short-message.ts'
+import { CoarseTimer } from '../../../src/net/loop/coarse-timer.ts'
+import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
+import { renewInMs, tokenTerm } from '../../../src/server/tunnels/token-expiry.ts'
+import { TunnelToken } from '../../../src/server/tunnels/tunnel-token.ts'
+
+// An hour of keep-alive would take a second.
+vi.spyOn(CoarseTimer.prototype, 'add').mockReturnValue(() => {})
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => void vi.useRealTimers())
+
+/** Both ends of a tunnel. A token is the time at which it expires; any other text is refused. */
+class Pair {
+  readonly listener = new FakeListener()
+  readonly events: string[] = []
+  readonly logger = new RecordingLogger()
+  readonly term
+  /** Resolves when a token is verified. */
+  verified = Promise.resolve()
+
+  constructor(lifeMs: number, isRenewable = true) {
+    const note = (event: string) => () => void this.events.push(event)
+    this.term = tokenTerm(Date.now() + lifeMs)
+    const token = new TunnelToken(this.term, isRenewable, {
+      check: async (authorization) => {
+        await this.verified
+        const expiresAtMs = Number(authorization.slice('Bearer '.length))
+        if (!(expiresAtMs > Date.now())) return { status: 401, error: 'invalid token' }
+        return { grant: undefined, ...tokenTerm(expiresAtMs) }
+      },
+      renewed: note('renewed'),
+      renewalRefused: (reason) => this.events.push(reason),
+      expiring: note('expiring'),
+      expired: note('expired'),
+      violated: note('violated'),
+    })
+    const handler = { accepted: (stream) => token.accepted(stream), peerGoAway() {}, closed() {} }
+    const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: true } as const
+    void new MuxConnection(this.listener.nodeEnd, handler, { runtime: new MuxShared(), config })
+  }
+
+  renewWith(token: () => string, firstMs = renewInMs(this.term)) {
+    const options = { token, connectTimeoutMs: 1_000, logger: this.logger, endpointId: 'shop' }
+    const renewal = new TokenRenewal(this.listener.conn, options)
+    renewal.schedule(firstMs)
+    return renewal
+  }
+
+  /** Opens a stream by hand. The list gets the response. */
+  send(text: string, ends = true): (string | undefined)[] {
+    const answers: (string | undefined)[] = []
+    const stream = this.listener.conn.open({}) ?? expect.fail('no stream')
+    stream.attach(new ShortMessage(stream, 100, (answer) => answers.push(answer)))
+    stream.write(Buffer.from(text))
+    if (ends) stream.end()
+    return answers
+  }
+}
+
+const lasting = (ms: number) => String(Date.now() + ms)
+
+test('TunnelToken: fresh tokens keep the tunnel, and leave no stream open', async () => {
+  const pair = new Pair(60_000)
+  pair.renewWith(() => lasting(60_000))
+  await vi.advanceTimersByTimeAsync(91_000)
+  expect(pair.events).toEqual(['renewed', 'renewed', 'renewed'])
+  expect(pair.listener.conn.session.streamCount).toBe(0)
+})
+
+test('TunnelToken: a token that comes only in the last second is in time', async () => {
+  const pair = new Pair(60_000)
+  const { expiresAtMs } = pair.term
+  pair.renewWith(() => (Date.now() < expiresAtMs - 400 ? String(expiresAtMs) : 'Infinity'))
+  await vi.advanceTimersByTimeAsync(120_000)
+  expect(new Set(pair.events)).toEqual(new Set(['renewed']))
+  expect(pair.events.length).toBeLessThan(14)
+})
+
+test('TunnelToken: a token function that fails is called again, and logged once', async () => {
+  const pair = new Pair(60_000)
+  let calls = 0
+  pair.renewWith(() => (++calls < 4 ? expect.fail('down') : 'Infinity'))
+  await vi.advanceTimersByTimeAsync(120_000)
+  expect([pair.events, calls, pair.logger.entries.length]).toEqual([['renewed'], 4, 1])
+})
+
+test('TunnelToken: renewal outlasts a failure of nearly half the life of a token', async () => {
+  const pair = new Pair(3_600_000)
+  const [endMs, calls] = [Date.now() + 3_560_000, []]
+  pair.renewWith(
+    () => (calls.push(Date.now()), Date.now() < endMs ? expect.fail('down') : 'Infinity'),
+  )
+  await vi.advanceTimersByTimeAsync(3_700_000)
+  expect(pair.events).toEqual(['renewed'])
+  expect(endMs - calls[0]).toBeGreaterThanOrEqual(1_760_000)
+  expect(calls.length).toBeLessThan(120)
+})
+
+test.each([
+  ['the token function failed: down', () => Promise.reject(new Error('down'))],
+  ['invalid token', () => 'bad'],
+  ['there is no newer one', (expiresAtMs) => String(expiresAtMs)],
+])('TunnelToken: a listener knows why its token ends: %s', async (obstacle, token) => {
+  const pair = new Pair(60_000)
+  const renewal = pair.renewWith(() => token(pair.term.expiresAtMs))
+  await vi.advanceTimersByTimeAsync(59_900)
+  expect(renewal.obstacle).toBe(obstacle)
+})
+
+test('TunnelToken: a listener whose clock is slow asks for the time again', async () => {
+  const pair = new Pair(3_590_000)
+  pair.renewWith(() => 'Infinity', 3_700_000)
+  await vi.advanceTimersByTimeAsync(3_600_000)
+  expect(pair.events).toEqual(['renewed'])
+})
+
+test('TunnelToken: after a refusal the listener is asked to dial again', async () => {
+  const pair = new Pair(60_000)
+  pair.renewWith(() => 'bad')
+  await vi.advanceTimersByTimeAsync(55_000)
+  expect(pair.events).toEqual(['invalid token', 'expiring'])
+  await vi.advanceTimersByTimeAsync(5_000)
+  expect(pair.events).toEqual(['invalid token', 'expiring', 'expired'])
+})
+
+test('TunnelToken: an early refusal does not free the place of the tunnel early', async () => {
+  const pair = new Pair(60_000)
+  const answers = pair.send('Bearer bad')
+  await vi.advanceTimersByTimeAsync(47_000)
+  expect([answers, pair.events]).toEqual([['{"error":"invalid token"}'], ['invalid token']])
+})
+
+test.each([
+  [true, []],
+  [false, ['expiring']],
+])('TunnelToken: without a renewal the token expires (renewable: %s)', async (can, before) => {
+  const pair = new Pair(60_000, can)
+  await vi.advanceTimersByTimeAsync(59_999)
+  expect(pair.events).toEqual(before)
+  await vi.advanceTimersByTimeAsync(1)
+  expect(pair.events).toEqual(['expiring', 'expired'])
+})
+
+test('TunnelToken: a token that is verified after the end does not revive the tunnel', async () => {
+  const pair = new Pair(1_000)
+  let verify
+  pair.verified = new Promise((resolve) => (verify = resolve))
+  pair.send('Bearer Infinity')
+  await vi.advanceTimersByTimeAsync(2_000)
+  verify()
+  await vi.advanceTimersByTimeAsync(10)
+  expect(pair.events).toEqual(['expiring', 'expired'])
+})
+
+test.each([
+  [RENEWAL_BYTES_MAX, true, 'renewed'],
+  [RENEWAL_BYTES_MAX + 1, true, 'the token is incomplete or too long'],
+  [100, false, 'the token did not arrive'],
+])('TunnelToken: a token of %i bytes (complete: %s): %s', async (length, ends, event) => {
+  const pair = new Pair(600_000)
+  pair.send('Bearer Infinity'.padEnd(length), ends)
+  await vi.advanceTimersByTimeAsync(31_000)
+  expect(pair.events).toEqual([event])
+})
+
+test.each([
+  ['beside another one', 'Bearer Infinity', 0],
+  ['without a pause', 'Bearer Infinity', 10],
+  ['after a refusal', 'Bearer bad', 1_000],
+])('TunnelToken: a stream %s is a violation', async (_name, first, afterMs) => {
+  const pair = new Pair(600_000)
+  if (afterMs === 0) pair.verified = new Promise(() => {})
+  pair.send(first)
+  await vi.advanceTimersByTimeAsync(afterMs)
+  pair.send('')
+  await vi.advanceTimersByTimeAsync(10)
+  expect(pair.events).toContain('violated')
+})

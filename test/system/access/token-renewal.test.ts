@@ -1,0 +1,66 @@
+import { once } from 'node:events'
+import { expect, onTestFinished, test } from 'vitest'
+import { dial, type Listener } from '../../../src/sdk/index.ts'
+import { ApiClient } from '../../support/api-client.ts'
+import { ENDPOINT } from '../../support/piko.ts'
+import { startListener, startNode } from '../../support/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+
+/** A listener of this project sends its next token on the tunnel that it has. */
+
+const key = makeSigningKey('ES256')
+const SERVER = ['--upstream.auth.ecdsa-public-key', key.verifier, '--grace-period', '100ms']
+const HOSTS = ['app.customer.com']
+
+async function tokenFor(seconds: number, claims = {}): Promise<string> {
+  const exp = Math.floor(Date.now() / 1_000) + seconds
+  return signToken(key, { exp, piko: { hosts: HOSTS }, ...claims })
+}
+
+/** A listener whose first token ends soon, and whose later ones have these claims. */
+async function listenerWith(url: string, later: object): Promise<Listener> {
+  let calls = 0
+  const token = async () => (calls++ === 0 ? tokenFor(4, { sub: 'old' }) : tokenFor(600, later))
+  return startListener(url, { token, hosts: HOSTS })
+}
+
+async function revoke(node, sub: string): Promise<void> {
+  await new ApiClient(node).get('revokeTokens', { body: { sub } })
+}
+
+test('a connection outlives the token of its tunnel, until the new one is revoked', async () => {
+  const { node, url, dialUrl } = await startNode(SERVER)
+  const listener = await listenerWith(url, { sub: 'new' })
+  listener.on('connection', (connection) => connection.on('error', () => {}).pipe(connection))
+  const client = await dial(ENDPOINT, { url: dialUrl })
+  onTestFinished(() => void client.destroy())
+  client.on('error', () => {})
+  await node.log.logged('upstream token renewed')
+  await revoke(node, 'old')
+  client.write('still here')
+  expect(String(await once(client, 'data'))).toBe('still here')
+  expect([node.log.count('upstream connected'), node.log.count('upstream disconnected')]).toEqual([
+    1, 0,
+  ])
+  await revoke(node, 'new')
+  await node.log.logged('upstream disconnected')
+})
+
+test('a renewed token passes the checks of the handshake, or its tunnel ends', async () => {
+  const { node, url } = await startNode(SERVER)
+  await revoke(node, 'stolen')
+  const refused = {
+    'endpoint not permitted': { piko: { hosts: HOSTS, endpoints: ['other'] } },
+    'host not permitted: app.customer.com': { piko: {} },
+    'unknown tenant': { piko: { hosts: HOSTS, tenant_id: 'acme' } },
+    'revoked token': { sub: 'stolen' },
+    'expired token': { exp: 1 },
+  }
+  const claims = Object.values(refused)
+  const listeners = await Promise.all(claims.map(async (later) => listenerWith(url, later)))
+  for (const listener of listeners) listener.on('error', () => {})
+  await node.log.logged('upstream disconnected', claims.length)
+  const reasons = node.log.fieldsOf('upstream token not renewed').map(({ reason }) => reason)
+  expect(new Set(reasons)).toEqual(new Set(Object.keys(refused)))
+  expect(node.log.count('upstream token renewed')).toBe(0)
+})

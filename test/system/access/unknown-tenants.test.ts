@@ -1,0 +1,75 @@
+import { expect, test } from 'vitest'
+import { listen } from '../../../src/sdk/index.ts'
+import { formatHostPort } from '../../../src/std/host-port.ts'
+import { ApiClient } from '../../support/api-client.ts'
+import { cleanUp } from '../../support/clean-up.ts'
+import { startMember } from '../../support/cluster.ts'
+import { knock } from '../../support/knock.ts'
+import { ENDPOINT, startServer, type RunningServer } from '../../support/piko.ts'
+import { ask, startNode, startServing } from '../../support/sdk.ts'
+import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+
+/** Nodes that know no tenant: they never had one, forgot them, or have not heard of them yet. */
+
+const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
+const OF_ACME = { 'x-piko-tenant-id': 'acme' }
+const LISTENER = { path: `/piko/v1/upstream/${ENDPOINT}`, upgrade: true, fields: OF_ACME }
+
+test('a node without tenants and keys refuses all that names a tenant', async () => {
+  const { node, url } = await startNode()
+  await startServing(url, () => new Response('of none'))
+  const { proxy, upstream, admin } = node.addresses
+  const refused = { status: 401, body: expect.stringContaining('unknown tenant') as string }
+  const fields = { ...OF_ACME, 'x-piko-endpoint': ENDPOINT }
+
+  expect(await knock(proxy, { fields })).toMatchObject(refused)
+  const tcp = { path: `/_piko/v1/tcp/${ENDPOINT}`, upgrade: true, fields: OF_ACME }
+  expect(await knock(proxy, tcp)).toMatchObject(refused)
+  expect(await knock(upstream, LISTENER)).toMatchObject(refused)
+
+  const unnamed = await ask(node, '/', { headers: { 'x-piko-tenant-id': '' } })
+  expect(await unnamed.text()).toBe('of none')
+  expect(await knock(admin, { path: '/metrics', fields: OF_ACME })).toMatchObject({ status: 200 })
+})
+
+test('a node refuses a host that belongs to a tenant that it does not know', async () => {
+  const key = makeSigningKey('HS256')
+  const host = 'shop.acme.example'
+  const acme = { id: 'acme', auth: { hmac_secret_key: key.verifier }, hosts: [host] }
+  const knowing = await startServer([], JSON.stringify({ upstream: { tenants: [acme] } }))
+  const stranger = await startServer([`--cluster.join=${formatHostPort(knowing.addresses.gossip)}`])
+  const urlOf = ({ addresses }: RunningServer) => `http://${formatHostPort(addresses.upstream)}`
+  const token = await signToken(key, { piko: { hosts: [host] } })
+  const options = { tenantId: 'acme', token, tunnels: 1, hosts: [host] }
+  await startServing(urlOf(knowing), () => new Response('of acme'), options)
+  // The endpoint of the same name outside of tenants must not get the request either.
+  await startServing(urlOf(stranger), () => new Response('of none'), { tunnels: 1 })
+  const visit = async ({ addresses }: RunningServer) => knock(addresses.proxy, { fields: { host } })
+
+  await expect.poll(async () => visit(knowing)).toMatchObject({ status: 200, body: 'of acme' })
+  const refused = { status: 401, body: '{"error":"unknown tenant"}' }
+  await expect.poll(async () => visit(stranger)).toMatchObject(refused)
+  expect(await knock(stranger.addresses.proxy, { fields: { host }, upgrade: true })).toMatchObject(
+    refused,
+  )
+  expect(await (await ask(stranger)).text()).toBe('of none')
+})
+
+test('a listener waits at a node that has not got the tenants of its cluster yet', async () => {
+  const key = makeSigningKey('HS256')
+  const empty = await startMember('n1', [SECRET])
+  const { upstream, gossip } = empty.addresses
+  expect(await knock(upstream, LISTENER)).toMatchObject({ status: 503, retryAfter: '1' })
+
+  // With a token that is no function, a 401 would end the listener.
+  const options = { tenantId: 'acme', token: await signToken(key, {}), tunnels: 1 }
+  const listening = listen(ENDPOINT, { url: `http://${formatHostPort(upstream)}`, ...options })
+  const other = await startServer([SECRET, `--cluster.join=${formatHostPort(gossip)}`])
+  const body = { id: 'acme', auth: { hmac_secret_key: key.verifier } }
+  await new ApiClient(other).get('createTenant', { body })
+  const listener = await listening
+  cleanUp(async () => listener.shutdown())
+
+  const stranger = { ...LISTENER, fields: { 'x-piko-tenant-id': 'globex' } }
+  expect(await knock(upstream, stranger)).toMatchObject({ status: 401 })
+})

@@ -1,0 +1,269 @@
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { expect, test } from 'vitest'
+import { ApiClient } from '../../support/api-client.ts'
+import { openBackup, sealBackup } from '../../support/backup-file.ts'
+import { type ClusterMember, startCluster } from '../../support/cluster.ts'
+import { enrollAt, makeJoinKey, outcomeOf, startEnrollingNode } from '../../support/enrollment.ts'
+import { type RunningServer, startServer } from '../../support/piko.ts'
+import { listenOn } from '../../support/sdk.ts'
+import { stateFolder } from '../../support/state-folder.ts'
+import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+import { atNode, runPiko } from '../../support/run-piko.ts'
+
+/** `piko admin export` and `import`, against real nodes. */
+
+const PASSPHRASE = 'correct horse battery staple'
+const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
+const TENANT_KEY = 'the-key-of-the-tenant-with-32-bytes'
+const NOTHING = { restored: 0, unchanged: 0, changed_since: 0, deleted_since: 0, expired: 0 }
+
+async function piko(node: RunningServer, line: string, passphrase = PASSPHRASE) {
+  const env = { PIKO_BACKUP_PASSPHRASE: passphrase }
+  const { code, stdout, stderr } = await runPiko(`${line} ${atNode(node)} --output json`, { env })
+  return { code, stderr, result: stdout === '' ? undefined : (JSON.parse(stdout) as unknown) }
+}
+
+const newFile = () => join(stateFolder(), 'piko.backup')
+
+async function backupOf(records: readonly object[]): Promise<string> {
+  const file = newFile()
+  writeFileSync(file, await sealBackup(records, PASSPHRASE))
+  return file
+}
+
+function recordOf(kind: string, key: string, more: object = {}) {
+  return { kind, key, counter: 1, nodeId: 'n0', value: { sinceMs: 1 }, ...more }
+}
+
+/** The few records of a node, by its API: a file costs two runs of scrypt. */
+async function recordsOf(node: RunningServer): Promise<object[]> {
+  const { records, next } = await new ApiClient(node).get('exportRecords', { body: {} })
+  expect(next).toBeUndefined()
+  return records
+}
+
+async function exported(node: RunningServer): Promise<object[]> {
+  const file = newFile()
+  expect(await piko(node, `admin export ${file}`)).toMatchObject({ code: 0, stderr: '' })
+  return openBackup(readFileSync(file), PASSPHRASE)
+}
+
+test('a backup brings the records to every node of a new cluster', async () => {
+  const old = await startServer()
+  const tenant = { id: 'acme', auth: { hmac_secret_key: TENANT_KEY } }
+  await new ApiClient(old).get('createTenant', { body: tenant })
+  for (const line of ['revoke --sub a', 'block shop', 'block gone', 'unblock gone']) {
+    await piko(old, `admin ${line}`)
+  }
+  const [file, passphraseFile] = [newFile(), newFile()]
+  writeFileSync(passphraseFile, `${PASSPHRASE}\n`)
+  const made = await piko(old, `admin export ${file} --passphrase-file ${passphraseFile}`, 'other')
+  expect(made).toEqual({ code: 0, stderr: '', result: { file, records: 3 } })
+  expect(statSync(file).mode & 0o777).toBe(0o600)
+  expect(readFileSync(file).includes(TENANT_KEY)).toBe(false)
+
+  const [n1, n2] = (await startCluster(2, { flags: [SECRET] })) as [ClusterMember, ClusterMember]
+  const { result, stderr } = await piko(n1, `admin import ${file}`)
+  expect(result).toEqual({ ...NOTHING, restored: 3, durable: false })
+  expect(stderr).toContain('has not saved this change to a disk')
+  const api = new ApiClient(n2)
+  expect(await api.get('getTenant', { params: { id: 'acme' } })).toMatchObject({ keys: ['hmac'] })
+  expect(await api.get('listRevocations')).toMatchObject({ revocations: [{ id: 'sub:a' }] })
+  expect(await recordsOf(n2)).toEqual(await recordsOf(old))
+})
+
+test('an import keeps later changes and deletions, unless it overwrites', async () => {
+  const flags = ['--state-dir', stateFolder()]
+  const node = await startServer(flags)
+  for (const id of ['same', 'changed', 'deleted']) await piko(node, `admin block ${id}`)
+  const before = await recordsOf(node)
+  const file = await backupOf([
+    ...before,
+    recordOf('block', 'over', { expiresAtMs: 2, keptUntilMs: 2 }),
+  ])
+  for (const line of ['block changed --reason later', 'unblock deleted', 'block new']) {
+    await piko(node, `admin ${line}`)
+  }
+  const after = await recordsOf(node)
+  expect(await piko(node, `admin import ${file}`)).toMatchObject({
+    stderr: expect.stringContaining('--overwrite restores them'),
+    result: { restored: 0, unchanged: 1, changed_since: 1, deleted_since: 1, expired: 1 },
+  })
+  expect(await recordsOf(node)).toEqual(after)
+
+  expect(await piko(node, `admin import ${file} --overwrite`)).toEqual({
+    code: 0,
+    stderr: expect.stringMatching(/^piko: warning: .* after the backup are back;.*\n$/),
+    result: { ...NOTHING, restored: 2, unchanged: 1, expired: 1, durable: true },
+  })
+  await node.stop()
+  const restored = await recordsOf(await startServer(flags))
+  const keys = ['changed', 'deleted', 'new', 'same']
+  expect(restored).toMatchObject(keys.map((key) => ({ key })))
+  expect(JSON.stringify(restored)).not.toContain('later')
+})
+
+test('many records, the largest ones and unknown kinds come back as they were', async () => {
+  const value = { text: 'x'.repeat(65_536 - '{"text":""}'.length) }
+  const records = [
+    ...Array.from({ length: 20 }, (_, index) => recordOf('later', `${100 + index}`, { value })),
+    ...Array.from({ length: 2_500 }, (_, index) => recordOf('revocation', `jti:${1e4 + index}`)),
+  ]
+  const node = await startServer()
+  expect(await piko(node, `admin import ${await backupOf(records)}`)).toMatchObject({
+    stderr: expect.stringContaining('keeps records of kind later, but does not know it'),
+    result: { restored: records.length },
+  })
+  expect(await exported(node)).toEqual(records)
+})
+
+test('an export has each lasting record once, whichever node has the next page', async () => {
+  const apis = (await startCluster(2, { flags: [SECRET] })).map((node) => new ApiClient(node))
+  const value = { text: 'x'.repeat(60_000) }
+  const write = async (keys, counter = 1) => {
+    const records = keys.map((key) => recordOf('later', key, { value, counter }))
+    await apis[0].get('importRecords', { body: { records } })
+  }
+  const lasting = Array.from({ length: 40 }, (_, index) => `${100 + 2 * index}`)
+  for (let at = 0; at < 40; at += 8) await write(lasting.slice(at, at + 8))
+  for (const id of ['a', 'b']) await apis[0].get('blockEndpoint', { params: { id } })
+  // Both nodes have sorted their records for an earlier export, when these were different.
+  for (const api of apis) await api.get('exportRecords')
+  await apis[1].get('unblockEndpoint', { params: { id: 'a' } })
+  await write(['101', '151', '999'])
+  const keys = []
+  let [cursor, pages] = [undefined, 0]
+  do {
+    const page = await apis[pages++ % 2].get('exportRecords', { body: { cursor } })
+    keys.push(...page.records.map(({ key }) => key))
+    cursor = page.next
+    await write([`0${pages}`, '100', '178'], 1 + pages)
+  } while (cursor !== undefined)
+  expect(pages).toBe(3)
+  expect(keys).toEqual(['b', ...[...lasting, '101', '151', '999'].toSorted()])
+})
+
+test('a restore ends the tunnels of a removed device, and warns that others return', async () => {
+  const node = await startEnrollingNode()
+  const [joinKey, stateDir] = [await makeJoinKey(node), stateFolder()]
+  const token = enrollAt(node.url, 'pump-1', joinKey, stateDir)
+  await token()
+  const [before, after] = [newFile(), newFile()]
+  await piko(node, `admin export ${before}`)
+  await node.api.get('removeAgent', { params: { name: 'pump-1' } })
+  await piko(node, `admin export ${after}`)
+  expect((await piko(node, `admin import ${before}`)).stderr).not.toContain('may be back')
+  expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', stateDir))).toMatch('removed')
+
+  const fresh = await startEnrollingNode()
+  expect((await piko(fresh, `admin import ${before}`)).stderr).toContain('may be back')
+  await listenOn('pump-1', { url: fresh.url, token: enrollAt(fresh.url, 'pump-1', '', stateDir) })
+  await piko(fresh, `admin import ${after}`)
+  await fresh.log.logged('upstream disconnected')
+})
+
+test('an export that fails leaves no file', async () => {
+  const node = await startServer()
+  await node.stop()
+  const file = newFile()
+  expect(await piko(node, `admin export ${file}`)).toMatchObject({ code: 1 })
+  expect(readdirSync(dirname(file))).toEqual([])
+})
+
+test('a wrong passphrase or a damaged file changes nothing', async () => {
+  const node = await startServer()
+  const file = await backupOf([recordOf('block', 'shop')])
+  const failure = (reason: string) => ({
+    code: 1,
+    stderr: `piko: failed to import ${file}: ${reason}; nothing was changed\n`,
+  })
+  const line = `admin import ${file}`
+  expect(await piko(node, line, 'wrong')).toEqual(failure('the passphrase is wrong'))
+  writeFileSync(file, readFileSync(file).subarray(0, -1))
+  expect(await piko(node, line)).toEqual(failure('the file is damaged or incomplete'))
+  expect(await recordsOf(node)).toEqual([])
+})
+
+test('an export needs a passphrase that is no flag, and replaces no file', async () => {
+  const node = await startServer()
+  const file = newFile()
+  const line = `admin export ${file}`
+  const refused = (text: string) => ({ code: 2, stderr: expect.stringContaining(text) })
+  expect(await piko(node, line, '')).toEqual(refused('give a passphrase'))
+  expect(await piko(node, line, 'x'.repeat(11))).toEqual(refused('at least 12 characters'))
+  expect(await piko(node, `${line} --passphrase=twelve-letters`)).toEqual(refused('--passphrase'))
+  expect(existsSync(file)).toBe(false)
+  expect(await piko(node, line, 'x'.repeat(12))).toMatchObject({ code: 0 })
+  expect(await piko(node, line)).toEqual(refused('exists, and is not replaced'))
+})
+
+test('export and import need the write scope, and are audited', async () => {
+  const key = makeSigningKey('HS256')
+  const node = await startServer([`--admin.auth.hmac-secret-key=${key.verifier}`])
+  const reader = await signToken(key, { piko: { admin: 'read' } })
+  const writer = await signToken(key, { piko: { admin: 'write' } })
+  const file = newFile()
+  for (const word of ['export', 'import']) {
+    const { stderr } = await piko(node, `admin ${word} ${file} --token ${reader}`)
+    expect(stderr).toContain('piko.admin must be write')
+    expect(await piko(node, `admin ${word} ${file} --token ${writer}`)).toMatchObject({ code: 0 })
+    await node.log.entry(
+      'admin action',
+      (fields) => fields['operation'] === `${word}Records` && fields['outcome'] === 'done',
+    )
+  }
+})
+
+test.each([
+  [100, 'cannot be stored: it is nested more than 64'],
+  [101, 'the body is nested more than 100'],
+  [100_000, 'the body is nested more than 100'],
+])('an import that is %i levels deep gets a 400', async (depth, error) => {
+  const { addresses } = await startServer()
+  // The body, its list, the record and its value are four levels.
+  const nested = '['.repeat(depth - 4) + ']'.repeat(depth - 4)
+  const json = JSON.stringify({ records: [recordOf('later', 'a', { value: { deep: 0 } })] })
+  const response = await fetch(`http://127.0.0.1:${addresses.admin.port}/api/v1/records/import`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: json.replace('"deep":0', `"deep":${nested}`),
+  })
+  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining(error)])
+})
+
+test.each([
+  [400, { value: { sinceMs: 'never' } }],
+  [400, { value: undefined, keptUntilMs: 9e12 }],
+  [413, { value: { sinceMs: 1, reason: 'x'.repeat(65_536) } }],
+])('a batch with a wrong record gets %i and changes nothing', async (status, wrong) => {
+  const node = await startServer()
+  const body = { records: [recordOf('block', 'a'), recordOf('block', 'b', wrong)] }
+  expect(await new ApiClient(node).call('importRecords', { body })).toMatchObject({ status })
+  expect(await recordsOf(node)).toEqual([])
+})
+
+test('an import ends at the budget of a kind', async () => {
+  const node = await startServer()
+  const value = { id: 'c', sinceMs: 1, untilMs: 2 }
+  const records = Array.from({ length: 10_001 }, (_, at) => recordOf('capture', `${at}`, { value }))
+  const { code, stderr } = await piko(node, `admin import ${await backupOf(records)}`)
+  expect(stderr).toContain('(10000 of 10001 are done): the cluster has no room for another capture')
+  expect(code).toBe(1)
+})
+
+test('a version from the future does not block later writes', async () => {
+  const flags = ['--state-dir', stateFolder()]
+  const node = await startServer(flags)
+  const file = await backupOf([recordOf('block', 'shop', { counter: Number.MAX_SAFE_INTEGER })])
+  expect(await piko(node, `admin import ${file}`)).toMatchObject({ result: { restored: 1 } })
+  await piko(node, 'admin unblock shop')
+  await node.stop()
+  expect(await recordsOf(await startServer(flags))).toEqual([])
+})
+
+test('a node of a cluster without a secret imports nothing', async () => {
+  const [node] = (await startCluster(2)) as [ClusterMember]
+  const { stderr } = await piko(node, `admin import ${await backupOf([recordOf('block', 'shop')])}`)
+  expect(stderr).toContain('the same cluster.secret')
+})

@@ -1,0 +1,86 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { formatHostPort } from '../../../src/std/host-port.ts'
+import { ApiClient } from '../../support/api-client.ts'
+import { metricOf, startCluster, startMember, startNodeProcess } from '../../support/cluster.ts'
+import { runPiko } from '../../support/run-piko.ts'
+import { TestReceiver } from '../../support/webhook-receiver.ts'
+
+/** The list of problems in each place that shows it. Failing stores: failing-stores.test.ts. */
+
+const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
+const GAUGE = 'piko_problem{code="invalid-rule"}'
+
+const at = ({ addresses }) => `--server.url http://${formatHostPort(addresses.admin)}`
+
+test('a problem shows in the API, commands, metric, log and webhooks, and clears', async () => {
+  const receiver = await TestReceiver.start()
+  const nodes = await startCluster(2, { flags: [SECRET], yaml: receiver.yaml(['problem.*']) })
+  const [n1, n2] = nodes
+  const api = new ApiClient(n1)
+  const params = { name: 'old' }
+  await api.get('putAccessRule', { params, body: { endpoint: 'a', allow: [] } })
+  const { records } = await api.get('exportRecords', { body: {} })
+  const record = records.find(({ kind }) => kind === 'access-rule')
+  const invalid = { ...record, value: { ...record.value, endpoint: 'wiki, www' } }
+  await api.get('importRecords', { body: { records: [invalid], overwrite: true } })
+
+  await expect.poll(() => receiver.summary).toHaveLength(2)
+  const { node_id: _, ...data } = (await new ApiClient(n2).get('listProblems')).problems[0]
+  expect(data).toMatchObject({ code: 'invalid-rule', subject: 'old' })
+  expect(receiver.events.find(({ subject }) => subject === 'n2').data).toEqual(data)
+  const listed = await api.get('listProblems')
+  expect(listed).toMatchObject({
+    problems: [{ node_id: 'n1' }, { node_id: 'n2', ...data }],
+    missing_nodes: [],
+  })
+  const status = await runPiko(`status problems --output json ${at(n1)}`)
+  expect(JSON.parse(status.stdout)).toEqual({ problems: listed.problems })
+  expect((await runPiko(`status problems --output table ${at(n1)}`)).stdout).toContain(data.remedy)
+  const doctor = await runPiko(`server doctor ${at(n1)}`)
+  expect([doctor.code, doctor.stdout]).toEqual([1, expect.stringContaining(`n1, n2: ${data.text}`)])
+  expect(await metricOf(n2, GAUGE)).toBe(1)
+
+  await api.get('deleteAccessRule', { params })
+  await expect.poll(() => receiver.summary).toHaveLength(4)
+  for (const { id, log } of nodes) {
+    const own = receiver.summary.filter((line) => line.endsWith(id))
+    expect(own).toEqual([`problem.raised ${id}`, `problem.cleared ${id}`])
+    await log.entry('problem raised', ({ code }) => code === 'invalid-rule')
+    await log.entry('problem cleared', ({ code }) => code === 'invalid-rule')
+  }
+  expect(await api.get('listProblems')).toEqual({ problems: [], missing_nodes: [] })
+  expect(await metricOf(n2, GAUGE)).toBe(0)
+  expect((await runPiko(`server doctor ${at(n1)}`)).code).toBe(0)
+})
+
+test('a key file that cannot be read again is a problem until it can', async () => {
+  const key = join(mkdtempSync(join(tmpdir(), 'piko-problems-')), 'key')
+  onTestFinished(() => rmSync(dirname(key), { recursive: true }))
+  writeFileSync(key, 'k'.repeat(32))
+  const node = await startNodeProcess('n1', [`--proxy.auth.hmac-secret-key-file=${key}`])
+  const codes = async () => {
+    const response = await fetch(`http://${formatHostPort(node.admin)}/api/v1/problems`)
+    return (await response.json()).problems.map(({ code }) => code)
+  }
+  writeFileSync(key, '')
+  await expect.poll(codes).toEqual(['config-not-reloaded'])
+  writeFileSync(key, 'l'.repeat(32))
+  await expect.poll(codes).toEqual([])
+})
+
+test('a node that does not respond is named, and one that left is not', async () => {
+  const n1 = await startMember('n1')
+  const joins = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
+  const victim = await startNodeProcess('victim', [joins])
+  const leaver = await startMember('leaver', [joins])
+  await n1.log.logged('node told its address', 4)
+  await leaver.stop()
+  await victim.program.stop('SIGKILL')
+  await n1.log.entry('node unreachable', (fields) => fields['node-id'] === 'victim')
+  const { missing_nodes: missing } = await new ApiClient(n1).get('listProblems')
+  expect(missing).toMatchObject([{ id: 'victim' }])
+  expect((await runPiko(`status problems ${at(n1)}`)).stderr).toContain('node victim is missing')
+})

@@ -1,0 +1,200 @@
+import { createSecretKey, X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import { cpSync, mkdtempSync, readFileSync, writeFileSync, readdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { connect } from 'node:tls'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { run } from '../../../src/cli/run.ts'
+import { webhookKey } from '../../../src/server/features/webhooks/webhook.ts'
+import { openRecords } from '../../../src/server/records/sealed-records.ts'
+import { formatHostPort } from '../../../src/std/host-port.ts'
+import { releases } from '../../releases/releases.ts'
+import { expectRecords, expectUsage, MADE_UP, StoredState } from '../../releases/stored-state.ts'
+import { ApiClient } from '../../support/api-client.ts'
+import { startMember } from '../../support/cluster.ts'
+import { send } from '../../support/http-client.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { knock } from '../../support/knock.ts'
+import { startAgent, startServer } from '../../support/piko.ts'
+import { makeSigningKey, signToken, type SigningKey } from '../../support/token-keys.ts'
+import { TestReceiver } from '../../support/webhook-receiver.ts'
+
+/** Nodes and agents that start on what another release has stored. */
+
+const SECRET = '--cluster.secret=a-secret-of-at-least-thirty-two-bytes'
+const acme: SigningKey = {
+  algorithm: 'HS256',
+  verifier: MADE_UP.tenantKey,
+  privateKey: createSecretKey(MADE_UP.tenantKey, 'utf8'),
+}
+
+interface Saved {
+  readonly savedAtMs: number
+  readonly records: readonly object[]
+}
+
+const newFolder = () => mkdtempSync(join(tmpdir(), 'piko-state-'))
+const recordsIn = (folder: string) => join(folder, 'records.json')
+const savedIn = (folder: string) => JSON.parse(readFileSync(recordsIn(folder), 'utf8')) as Saved
+
+/** Starts a node on a copy of a format, at the time of its last save: records and usage expire. */
+async function openFormat(format: number, flags: readonly string[] = []) {
+  const folder = newFolder()
+  cpSync(`test/state-formats/${format}`, folder, { recursive: true })
+  const saved = savedIn(folder)
+  vi.setSystemTime(saved.savedAtMs)
+  onTestFinished(() => void vi.useRealTimers())
+  return { folder, saved, node: await startServer([`--state-dir=${folder}`, ...flags]) }
+}
+
+test('a directory of format 1 opens whole, and stays one of format 1', async () => {
+  const { folder, saved, node } = await openFormat(1)
+  const api = new ApiClient(node)
+  expect(await api.get('listTenants')).toMatchObject({
+    tenants: [{ id: 'acme', domains: ['acme.example.com'], limits: { connections: 5 } }],
+  })
+  expect(await api.get('listRevocations')).toMatchObject({
+    revocations: [{ id: 'jti:stolen' }, { id: 'acme/sub:lost-device' }],
+  })
+  expect(await api.get('listBlocks')).toMatchObject({
+    blocks: [{ endpoint_id: 'shop', reason: 'abuse' }],
+  })
+  expect(await api.get('listCaptures')).toMatchObject({ captures: [{ endpoint_id: 'wiki' }] })
+  expect(await api.get('listShares')).toMatchObject({ shares: [{ weight: 7 }] })
+  expect(await api.get('getUsage')).toMatchObject({
+    endpoints: [{ tenant_id: 'acme', endpoint_id: 'orders', requests: 3 }],
+  })
+  await node.stop()
+  expect(savedIn(folder)).toMatchObject({ ...saved, format: 1, history: { sinceMs: 0 } })
+})
+
+test('a directory of format 2 opens whole, and is one of format 1 after a stop', async () => {
+  const { folder, node } = await openFormat(2)
+  const api = new ApiClient(node)
+  expect(await api.get('listRevocations')).toMatchObject({ revocations: [{ id: 'jti:stolen' }] })
+  expect(await api.get('listBlocks')).toMatchObject({ blocks: [{ endpoint_id: 'shop' }] })
+  await node.stop()
+  expect(savedIn(folder)).toMatchObject({ format: 1, records: { length: 3 } })
+  expect(readdirSync(folder)).not.toContain('records.log')
+})
+
+test('tokens that a directory of format 1 has revoked are refused', async () => {
+  const operator = makeSigningKey('HS256')
+  const { node } = await openFormat(1, [`--upstream.auth.hmac-secret-key=${operator.verifier}`])
+  const outcome = async (token: string, tenantId = '') => {
+    const fields = { authorization: `Bearer ${token}`, 'x-piko-tenant-id': tenantId }
+    const listener = { path: '/piko/v1/upstream/orders', upgrade: true, fields }
+    const { status, body } = await knock(node.addresses.upstream, listener)
+    return `${status} ${body}`
+  }
+  const revoked = /^401 .*revoked token/
+  expect(await outcome(await signToken(operator, { jti: 'stolen' }))).toMatch(revoked)
+  expect(await outcome(await signToken(operator, { jti: 'other' }))).toBe('101 ')
+  expect(await outcome(await signToken(acme, { sub: 'lost-device' }), 'acme')).toMatch(revoked)
+  expect(await outcome(await signToken(acme, { sub: 'other' }), 'acme')).toBe('101 ')
+})
+
+test('a record of a later release reaches the file of a node that joins', async () => {
+  const [first, second] = [newFolder(), newFolder()]
+  const records = [{ kind: 'certificate', key: 'shop', counter: 1, nodeId: 'n9', value: { a: 1 } }]
+  writeFileSync(recordsIn(first), JSON.stringify({ format: 1, savedAtMs: Date.now(), records }))
+  const { addresses } = await startMember('n1', [SECRET, `--state-dir=${first}`])
+  const joining = `--cluster.join=${formatHostPort(addresses.gossip)}`
+  const node = await startMember('n2', [SECRET, `--state-dir=${second}`, joining])
+  await node.stop()
+  expect([savedIn(first).records, savedIn(second).records]).toEqual([records, records])
+})
+
+test('each kind of record that a release has is stored in test/state-formats', () => {
+  const stored = StoredState.all().flatMap(({ recordsInForce }) => recordsInForce)
+  const kinds = releases().flatMap(({ facts }) =>
+    facts.flatMap((fact) => /^record kind (.*)$/.exec(fact)?.[1] ?? []),
+  )
+  expect(new Set(stored.map(({ kind }) => kind))).toEqual(new Set(kinds))
+})
+
+describe.each(StoredState.all())('what $version has stored', (stored) => {
+  const { expected } = stored
+  const UPSTREAM_KEY = `--upstream.auth.hmac-secret-key=${MADE_UP.upstreamKey}`
+
+  test('the directory of a node opens whole, and stays whole', async () => {
+    stored.setClock()
+    const folder = stored.copyOf('node')
+    const node = await startServer([`--state-dir=${folder}`])
+    await expectRecords(node, expected)
+    await expectUsage(node, expected)
+    await node.stop()
+    expect(new Set(savedIn(folder).records)).toEqual(new Set(expected.records))
+  })
+
+  test('a node sends the events that waited, and knows which endpoints were online', async () => {
+    stored.setClock()
+    const folder = stored.copyOf('node')
+    const receiver = await TestReceiver.start()
+    // Events wait under a hash of the URL, and this receiver has another port.
+    const keyOf = (url: string) => webhookKey({ url, events: [], tenants: [] })
+    const saved = stored.read('node/webhooks.json')
+    const [before, now] = [expected.webhookUrl, `http://127.0.0.1:${receiver.port}/piko`].map(keyOf)
+    writeFileSync(join(folder, 'webhooks.json'), saved.replace(before, now))
+    await startServer([`--state-dir=${folder}`, '--events.settle=0'], receiver.yaml([]))
+    for (const { id, type, subject, data, timeMs } of JSON.parse(saved).waiting[before]) {
+      const event = { type, subject, data, timestamp: new Date(timeMs).toISOString() }
+      expect(await receiver.event((one) => one.id === id)).toMatchObject(event)
+    }
+    for (const { name } of JSON.parse(stored.read('node/online-endpoints.json')).online) {
+      await receiver.event(({ type, subject }) => type === 'endpoint.offline' && subject === name)
+    }
+  })
+
+  test('a node serves the certificate, while its authority is down', async () => {
+    stored.setClock()
+    // It speaks no TLS, so each order fails.
+    const authority = await HttpService.start(() => {})
+    onTestFinished(async () => authority.close())
+    const servername = 'pump-1.piko.test'
+    const { addresses } = await startServer([
+      `--state-dir=${stored.copyOf('node')}`,
+      `--acme.directory=https://127.0.0.1:${authority.port}/dir`,
+      `--proxy.public-url=https://${servername}`,
+      '--proxy.tls.acme=true',
+    ])
+    const socket = connect({ ...addresses.proxy, servername, rejectUnauthorized: false })
+    onTestFinished(() => void socket.destroy())
+    await once(socket, 'secureConnect')
+    const { value } = expected.records.find(({ kind }) => kind === 'acme-certificate')
+    expect(socket.getPeerCertificate().raw).toEqual(new X509Certificate(value.chain).raw)
+  })
+
+  // With the real clock: an enrolled agent may return after any absence.
+  test('an agent connects with its directory, and without a join key or a name', async () => {
+    const node = await startServer([`--state-dir=${stored.copyOf('node')}`, UPSTREAM_KEY])
+    const service = await HttpService.start((_, response) => response.end('hello'))
+    onTestFinished(async () => service.close())
+    const flags = [`--state-dir=${stored.copyOf('agent')}`]
+    await startAgent(node.addresses.upstream, service, { endpointId: 'pump-1', flags })
+    await node.log.logged('upstream connected')
+    const { body } = await send(node.addresses.proxy, { headers: { 'x-piko-endpoint': 'pump-1' } })
+    expect(String(body)).toBe('hello')
+  })
+
+  test('the backup imports whole', async () => {
+    stored.setClock()
+    const node = await startServer()
+    const url = `--server.url=http://${formatHostPort(node.addresses.admin)}`
+    const env = { PIKO_BACKUP_PASSPHRASE: MADE_UP.passphrase }
+    const context = { env, print: () => {}, warn: () => {} }
+    expect(await run(['admin', 'import', stored.path('piko.backup'), url], context)).toBe(0)
+    await expectRecords(node, { ...expected, records: stored.recordsInForce })
+  })
+
+  test('the export of the API imports whole, with its sealed records', async () => {
+    stored.setClock()
+    const node = await startServer()
+    const { records, sealed } = JSON.parse(stored.read('export.json'))
+    const body = { records: [...records, ...openRecords(sealed, MADE_UP.sealKey)] }
+    const result = await new ApiClient(node).get('importRecords', { body })
+    expect(result).toMatchObject({ restored: body.records.length, unknown_kinds: [] })
+    await expectRecords(node, { ...expected, records: stored.recordsInForce })
+  })
+})

@@ -1,0 +1,270 @@
+import { execFile, spawnSync } from 'node:child_process'
+import { createHash, randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import * as fs from 'node:fs'
+import { connect, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { loadConfig } from '../../../src/config/read/load-config.ts'
+import { installScript } from '../../../src/server/features/downloads/install-script.ts'
+import { serverConfig } from '../../../src/server/settings.ts'
+import { VERSION } from '../../../src/std/version.ts'
+import { TestAuthority } from '../../support/certificates.ts'
+import { send } from '../../support/http-client.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { askHttp2, connectHttp2, headOf, openStream } from '../../support/http2-client.ts'
+import { reload, settingsFile, startAgent, startServer, WORKERS } from '../../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+
+/** A node hands out the program: `downloads`, and install.sh. */
+
+const KEY = makeSigningKey('HS256')
+const HOST = '127.0.0.1'
+const SCRIPT = '/piko/v1/install.sh'
+const ARCHIVE = `piko_${VERSION}_linux_x64.tar.gz`
+const FILE = `/piko/v1/download/${ARCHIVE}`
+const authority = new TestAuthority()
+const certificate = authority.issue({ names: [`IP:${HOST}`, 'DNS:other.example'] })
+const tls = { ca: authority.pem }
+const TRUST = ['--connect.tls.root-cas', authority.cert]
+
+const folder = () => fs.mkdtempSync(join(tmpdir(), 'downloads-'))
+const sha256 = (bytes) => createHash('sha256').update(bytes).digest('hex')
+const pathOf = (tool) => String(spawnSync('sh', ['-c', `command -v ${tool}`]).stdout).trim()
+
+/** A folder as `make release` leaves it. Its executable prints its arguments. */
+function release(fillerBytes = 100) {
+  const dir = folder()
+  fs.writeFileSync(join(dir, 'piko'), '#!/bin/sh\nprintf "<%s>" "$@"\n')
+  fs.writeFileSync(join(dir, 'LICENSE'), randomBytes(fillerBytes))
+  spawnSync('tar', ['-czf', ARCHIVE, 'piko', 'LICENSE'], { cwd: dir })
+  const bytes = fs.readFileSync(join(dir, ARCHIVE))
+  const names = [ARCHIVE, 'LICENSE', 'piko_0.0.1_linux_x64.tar.gz']
+  fs.writeFileSync(join(dir, 'piko_0.0.1_linux_x64.tar.gz'), bytes)
+  fs.writeFileSync(
+    join(dir, 'checksums.txt'),
+    names.map((n) => `${sha256(bytes)}  ${n}\n`).join(''),
+  )
+  return { dir, bytes }
+}
+
+function settings(dir, { url = `https://${HOST}`, port = { tls: certificate } } = {}) {
+  const auth = { hmac_secret_key: KEY.verifier }
+  const upstream = { ...port, auth, public_url: url, share_proxy_port: true }
+  return { proxy: port, upstream, downloads: { enabled: true, dir, max_rate: '1GiB' } }
+}
+
+const start = async (of) => startServer([], JSON.stringify(of))
+
+test.each(['proxy', 'upstream'])('the %s port hands out what the folder lists', async (port) => {
+  const { dir, bytes } = release(300_000)
+  const node = await start(settings(dir, { url: `https://user:secret@${HOST}:444/it's/` }))
+  const ask = async (path, more = {}) => send(node.addresses[port], { path, tls, ...more })
+  const script = String((await ask(SCRIPT, { headers: { 'x-forwarded-host': 'evil' } })).body)
+  expect(script).toContain(`url='https://${HOST}:444/it'\\''s'\n`)
+  expect(script).toContain(`${sha256(bytes)}  ${ARCHIVE}\n`)
+  const list = String((await ask('/piko/v1/download/checksums.txt')).body)
+  expect(list.match(/\S+gz$/gm)).toEqual([ARCHIVE])
+  expect(sha256((await ask(FILE)).body)).toBe(sha256(bytes))
+  const { headers } = await ask(FILE, { method: 'HEAD' })
+  expect(headers).toMatchObject({
+    'content-length': `${bytes.length}`,
+    'cache-control': 'no-store',
+  })
+  for (const name of ['LICENSE', 'piko', `./${ARCHIVE}`, '%2e%2e/x', '', `${ARCHIVE}?sha256=0`]) {
+    expect([name, (await ask(`/piko/v1/download/${name}`)).status]).toEqual([name, 404])
+  }
+  expect((await ask(FILE, { method: 'POST' })).status).toBe(405)
+})
+
+test('HTTP/2 gets the same files', async () => {
+  const { dir, bytes } = release(300_000)
+  const session = await connectHttp2((await start(settings(dir))).addresses.proxy, tls)
+  const ask = async (path) => askHttp2(session, { ':authority': HOST, ':path': path })
+  expect(String((await ask(SCRIPT)).body)).toMatch(/^#!\/bin\/sh\n/)
+  expect(sha256((await ask(FILE)).body)).toBe(sha256(bytes))
+})
+
+test.each([
+  { trusted: [], scheme: 'https', status: 403 },
+  { trusted: [HOST], scheme: 'http', status: 403 },
+  { trusted: [HOST], scheme: 'https', status: 200 },
+])('without TLS, proxies $trusted that name $scheme: $status', async (row) => {
+  const node = await start(settings('', { port: { trusted_proxies: row.trusted } }))
+  for (const port of [node.addresses.proxy, node.addresses.upstream]) {
+    const headers = { 'x-forwarded-proto': row.scheme }
+    expect((await send(port, { path: SCRIPT, headers })).status).toBe(row.status)
+    expect((await send(port, { path: SCRIPT })).status).toBe(403)
+  }
+})
+
+test('services keep the path under other hosts, but not under that of agents', async () => {
+  const on = settings('', { port: { trusted_proxies: [HOST] } })
+  const node = await start({ ...on, downloads: {} })
+  const { proxy, upstream } = node.addresses
+  const service = await HttpService.start(
+    (_request, response) => void response.writeHead(202).end(),
+  )
+  await startAgent(upstream, service, { flags: ['--connect.token', await signToken(KEY, {})] })
+  await node.log.logged('upstream connected')
+  const statusAt = async (port, host) =>
+    (await send(port, { path: SCRIPT, headers: { host, 'x-forwarded-proto': 'https' } })).status
+  const statuses = async () =>
+    Promise.all([proxy, upstream].flatMap((at) => [statusAt(at, HOST), statusAt(at, 'other')]))
+  expect(await statuses()).toEqual([404, 202, 404, 404])
+  await reload(node, on)
+  await expect.poll(statuses).toEqual([200, 202, 200, 404])
+})
+
+test.each(['', 'http://piko.example.com', 'https://*.example.com'])(
+  'the public URL "%s" is refused',
+  (url) => {
+    const file = settingsFile(`{downloads: {enabled: true}, upstream: {public_url: "${url}"}}`)
+    expect(() => loadConfig(serverConfig, { argv: [], file })).toThrow(/downloads.enabled needs/)
+  },
+)
+
+test('a client that reads nothing holds its own places only, until it leaves', async () => {
+  const node = await start(settings(release(1_000_000).dir, { port: { trusted_proxies: [HOST] } }))
+  const session = await connectHttp2(node.addresses.proxy)
+  const streams: ReturnType<typeof openStream>[] = []
+  const statusFor = async (client) => {
+    const from = { 'x-forwarded-for': `192.0.2.${client}`, 'x-forwarded-proto': 'https' }
+    const stream = openStream(session, { ':authority': HOST, ':path': FILE, ...from }).end()
+    streams.push(stream)
+    return (await headOf(stream))[':status']
+  }
+  for (let client = 0; client < 8; client++) {
+    for (let i = 0; i < 4 / WORKERS; i++) expect(await statusFor(client)).toBe(200)
+    expect(await statusFor(client)).toBe(429)
+  }
+  expect(await statusFor(8)).toBe(503)
+  streams[0].close(8)
+  await expect.poll(async () => statusFor(8)).toBe(200)
+})
+
+/** Leads each connection to the next of `ports`. */
+async function balancer() {
+  const ports: number[] = []
+  let turn = 0
+  const server = createServer((client) => {
+    const node = connect(ports[turn++ % ports.length], HOST)
+    client.on('error', () => node.destroy()).pipe(node)
+    node.on('error', () => client.destroy()).pipe(client)
+  }).listen(0, HOST)
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  const { port } = server.address() as { port: number }
+  const script = async () => String((await send({ host: HOST, port }, { path: SCRIPT, tls })).body)
+  return { ports, url: `https://${HOST}:${port}`, script }
+}
+
+async function nodesOf(...dirs: string[]) {
+  const front = await balancer()
+  for (const dir of dirs) {
+    front.ports.push((await start(settings(dir, { url: front.url }))).addresses.proxy.port)
+  }
+  return front
+}
+
+const TOOLS = 'grep head tr mktemp rm mv chmod sleep tar gzip env'.split(' ')
+const LINUX = { id: 'echo 0', uname: '[ $1 = -s ] && echo Linux || echo x86_64' }
+
+/**
+ * Pipes the script into a shell on a machine that has only `tools`, and the commands of `fakes`.
+ * Root must not have Node here: it would install a real service.
+ */
+async function run(script, { shell = 'sh', tools = 'curl sha256sum', fakes = {}, args = TRUST }) {
+  const [bin, cwd] = [folder(), folder()]
+  for (const tool of [...TOOLS, ...tools.split(' ')]) {
+    fs.symlinkSync(pathOf(tool), join(bin, tool))
+  }
+  for (const [name, text] of Object.entries({ ...LINUX, ...fakes })) {
+    fs.writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 })
+  }
+  fs.symlinkSync(pathOf(shell), join(bin, 'sh'))
+  const child = execFile('sh', ['-s', '--', ...args], { cwd, env: { PATH: bin, TMPDIR: cwd } })
+  const output = { stdout: '', stderr: '' }
+  for (const name of ['stdout', 'stderr']) child[name].on('data', (text) => (output[name] += text))
+  child.stdin?.end(script)
+  const [code] = await once(child, 'close')
+  return { code, ...output, cwd, left: fs.readdirSync(cwd) }
+}
+
+test.for([
+  { shell: 'sh', tools: 'curl sha256sum' },
+  { shell: 'bash', tools: 'wget openssl' },
+  { shell: 'sh', tools: 'curl shasum' },
+])('as root, $shell with $tools runs piko install agent', async (machine, { skip }) => {
+  skip(!machine.tools.split(' ').every(pathOf), `apt-get install wget perl`)
+  const { url, script } = await nodesOf(release().dir)
+  const trust = `--connect.tls.root-cas=${authority.cert}`
+  const args = ['network', 'a b', '*', trust]
+  expect(await run(await script(), { ...machine, args })).toMatchObject({
+    code: 0,
+    stdout: `<install><agent><--connect.url><${url}><network><a b><*><${trust}>`,
+    left: [],
+  })
+})
+
+test('among nodes of two builds, the script gets the file of its own node', async () => {
+  const { script } = await nodesOf(release().dir, release().dir)
+  const { code, stderr } = await run(await script(), {})
+  expect([code, stderr]).toEqual([0, expect.stringContaining('404')])
+})
+
+test.each([
+  ['a changed file', { isChanged: true }, 'does not have the SHA-256'],
+  ['an unknown authority', { args: [] }, 'add --connect.tls.root-cas'],
+  ['musl', { fakes: { ldd: 'echo musl libc >&2; exit 1' } }, 'no executable for linux-musl x64'],
+  ['another platform', { fakes: { uname: 'echo sun' } }, 'no executable for sun'],
+  ['no way to check', { tools: 'curl' }, 'install sha256sum'],
+  ['no way to download', { tools: 'sha256sum' }, 'install curl or wget'],
+])('the script runs nothing and leaves nothing with %s', async (_name, machine, text) => {
+  const { dir } = release()
+  if ('isChanged' in machine) fs.copyFileSync(join(release().dir, ARCHIVE), join(dir, ARCHIVE))
+  const ended = await run(await (await nodesOf(dir)).script(), machine)
+  const stderr = expect.stringContaining(text)
+  expect(ended).toMatchObject({ code: 1, stdout: '', stderr, left: [] })
+})
+
+test('a script that is cut off runs no command', () => {
+  const cwd = folder()
+  const script = installScript('https://piko.invalid', '').trimEnd()
+  for (let i = 0; i < script.length; i++) {
+    const isNearAnEnd = i < 300 || i > script.length - 30 || script[i] === '\n'
+    if (isNearAnEnd || Math.random() < 0.02) fs.writeFileSync(join(cwd, `${i}`), script.slice(0, i))
+  }
+  // With -x, a shell prints each command after a +.
+  const traceOf = (files) => {
+    const loop = `for f in ${files}; do PATH= /bin/sh -x <$f; done 2>&1`
+    return String(spawnSync('sh', ['-c', loop], { cwd }).stdout)
+  }
+  expect(traceOf('*')).not.toMatch(/^\+/m)
+  fs.writeFileSync(join(cwd, 'whole'), script)
+  expect(traceOf('whole')).toMatch(/^\+/m)
+})
+
+test('without root, the script saves the bundle that the node runs, as it was built', async () => {
+  const { url, ports, script } = await balancer()
+  // The first line that the image gives it.
+  const program = join(folder(), 'piko.cjs')
+  fs.writeFileSync(program, fs.readFileSync(BUNDLE, 'utf8').replace(/^#!.*/, '#!/usr/bin/node'))
+  const binds = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
+    (port) => `--${port}.bind-addr=${HOST}:0`,
+  )
+  const file = settingsFile(JSON.stringify(settings(release().dir, { url })))
+  const node = new RunningProgram([program, 'server', `--config.path=${file}`, ...binds])
+  ports.push(Number((await node.line(/"proxy-port":(\d+)/))[1]))
+  fs.rmSync(program)
+  const user = { id: 'echo 1000' }
+  const saved = await run(await script(), { tools: 'curl sha256sum node', fakes: user })
+  expect(saved).toMatchObject({ code: 0, stdout: '', left: ['piko.cjs'] })
+  expect(sha256(fs.readFileSync(join(saved.cwd, 'piko.cjs')))).toBe(sha256(fs.readFileSync(BUNDLE)))
+  const pretend =
+    'data:text/javascript,Object.defineProperty(process.versions,"node",{value:"20.18.3"})'
+  const fakes = { ...user, node: `exec ${process.execPath} --import '${pretend}' "$@"` }
+  expect(await run(await script(), { fakes })).toMatchObject({ code: 0, left: ['piko'] })
+})

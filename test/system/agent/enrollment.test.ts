@@ -1,0 +1,288 @@
+import { generateKeyPairSync, sign } from 'node:crypto'
+import { once } from 'node:events'
+import { readdirSync, readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { AGENT } from '../../../src/server/features/agents/agent-record.ts'
+import { ENROLLMENT_LEDGER } from '../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
+import { ApiClient } from '../../support/api-client.ts'
+import { metricOf, startBalancer } from '../../support/cluster.ts'
+import {
+  enrollAt,
+  ENROLLING,
+  makeJoinKey,
+  outcomeOf,
+  race,
+  startEnrollingCluster,
+  startEnrollingNode,
+  UPSTREAM_SECRET,
+} from '../../support/enrollment.ts'
+import { eventually } from '../../support/eventually.ts'
+import { send } from '../../support/http-client.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { knock } from '../../support/knock.ts'
+import { startAgent, startServer } from '../../support/piko.ts'
+import { listenOn } from '../../support/sdk.ts'
+import { stateFolder } from '../../support/state-folder.ts'
+import { runPiko } from '../../support/run-piko.ts'
+
+/** Agents that enroll with a join key. */
+
+const PUMP = { params: { name: 'pump-1' } }
+const USED_UP = '403: the join key is used up'
+
+async function statusOf({ addresses }, endpointId) {
+  return (await send(addresses.proxy, { headers: { 'x-piko-endpoint': endpointId } })).status
+}
+
+/** An agent that is written from docs/reference/protocol.md alone. */
+function foreignAgent(url, joinKey) {
+  const { publicKey, privateKey } = generateKeyPairSync('ed25519')
+  const raw = publicKey.export({ type: 'spki', format: 'der' }).subarray(-32)
+  return async ({ name = 'pump-1', machine = '', ...changes } = {}) => {
+    const { challenge } = await (await fetch(`${url}/piko/v1/enroll`)).json()
+    const text = ['piko-enroll-v1', challenge, name, machine].join('\n')
+    const signature = sign(null, Buffer.from(text), privateKey).toString('base64url')
+    const proof = { name, machine, challenge, signature, public_key: raw.toString('base64url') }
+    const body = JSON.stringify({ ...proof, join_key: joinKey, ...changes })
+    const response = await fetch(`${url}/piko/v1/enroll`, { method: 'POST', body })
+    const isPassing = response.headers.has('retry-after')
+    return { status: response.status, isPassing, ...(await response.json()) }
+  }
+}
+
+test('an agent enrolls once, and needs no join key after all have restarted', async () => {
+  const [nodeDir, agentDir] = [stateFolder(), stateFolder()]
+  const service = await HttpService.start((_, response) => response.end('ok'))
+  onTestFinished(async () => service.close())
+  const run = async (node, ...more) => {
+    const flags = [`--state-dir=${agentDir}`, '--connect.name=pump-1', ...more]
+    const agent = await startAgent(node.addresses.upstream, service, {
+      endpointId: 'pump-1',
+      flags,
+    })
+    await eventually(async () => expect(await statusOf(node, 'pump-1')).toBe(200))
+    await agent.stop()
+    return JSON.stringify([node.log.everything(), agent.log.everything()])
+  }
+  const first = await startEnrollingNode('n1', [`--state-dir=${nodeDir}`])
+  const joinKey = await makeJoinKey(first)
+  const logged = await run(first, `--connect.join-key=${joinKey}`)
+  await first.stop()
+  const files = readdirSync(nodeDir).filter((name) => name.startsWith('records'))
+  const stored = files.map((name) => readFileSync(join(nodeDir, name), 'utf8')).join('')
+  expect(stored).toContain('pump-1')
+  expect(stored + logged).not.toContain(joinKey)
+
+  await run(await startEnrollingNode('n1', [`--state-dir=${nodeDir}`]))
+})
+
+test('a token permits listening on the endpoints of its agent, and nothing else', async () => {
+  const node = await startEnrollingNode('n1', [`--proxy.auth.hmac-secret-key=${UPSTREAM_SECRET}`])
+  const { url } = node
+  const token = enrollAt(url, 'pump-1', await makeJoinKey(node))
+  await Promise.all(['pump-1', 'pump-1--ssh'].map(async (id) => listenOn(id, { url, token })))
+  await expect(listenOn('pump-10', { url, token })).rejects.toThrow('endpoint not permitted')
+  const claim = listenOn('pump-1', { url, token, hosts: ['a.example'] })
+  await expect(claim).rejects.toThrow('host not permitted')
+  const headers = { 'x-piko-endpoint': 'pump-1', authorization: `Bearer ${await token()}` }
+  expect(await send(node.addresses.proxy, { headers })).toMatchObject({ status: 401 })
+  expect(await metricOf(node, 'piko_enrollment_requests_total{result="issued"}')).toBe(1)
+})
+
+test('a join key takes no other name, no enrolled one, and no endpoints of another', async () => {
+  const node = await startEnrollingNode()
+  const joinKey = await makeJoinKey(node, { uses: 2, listen: ['{name}*'] })
+  const stateDir = stateFolder()
+  const attempt = async (name, key = joinKey, folder = stateFolder()) =>
+    outcomeOf(enrollAt(node.url, name, key, folder))
+  expect(await attempt('pump-1', joinKey, stateDir)).toBe('enrolled')
+  expect(await attempt('pump-1', joinKey, stateDir)).toBe('enrolled')
+  expect(await attempt('pump-2', joinKey, stateDir)).toMatch('is enrolled as pump-1')
+  expect(await attempt('pump-1')).toMatch('409: pump-1 is enrolled with another key pair')
+  expect(await attempt('pump-17')).toMatch('409: pump-17* overlaps')
+  expect(await attempt('valve-1')).toMatch('403: the join key is for pump-*')
+  expect(await attempt('pump-2', `${joinKey}0`)).toBe('403: unknown join key')
+  const expired = await makeJoinKey(node, { expires_in: '1ms' })
+  expect(await attempt('pump-2', expired)).toBe('403: the join key has expired')
+  expect(await attempt('pump-2')).toBe('enrolled')
+  expect(await attempt('pump-3')).toBe(USED_UP)
+
+  await node.api.get('clearAgent', PUMP)
+  expect(await attempt('pump-1', '', stateDir)).toMatch('this key pair is not enrolled')
+  expect(await attempt('pump-1', joinKey, stateDir)).toBe(USED_UP)
+  expect(await attempt('pump-1', await makeJoinKey(node))).toBe('enrolled')
+})
+
+test('agents that race at two nodes get each use and each name once', async () => {
+  const nodes = await startEnrollingCluster(2)
+  const single = await makeJoinKey(nodes[1])
+  expect(await race(nodes, single, ['pump-a', 'pump-b'])).toEqual({ enrolled: 1, [USED_UP]: 1 })
+  const joinKey = await makeJoinKey(nodes[0], { uses: 21 })
+  expect(await race(nodes, joinKey, ['pump-c', 'pump-c'])).toMatchObject({ enrolled: 1 })
+  const names = Array.from({ length: 24 }, (_, i) => `pump-${i}`)
+  expect(await race(nodes, joinKey, names)).toEqual({ enrolled: 20, [USED_UP]: 4 })
+})
+
+test.each(['n1', 'n2'])('the batch of a killed %s is finished before the next', async (nodeId) => {
+  const node = await startEnrollingNode()
+  const joinKey = await makeJoinKey(node)
+  const [{ id }] = (await node.api.get('listJoinKeys')).join_keys
+  const origin = { joinKeyId: id, enrolledAtMs: 1 }
+  const agent = { publicKey: 'key', state: 'approved', labels: {}, listen: ['pump-1'], ...origin }
+  const { records } = node.server.parts
+  const entries = [{ key: 'pump-1', agent, address: '' }]
+  await records.put(ENROLLMENT_LEDGER, 'last', { nodeId, entries })
+
+  expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
+  expect(records.get(AGENT, 'pump-1')?.value).toEqual(agent)
+  // The ledger still has the entry, and must not bring the agent back.
+  await node.api.get('clearAgent', PUMP)
+  expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
+  expect(records.get(AGENT, 'pump-1')).toBeUndefined()
+})
+
+test('an agent waits for approval, and a removal ends its tunnels on all nodes', async () => {
+  const nodes = await startEnrollingCluster(2)
+  const [{ api }, { url }] = nodes
+  const [joinKey, stateDir] = [await makeJoinKey(nodes[0], { approve: true }), stateFolder()]
+  const token = enrollAt(url, 'pump-1', joinKey, stateDir)
+  const listening = nodes.map(async (node) =>
+    listenOn('pump-1', { url: node.url, token, tunnels: 1, backoff: { maxMs: 500 } }),
+  )
+  await eventually(async () => expect(token()).rejects.toThrow('waits for the approval'))
+  expect(nodes.map(({ log }) => log.count('upstream connected'))).toEqual([0, 0])
+  await api.get('approveAgent', PUMP)
+  await Promise.all(listening)
+  const old = await token()
+
+  await api.get('removeAgent', PUMP)
+  await Promise.all(nodes.map(async ({ log }) => log.logged('upstream disconnected')))
+  await expect(listenOn('pump-1', { url, token: old })).rejects.toThrow('revoked token')
+  const fresh = await makeJoinKey(nodes[0])
+  for (const name of ['pump-1', 'pump-2']) {
+    expect(await outcomeOf(enrollAt(url, name, fresh, stateDir))).toMatch('has removed the agent')
+  }
+  expect(await outcomeOf(enrollAt(url, 'pump-1', fresh))).toMatch('409')
+  expect(await api.call('approveAgent', PUMP)).toMatchObject({ status: 409 })
+  await api.get('clearAgent', PUMP)
+  expect(await api.call('removeAgent', PUMP)).toMatchObject({ status: 404 })
+  await eventually(async () => enrollAt(url, 'pump-1', fresh, stateDir)())
+})
+
+test('the join key gives the tenant, and a later tenant of that id gets no agent', async () => {
+  const node = await startEnrollingNode()
+  const { api, url } = node
+  const tenant = { body: { id: 'acme', auth: { hmac_secret_key: `${UPSTREAM_SECRET}-acme` } } }
+  await api.get('createTenant', tenant)
+  const [joinKey, stateDir] = [await makeJoinKey(node, { tenant: 'acme', uses: 2 }), stateFolder()]
+  const token = await enrollAt(url, 'pump-1', joinKey, stateDir)()
+  const listener = await listenOn('pump-1', { url, token })
+  expect(await node.log.entry('upstream connected', () => true)).toMatchObject({
+    'tenant-id': 'acme',
+  })
+  await listener.shutdown()
+  await expect(listenOn('pump-1', { url, token, tenantId: 'x' })).rejects.toThrow('unknown tenant')
+  expect(await outcomeOf(enrollAt(url, 'pump-1', await makeJoinKey(node)))).toBe('enrolled')
+
+  await api.get('deleteTenant', { params: { id: 'acme' } })
+  await api.get('createTenant', tenant)
+  const fields = { authorization: `Bearer ${token}` }
+  const handshake = { path: '/piko/v1/upstream/pump-1', fields, upgrade: true }
+  expect(await knock(node.addresses.upstream, handshake)).toMatchObject({ status: 401 })
+  expect(
+    await api.call('getAgent', { ...PUMP, query: { tenant: 'acme', enrolled: true } }),
+  ).toMatchObject({ status: 404 })
+  expect(await outcomeOf(enrollAt(url, 'pump-2', joinKey))).toBe('403: unknown join key')
+})
+
+test('agents enroll at a shared proxy port', async () => {
+  const shared = ['--upstream.share-proxy-port=true', '--upstream.public-url=http://localhost']
+  const node = await startEnrollingNode('n1', shared)
+  const url = `http://localhost:${node.addresses.proxy.port}`
+  await listenOn('pump-1', { url, token: enrollAt(url, 'pump-1', await makeJoinKey(node)) })
+  // A load balancer must not keep the connection for requests of clients.
+  expect((await fetch(`${url}/piko/v1/enroll`)).headers.get('connection')).toBe('close')
+})
+
+test('a listener gets past a node of an older release, which refuses all it sends', async () => {
+  const node = await startEnrollingNode()
+  const older = createServer((request, response) => {
+    const [status, error] = request.url.endsWith('enroll')
+      ? [404, 'not found']
+      : [401, 'invalid token']
+    response.writeHead(status, { 'x-piko-node': 'old' }).end(JSON.stringify({ error }))
+  })
+  await once(older.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void older.close())
+  // The challenge meets the older node first, and then the handshake does.
+  const [old, own] = [{ host: '127.0.0.1', port: older.address().port }, node.addresses.upstream]
+  const turns = [old, own, own, old]
+  const { port } = await startBalancer(() => [turns.shift() ?? own])
+  const url = `http://127.0.0.1:${port}`
+  await listenOn('pump-1', { url, token: enrollAt(url, 'pump-1', await makeJoinKey(node)) })
+  expect(turns).toEqual([])
+})
+
+test('wrong requests are refused, and many of them slow down only new agents', async () => {
+  const node = await startEnrollingNode()
+  const ask = foreignAgent(node.url, await makeJoinKey(node))
+  expect(await ask()).toMatchObject({ status: 200, expires_in: 3_600 })
+  expect(await ask({ signature: 'AA' })).toMatchObject({ status: 403, isPassing: false })
+  expect(await ask({ challenge: 'old' })).toMatchObject({ status: 403, isPassing: true })
+  const malformed = [{ name: 'a--b' }, { public_key: `${'A'.repeat(42)}B` }, { machine: 'a\nb' }]
+  for (const changes of [...malformed, { signature: 1 }]) {
+    expect(await ask(changes)).toMatchObject({ status: 400 })
+  }
+  const stranger = foreignAgent(node.url, 'wrong')
+  await eventually(async () => {
+    const asked = Array.from({ length: 30 }, async () => stranger({ signature: 'AA' }))
+    const answers = await Promise.all(asked)
+    expect(answers).toContainEqual(expect.objectContaining({ status: 429, isPassing: true }))
+  })
+  expect(await ask()).toMatchObject({ status: 200 })
+})
+
+test('a join key is refused where it cannot work, with the reason', async () => {
+  const create = async (node, body = {}) =>
+    (await new ApiClient(node).call('createJoinKey', { body: { names: 'pump-*', ...body } })).body
+  expect((await create(await startServer(ENROLLING))).error).toMatch('needs state_dir or state_url')
+  const open = await startServer([`--state-dir=${stateFolder()}`])
+  expect((await create(open)).error).toMatch('needs keys in upstream.auth')
+  const node = await startEnrollingNode()
+  for (const [body, error] of [
+    [{ names: '*-pump' }, 'names must be'],
+    [{ names: 'pump--*' }, 'names must be'],
+    [{ listen: [] }, 'listen has no value'],
+    [{ listen: ['{nam}'] }, 'only {name}'],
+    [{ listen: ['*{name}'] }, 'only {name}'],
+    [{ listen: ['shared'], uses: 2 }, 'cannot share'],
+    [{ shared: ['{name}-all'] }, 'must have no {name}'],
+    [{ shared: ['pump*'] }, 'not overlap listen'],
+    [{ shared: Array.from({ length: 15 }, (_, i) => `s${i}`) }, '16 patterns'],
+    [{ reenroll: 'yes' }, 'reenroll'],
+    [{ labels: { 'A B': 'c' } }, 'labels must be'],
+    [{ expires_in: '0' }, 'expires_in must be'],
+    [{ tenant: 'nobody' }, 'no tenant'],
+  ]) {
+    expect((await create(node, body)).error).toContain(error)
+  }
+})
+
+test('the commands make a key, print tokens with it, and remove the agent', async () => {
+  const node = await startEnrollingNode()
+  const ports = {
+    PIKO_URL: node.url,
+    PIKO_ADMIN_URL: `http://127.0.0.1:${node.addresses.admin.port}`,
+  }
+  const piko = async (line, env = {}) => runPiko(line, { env: { ...ports, ...env } })
+  const made = await piko('admin join-key create --names pump-* --listen {name} --listen {name}.db')
+  const enroll = `enroll --state-dir ${stateFolder()} --connect.name pump-1`
+  const { stdout: token } = await piko(enroll, { PIKO_JOIN_KEY: made.stdout })
+  await (await listenOn('pump-1.db', { url: node.url, token })).shutdown()
+  expect((await piko('admin join-key list --output table')).stdout).toMatch(/pump-\* +- +1 +1 /)
+  expect(await piko('admin agent remove pump-1')).toMatchObject({ code: 0 })
+  const refused = await piko(enroll)
+  expect(refused).toMatchObject({ code: 1, stdout: '', stderr: expect.stringMatching('removed') })
+})

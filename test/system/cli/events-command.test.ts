@@ -1,0 +1,74 @@
+import { expect, test } from 'vitest'
+import { parse } from 'yaml'
+import { startAgent, startServer, type RunningServer } from '../../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { runPiko } from '../../support/run-piko.ts'
+
+/** `piko status events`, against real nodes. */
+
+const SERVICE = { port: 1 }
+
+const argumentsFor = ({ addresses }: RunningServer, line: string) => [
+  ...line.split(' '),
+  `--server.url=http://127.0.0.1:${addresses.admin.port}`,
+]
+
+async function piko(node: RunningServer, line: string) {
+  return runPiko(argumentsFor(node, line))
+}
+
+function follow(node: RunningServer, format: string): RunningProgram {
+  const line = `status events --follow --types tunnel.* --output ${format}`
+  return new RunningProgram([BUNDLE, ...argumentsFor(node, line)])
+}
+
+async function startNode(): Promise<RunningServer> {
+  const node = await startServer()
+  await startAgent(node.addresses.upstream, SERVICE, { endpointId: 'orders' })
+  await node.log.logged('upstream connected')
+  return node
+}
+
+test('piko status events shows past events', async () => {
+  const node = await startNode()
+  const { stdout } = await piko(node, 'status events --types tunnel.* --output table')
+  expect(stdout).toMatch(/^TIME +TYPE +SUBJECT +TENANT +NODE +DATA\n/)
+  expect(stdout).toMatch(/Z +tunnel\.connected +orders +- +\S+ +client_ip=127\.0\.0\.1 .*\n$/)
+  const json = await piko(node, 'status events --subject other --output json')
+  expect(JSON.parse(json.stdout)).toEqual({ events: [] })
+})
+
+test('piko status events --follow prints events as they come, in every format', async () => {
+  const node = await startNode()
+  const programs = ['json', 'yaml', 'table'].map((format) => follow(node, format))
+  const [json, yaml, table] = programs as [RunningProgram, RunningProgram, RunningProgram]
+  await Promise.all(programs.map(async (program) => program.line(/orders/)))
+  await startAgent(node.addresses.upstream, SERVICE, { endpointId: 'shop' })
+  await table.line(/^\S+Z +tunnel\.connected +shop +- /)
+  await Promise.all([json.line(/shop/), yaml.line(/reason|client_ip/), yaml.line(/shop/)])
+
+  const events = [{ subject: 'orders' }, { type: 'tunnel.connected', subject: 'shop' }]
+  const lines = (await json.stop('SIGTERM')).stdout.trim().split('\n')
+  expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject(events)
+  expect(parse((await yaml.stop('SIGTERM')).stdout)).toMatchObject({ events })
+})
+
+test('piko status events --follow ends with the program that reads it', async () => {
+  const node = await startNode()
+  const program = follow(node, 'json')
+  await program.line(/orders/)
+  program.child.stdout?.destroy()
+  await startAgent(node.addresses.upstream, SERVICE, { endpointId: 'shop' })
+  expect(await program.ended).toMatchObject({ code: 0, stderr: '' })
+})
+
+test('piko status events --follow says why it cannot begin', async () => {
+  const node = await startServer()
+  const unknown = await piko(node, 'status events --follow --types endpoint.off')
+  expect(unknown.stderr).toMatch(/failed to get events: .*endpoint\.offline/)
+  const { addresses } = node
+  const wrong = { ...node, addresses: { ...addresses, admin: addresses.upstream } }
+  const { code, stderr } = await piko(wrong, 'status events --follow')
+  expect(code).toBe(1)
+  expect(stderr).toMatch(/failed to get events: .* is the upstream port of a Piko node/)
+})

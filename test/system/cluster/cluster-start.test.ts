@@ -1,0 +1,97 @@
+import { once } from 'node:events'
+import { createServer } from 'node:net'
+import { expect, test } from 'vitest'
+import { formatHostPort, type HostPort } from '../../../src/std/host-port.ts'
+import { ApiClient } from '../../support/api-client.ts'
+import { adminPage, freeAddress, metricOf, startMember } from '../../support/cluster.ts'
+import { cleanUp } from '../../support/clean-up.ts'
+import { knock } from '../../support/knock.ts'
+import { beginServer, ENDPOINT } from '../../support/piko.ts'
+import { makeSigningKey, signToken } from '../../support/token-keys.ts'
+
+/** When a starting node opens its ports, in a cluster that shares records. */
+
+const key = makeSigningKey('HS256')
+const SHARED = [
+  '--cluster.secret=a-secret-of-at-least-thirty-two-bytes',
+  `--upstream.auth.hmac-secret-key=${key.verifier}`,
+]
+
+/** The timeout is longer than a test may take, unless the test sets it. */
+function flagsOf(own: HostPort, list: readonly HostPort[], timeout = '5m'): string[] {
+  return [
+    ...SHARED,
+    '--cluster.gossip.bind-addr',
+    formatHostPort(own),
+    `--cluster.join=${list.map(formatHostPort).join(',')}`,
+    `--cluster.join-timeout=${timeout}`,
+  ]
+}
+
+/** An address that neither refuses connections nor answers. */
+async function silentAddress(): Promise<HostPort & { close(): void }> {
+  const address = await freeAddress()
+  const server = createServer((socket) => socket.destroy()).listen(address.port, address.host)
+  cleanUp(async () => void server.close())
+  await once(server, 'listening')
+  return { ...address, close: () => void server.close() }
+}
+
+test('nodes that start together refuse a revoked token from their first moment', async () => {
+  const old = await startMember('old', SHARED)
+  await new ApiClient(old).get('revokeTokens', { body: { sub: 'lost' } })
+  const fields = { authorization: `Bearer ${await signToken(key, { sub: 'lost' })}` }
+  const young = await Promise.all([1, 2, 3].map(freeAddress))
+  const list = [...young, old.addresses.gossip, await silentAddress()]
+  const statuses = young.map(async (own, i) => {
+    const { upstream } = (await startMember(`n${i}`, flagsOf(own, list))).addresses
+    const path = `/piko/v1/upstream/${ENDPOINT}`
+    return (await knock(upstream, { path, upgrade: true, fields })).status
+  })
+  expect(await Promise.all(statuses)).toEqual([401, 401, 401])
+})
+
+test('a cold start waits neither for refused addresses nor for starting nodes', async () => {
+  const list = await Promise.all([1, 2, 3, 4].map(freeAddress))
+  const starts = list.slice(1).map(async (own, i) => startMember(`n${i}`, flagsOf(own, list)))
+  for (const node of await Promise.all(starts)) {
+    expect((await adminPage(node, '/metrics')).text).toContain('piko_node_uninformed 0')
+  }
+})
+
+test('a node with a silent address is not ready, and its ports are closed', async () => {
+  const [own, admin, upstream] = await Promise.all([freeAddress(), freeAddress(), freeAddress()])
+  const { log } = beginServer([
+    ...flagsOf(own, [own, await silentAddress()]),
+    '--admin.bind-addr',
+    formatHostPort(admin),
+    '--upstream.bind-addr',
+    formatHostPort(upstream),
+  ])
+  await log.logged('waiting for the nodes to join')
+  expect((await fetch(`http://${formatHostPort(admin)}/ready`)).status).toBe(503)
+  await expect(fetch(`http://${formatHostPort(upstream)}`)).rejects.toMatchObject({
+    cause: { code: 'ECONNREFUSED' },
+  })
+})
+
+test('a lone node does not wait for the address that it had before', async () => {
+  const flags = flagsOf(await freeAddress(), [await silentAddress()])
+  const alone = ['--no-cluster.wait-for-silent', '--no-cluster.abort-if-join-fails']
+  const node = await startMember('n1', [...flags, ...alone])
+  expect(await metricOf(node, 'piko_node_uninformed')).toBe(0)
+})
+
+test('after the timeout a node begins, and says so while an address is silent', async () => {
+  const own = await freeAddress()
+  const silent = await silentAddress()
+  const node = await startMember('n1', flagsOf(own, [own, silent], '100ms'))
+  expect(await metricOf(node, 'piko_node_uninformed')).toBe(1)
+  expect(JSON.stringify(await new ApiClient(node).get('listEvents'))).toContain('node.uninformed')
+  expect(await metricOf(node, 'piko_problem{code="uninformed"}')).toBe(1)
+
+  silent.close()
+  await node.log.logged('caught up with the cluster')
+  expect(await metricOf(node, 'piko_node_uninformed')).toBe(0)
+  expect(await metricOf(node, 'piko_problem{code="uninformed"}')).toBe(0)
+})

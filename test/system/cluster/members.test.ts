@@ -1,0 +1,91 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { formatHostPort } from '../../../src/std/host-port.ts'
+import { freeAddress, startNodeProcess } from '../../support/cluster.ts'
+import {
+  enrollAt,
+  ENROLLING,
+  makeJoinKey,
+  outcomeOf,
+  startEnrollingCluster,
+  startEnrollingNode,
+} from '../../support/enrollment.ts'
+import { atNode, runPiko } from '../../support/run-piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { stateFolder } from '../../support/state-folder.ts'
+
+/** Who counts for a majority. Partitions are in test/long-running/sim and test/infrastructure. */
+
+const PUMP = { params: { name: 'pump-1' } }
+const NO_MAJORITY = { retryable: true, message: expect.stringContaining('no majority') }
+
+test('a cluster that is scaled from three nodes to one keeps enrolling', async () => {
+  const [n1, n2, n3] = await startEnrollingCluster(3)
+  const joinKey = await makeJoinKey(n3)
+  await Promise.all([n1.stop(), n2.stop()])
+  expect(await outcomeOf(enrollAt(n3.url, 'pump-1', joinKey))).toBe('enrolled')
+  const members = [{ id: 'n3', present: true }]
+  expect(await n3.api.get('listMembers')).toMatchObject({ has_majority: true, members })
+})
+
+test('a restarted minority only renews and removes, until the others are forgotten', async () => {
+  const first = await startNodeProcess('n1', [...ENROLLING, `--state-dir=${stateFolder()}`])
+  const stateDir = `--state-dir=${stateFolder()}`
+  const before = await startEnrollingNode('n2', [
+    stateDir,
+    `--cluster.join=${formatHostPort(first.gossip)}`,
+  ])
+  const [joinKey, agentDir] = [await makeJoinKey(before, { uses: 2 }), stateFolder()]
+  expect(await outcomeOf(enrollAt(before.url, 'pump-1', joinKey, agentDir))).toBe('enrolled')
+  await first.program.stop('SIGKILL')
+  await before.stop()
+
+  const node = await startEnrollingNode('other-id', [stateDir])
+  const piko = async (...words) => runPiko([...words, atNode(node)])
+  expect(await piko('status', 'members', '--output=table')).toMatchObject({
+    stdout: expect.stringMatching(/n1 +no\nn2 +yes/),
+    stderr: expect.stringContaining('no majority'),
+  })
+  await expect(enrollAt(node.url, 'pump-2', joinKey)()).rejects.toMatchObject(NO_MAJORITY)
+  expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', agentDir))).toBe('enrolled')
+  expect(await node.api.get('removeAgent', PUMP)).toMatchObject({ missing_nodes: [{ id: 'n1' }] })
+  expect(await node.api.call('clearAgent', PUMP)).toMatchObject({ status: 503 })
+
+  const { stdout } = await piko('admin', 'forget-members', '--output=json')
+  expect(JSON.parse(stdout)).toEqual({ forgotten: ['n1'], members: ['other-id'] })
+  expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe('enrolled')
+  expect(await node.api.get('clearAgent', PUMP)).toEqual({ durable: true })
+})
+
+test('a node that is replaced at its address counts once', async () => {
+  const first = await startEnrollingNode('n1')
+  const joining = `--cluster.join=${formatHostPort(first.addresses.gossip)}`
+  const flags = [...ENROLLING, `--state-dir=${stateFolder()}`, joining]
+  const crashed = await startNodeProcess('n2', flags)
+  await crashed.program.stop('SIGKILL')
+  const address = `--cluster.gossip.bind-addr=${formatHostPort(crashed.gossip)}`
+  await startEnrollingNode('n3', [joining, address])
+  const ids = async () => (await first.api.get('listMembers')).members.map(({ id }) => id)
+  await expect.poll(ids).toEqual(['n1', 'n3'])
+})
+
+test('a node that should join others, and has met none, is no cluster of one', async () => {
+  const gossip = formatHostPort(await freeAddress())
+  const joining = [`--cluster.join=${gossip}`, '--cluster.abort-if-join-fails=false']
+  const node = await startEnrollingNode('n2', joining)
+  const joinKey = await makeJoinKey(node)
+  await expect(enrollAt(node.url, 'pump-1', joinKey)()).rejects.toMatchObject(NO_MAJORITY)
+  await startEnrollingNode('n1', [`--cluster.gossip.bind-addr=${gossip}`])
+  expect(await outcomeOf(enrollAt(node.url, 'pump-1', joinKey))).toBe('enrolled')
+})
+
+test('a damaged list of members ends the start, and names its file', async () => {
+  const folder = stateFolder()
+  writeFileSync(join(folder, 'members.json'), '{"ids":[7]}')
+  const ports = ['proxy', 'upstream', 'admin', 'cluster.gossip']
+  const flags = ports.map((port) => `--${port}.bind-addr=127.0.0.1:0`)
+  const program = new RunningProgram([BUNDLE, 'server', `--state-dir=${folder}`, ...flags])
+  const [, remedy] = await program.line(/members\.json cannot be read; (.*)/)
+  expect(remedy).toContain('move it away')
+})

@@ -1,0 +1,215 @@
+import { once } from 'node:events'
+import { brotliCompressSync, deflateSync, gzipSync, gunzipSync } from 'node:zlib'
+import { Hono } from 'hono'
+import { expect, test } from 'vitest'
+import { HttpService } from '../../support/http-service.ts'
+import { LogWatch } from '../../support/log-watch.ts'
+import { dialPort, ENDPOINT } from '../../support/piko.ts'
+import { ask, startNode, startServing } from '../../support/sdk.ts'
+
+/** Fetch handlers as upstreams: `serve`. */
+
+test('a handler sees the request as the client made it', async () => {
+  const { node, url } = await startNode()
+  await startServing(url, async (request, facts) => {
+    const { method, url: asked, headers } = request
+    const body = await request.text()
+    return Response.json({ method, asked, field: headers.get('x-field'), body, ...facts })
+  })
+  const response = await ask(node, '/a/b?c=d', {
+    method: 'PUT',
+    body: 'text',
+    headers: { 'x-field': 'value', 'x-request-id': 'r-1' },
+  })
+  expect(await response.json()).toEqual({
+    method: 'PUT',
+    asked: `http://127.0.0.1:${node.addresses.proxy.port}/a/b?c=d`,
+    field: 'value',
+    body: 'text',
+    endpoint: ENDPOINT,
+    requestId: 'r-1',
+    peerAddress: '127.0.0.1',
+    forwardedFor: ['127.0.0.1'],
+  })
+})
+
+test('status, fields and each cookie reach the client', async () => {
+  const { node, url } = await startNode()
+  await startServing(url, () => {
+    const headers = new Headers({ 'x-one': '1' })
+    headers.append('set-cookie', 'a=1; Path=/')
+    headers.append('set-cookie', 'b=2')
+    return new Response(null, { status: 207, headers })
+  })
+  const response = await ask(node)
+  expect(response.status).toBe(207)
+  expect(response.headers.get('x-one')).toBe('1')
+  expect(response.headers.getSetCookie()).toEqual(['a=1; Path=/', 'b=2'])
+})
+
+test('a Hono app is a handler', async () => {
+  const { node, url } = await startNode()
+  const app = new Hono()
+  app.get('/hello/:name', (context) => context.text(`hello ${context.req.param('name')}`))
+  await startServing(url, (request) => app.fetch(request))
+  expect(await (await ask(node, '/hello/you')).text()).toBe('hello you')
+})
+
+test('both bodies stream', async () => {
+  const { node, url } = await startNode()
+  await startServing(url, ({ body }) => new Response(body))
+  const client = await dialPort(node.addresses.proxy)
+  client.send(`POST / HTTP/1.1\r\nHost: ${ENDPOINT}.x\r\nContent-Length: 2\r\n\r\na`)
+  const [first] = (await once(client.socket, 'data')) as [Buffer]
+  let received = first.toString()
+  while (!received.endsWith('1\r\na\r\n')) {
+    received += String((await once(client.socket, 'data'))[0])
+  }
+  client.send('b')
+  while (!received.endsWith('0\r\n\r\n')) {
+    received += String((await once(client.socket, 'data'))[0])
+  }
+  expect(received).toContain('1\r\nb\r\n')
+})
+
+test('a handler learns that its client has left', async () => {
+  const { node, url } = await startNode(['--proxy.http.half-close-timeout', '500ms'])
+  const handled: AbortSignal[] = []
+  await startServing(url, async ({ signal }) => {
+    handled.push(signal)
+    await once(signal, 'abort')
+    return new Response('too late')
+  })
+  const client = new AbortController()
+  const asked = ask(node, '/', { signal: client.signal })
+  while (handled.length === 0) await new Promise(setImmediate)
+  const signal = handled[0] as AbortSignal
+  expect(signal.aborted).toBe(false)
+  client.abort()
+  await expect(asked).rejects.toThrow('aborted')
+  while (!signal.aborted) await new Promise(setImmediate)
+})
+
+test('a handler that fails answers 500, and says why in the log', async () => {
+  const { node, url } = await startNode()
+  const logger = new LogWatch()
+  await startServing(
+    url,
+    () => {
+      throw new Error('no database')
+    },
+    { logger },
+  )
+  const response = await ask(node)
+  expect(response.status).toBe(500)
+  expect(await response.text()).toBe('Internal Server Error\n')
+  expect(logger.fieldsOf('the handler failed')).toMatchObject([
+    { request: 'GET /', reason: 'no database', stack: expect.stringContaining('at ') as string },
+  ])
+})
+
+test.each([
+  ['TRACE', ENDPOINT],
+  ['GET', 'a_b%'],
+])('what is no request to fetch answers 400: %s with Host %s', async (method, host) => {
+  const { node, url } = await startNode()
+  const logger = new LogWatch()
+  await startServing(url, () => new Response('handled'), { logger })
+  const client = await dialPort(node.addresses.proxy)
+  client.send(`${method} / HTTP/1.1\r\nHost: ${host}\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
+  expect((await client.message()).start).toBe('HTTP/1.1 400 Bad Request')
+  expect(logger.count('the handler failed')).toBe(0)
+})
+
+test('an answer that breaks off never looks complete', async () => {
+  const { node, url } = await startNode()
+  const logger = new LogWatch()
+  let fail = (): void => {}
+  await startServing(
+    url,
+    () => {
+      const body = new ReadableStream({
+        start(controller) {
+          controller.enqueue(new TextEncoder().encode('begun'))
+          fail = () => controller.error(new Error('disk is gone'))
+        },
+      })
+      return new Response(body)
+    },
+    { logger },
+  )
+  const response = await ask(node)
+  fail()
+  await expect(response.text()).rejects.toThrow('terminated')
+  expect(logger.fieldsOf('the handler failed')).toMatchObject([{ reason: 'disk is gone' }])
+})
+
+const TEXT = 'text that gets shorter, shorter and shorter when it is compressed '.repeat(20)
+
+/** A service whose answer is encoded, whatever the client accepts. */
+async function encodingService(encoding: string, body: Buffer): Promise<string> {
+  const service = await HttpService.start((_request, response) => {
+    response.setHeader('Content-Encoding', encoding)
+    response.setHeader('Content-Length', body.length)
+    response.end(body)
+  })
+  return `http://127.0.0.1:${service.port}/`
+}
+
+test.each([
+  ['gzip', gzipSync(TEXT)],
+  ['deflate', deflateSync(TEXT)],
+  ['br', brotliCompressSync(TEXT)],
+  ['gzip, br', brotliCompressSync(gzipSync(TEXT))],
+])('a response that fetch has decoded reaches the client whole: %s', async (encoding, body) => {
+  const { node, url } = await startNode()
+  const service = await encodingService(encoding, body)
+  await startServing(url, async (request) => fetch(service, { headers: request.headers }))
+  const response = await ask(node, '/', { headers: { 'accept-encoding': encoding } })
+  expect(response.headers.get('content-encoding')).toBe(null)
+  expect(await response.text()).toBe(TEXT)
+})
+
+test('a response that fetch cannot decode keeps its coding', async () => {
+  const { node, url } = await startNode()
+  const service = await encodingService('x-own', Buffer.from(TEXT))
+  await startServing(url, async () => fetch(service))
+  const response = await ask(node)
+  expect(response.headers.get('content-encoding')).toBe('x-own')
+  expect(response.headers.get('content-length')).toBe(String(TEXT.length))
+  expect(await response.text()).toBe(TEXT)
+})
+
+test('a response to HEAD keeps what it says of the body', async () => {
+  const { node, url } = await startNode()
+  const body = gzipSync(TEXT)
+  const service = await encodingService('gzip', body)
+  await startServing(url, async ({ method }) => fetch(service, { method }))
+  const response = await ask(node, '/', { method: 'HEAD' })
+  expect(response.headers.get('content-encoding')).toBe('gzip')
+  expect(response.headers.get('content-length')).toBe(String(body.length))
+})
+
+test('a body that the handler itself has encoded stays so', async () => {
+  const { node, url } = await startNode()
+  const headers = { 'content-encoding': 'gzip' }
+  await startServing(url, () => new Response(gzipSync(TEXT), { headers }))
+  const client = await dialPort(node.addresses.proxy)
+  client.send(`GET / HTTP/1.1\r\nHost: ${ENDPOINT}.x\r\n\r\n`)
+  expect(gunzipSync((await client.message()).body).toString()).toBe(TEXT)
+})
+
+test.each([
+  ['longer', '3'],
+  ['shorter', '5'],
+])('a body that is %s than its Content-Length breaks off', async (what, length) => {
+  const { node, url } = await startNode()
+  const logger = new LogWatch()
+  const headers = { 'content-length': length }
+  await startServing(url, () => new Response('four', { headers }), { logger })
+  await expect(ask(node).then(async (response) => response.text())).rejects.toThrow(
+    /fetch failed|terminated/,
+  )
+  const [{ reason } = { reason: undefined }] = logger.fieldsOf('the handler failed')
+  expect(reason).toContain(what === 'longer' ? 'longer than' : 'ends at 4 bytes')
+})

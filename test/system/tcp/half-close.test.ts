@@ -1,0 +1,123 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
+import { Readable } from 'node:stream'
+import { buffer, text } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { dial } from '../../../src/sdk/index.ts'
+import { WebSocketStream } from '../../../src/websocket/tcp-stream.ts'
+import { DELIVERY_MS, WebSocketTransport } from '../../../src/websocket/transport.ts'
+import { ENDPOINT } from '../../support/piko.ts'
+import { BUNDLE } from '../../support/running-program.ts'
+import { startForward, startTcpEdge } from '../../support/tcp.ts'
+
+/** One direction of a TCP connection goes on after the other has ended. */
+
+const PIECE = Buffer.alloc(64 * 1024)
+const PIECES = 320
+
+const upload = () => Readable.from(Array.from({ length: PIECES }, () => PIECE))
+
+/** A service that says `bye` and ends its side at once. It resolves with its first connection. */
+async function start() {
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    socket.on('error', () => {}).end('bye')
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  const { proxy } = (await startTcpEdge('one node', server.address())).edge.addresses
+  const accepted = once(server, 'connection').then(([socket]) => socket)
+  return { proxy, url: `http://127.0.0.1:${proxy.port}`, accepted }
+}
+
+function stdio(url) {
+  const child = spawn(process.execPath, [
+    BUNDLE,
+    'forward',
+    'stdio',
+    ENDPOINT,
+    '--connect.url',
+    url,
+  ])
+  onTestFinished(() => void child.kill('SIGKILL'))
+  child.stdin.on('error', () => {})
+  return { child, exited: once(child, 'exit') }
+}
+
+/** Each sends its upload only after the end of the service has arrived. */
+const CLIENTS = {
+  async 'forward stdio'({ url }) {
+    const { child, exited } = stdio(url)
+    expect(await text(child.stdout)).toBe('bye')
+    await pipeline(upload(), child.stdin)
+    expect(await exited).toEqual([0, null])
+  },
+  async 'forward tcp'({ proxy }) {
+    const socket = connect({ ...(await startForward(proxy)).address, allowHalfOpen: true })
+    await once(socket.resume(), 'end')
+    await pipeline(upload(), socket)
+  },
+  async dial({ url }) {
+    const connection = await dial(ENDPOINT, { url, allowHalfOpen: true })
+    await once(connection.resume(), 'end')
+    await pipeline(upload(), connection)
+  },
+}
+
+test.each(Object.keys(CLIENTS))('%s delivers all to a service that ended first', async (name) => {
+  const scene = await start()
+  const received = scene.accepted.then(async (socket) => (await buffer(socket)).length)
+  const [count] = await Promise.all([received, CLIENTS[name](scene)])
+  expect(count).toBe(PIECES * PIECE.length)
+})
+
+test('forward stdio ends a pipe of the shell when the service ends, and goes on', async () => {
+  const { url, accepted } = await start()
+  const command = [process.execPath, BUNDLE, 'forward', 'stdio', ENDPOINT, '--connect.url', url]
+  const shell = spawn('sh', ['-c', '"$@" | (cat; echo " and out")', 'sh', ...command])
+  onTestFinished(() => void shell.stdin.destroy())
+  let heard = ''
+  shell.stdout.on('data', (bytes) => (heard += String(bytes)))
+  await expect.poll(() => heard).toBe('bye and out\n')
+  shell.stdin.end('more')
+  expect(await text(await accepted)).toBe('more')
+})
+
+test('forward stdio fails when a service that ended first takes no more', async () => {
+  const { url, accepted } = await start()
+  const { child, exited } = stdio(url)
+  await text(child.stdout)
+  ;(await accepted).resetAndDestroy()
+  upload().pipe(child.stdin)
+  expect(await exited).toEqual([1, null])
+})
+
+test('without allowHalfOpen, an upload that the end of the service cuts is an error', async () => {
+  const connection = await dial(ENDPOINT, { url: (await start()).url })
+  await expect(pipeline(upload(), connection.resume())).rejects.toThrow(Error)
+})
+
+test('an ended connection waits long for its peer to read the rest', async () => {
+  const server = createServer({ pauseOnConnect: true })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const socket = connect(server.address().port, '127.0.0.1')
+  const [[peer]] = await Promise.all([once(server, 'connection'), once(socket, 'connect')])
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => {
+    vi.useRealTimers()
+    peer.destroy()
+    server.close()
+  })
+  const transport = new WebSocketTransport(socket, new Uint8Array(0), 'client')
+  const stream = new WebSocketStream(transport, { halfCloses: true })
+  const closed = new Promise((resolve) => (stream.whenClosed = resolve))
+  stream.attach({ data() {}, end() {}, drain() {}, reset() {} })
+  stream.emptyMessage()
+  stream.write(Buffer.from('last bytes'))
+  stream.end()
+  await vi.advanceTimersByTimeAsync(DELIVERY_MS - 1)
+  expect(socket.destroyed).toBe(false)
+  await vi.advanceTimersByTimeAsync(1)
+  expect(String(await closed)).toContain('did not take the last bytes')
+})

@@ -1,0 +1,18 @@
+import { expect, test } from 'vitest'
+import { TestAuthority } from '../../support/certificates.ts'
+import { startAgent, startServer } from '../../support/piko.ts'
+
+test('a client that distrusts the certificate is not logged as a timeout', async () => {
+  const { cert, key } = new TestAuthority().issue()
+  const node = await startServer(['--upstream.tls.cert', cert, '--upstream.tls.key', key])
+  const { upstream } = node.addresses
+  const url = `https://localhost:${upstream.port}`
+  const agent = await startAgent(upstream, { port: 9 }, { flags: ['--connect.url', url] })
+  const { reason } = await agent.log.entry('disconnected', () => true)
+  expect(reason).toContain('its certificate is signed by an authority that is not trusted here')
+  expect(await node.log.entry('tls handshake failed', () => true)).toEqual({
+    port: 'upstream',
+    'client-ip': '127.0.0.1',
+    reason: 'the client closed the connection; it may not trust the certificate',
+  })
+})

@@ -1,0 +1,38 @@
+import { dirname } from 'node:path'
+import { expect, test } from 'vitest'
+import { startServer } from '../../support/piko.ts'
+import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { TlsSetup } from '../../support/tls-setup.ts'
+
+/** Agents trust what the system trusts, as the Go Piko's do. */
+
+const setup = new TlsSetup('TLS')
+const stranger = new TlsSetup('TLS')
+
+/** What an agent logs of its first attempt to connect. */
+async function outcome(env: Record<string, string>, flags: readonly string[] = []) {
+  const node = await startServer(setup.serverFlags)
+  const url = `--connect.url=https://localhost:${node.addresses.upstream.port}`
+  const args = [BUNDLE, 'agent', 'http', 'my-endpoint', '3000', url, ...flags]
+  const agent = new RunningProgram(args, { SSL_CERT_FILE: '', SSL_CERT_DIR: '', ...env })
+  const [, message] = await agent.line(/"msg":"((?:dis)?connected)"/)
+  return message
+}
+
+test.each([
+  ['SSL_CERT_FILE', { SSL_CERT_FILE: setup.authority.cert }],
+  ['SSL_CERT_DIR', { SSL_CERT_DIR: dirname(setup.authority.cert) }],
+  ['NODE_EXTRA_CA_CERTS', { NODE_EXTRA_CA_CERTS: setup.authority.cert }],
+])('an authority of %s is trusted', async (_name, env) => {
+  expect(await outcome(env as Record<string, string>)).toBe('connected')
+})
+
+test('an authority that the system does not trust is not', async () => {
+  expect(await outcome({ SSL_CERT_FILE: stranger.authority.cert })).toBe('disconnected')
+})
+
+test('with root_cas the system’s authorities are not asked', async () => {
+  const env = { SSL_CERT_FILE: setup.authority.cert }
+  const flags = [`--connect.tls.root-cas=${stranger.authority.cert}`]
+  expect(await outcome(env, flags)).toBe('disconnected')
+})

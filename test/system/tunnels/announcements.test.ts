@@ -1,0 +1,211 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { IncomingHttpHeaders, Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { hostname } from 'node:os'
+import { expect, onTestFinished, test } from 'vitest'
+import { parseAgent } from '../../../src/protocol/agent-announcement.ts'
+import type { AgentAnnouncement } from '../../../src/protocol/agent-announcement.ts'
+import { AGENT_FIELD } from '../../../src/protocol/header-fields.ts'
+import { GOSSIPED_FEATURES, NODE_FEATURES_VALUE } from '../../../src/protocol/node-announcement.ts'
+import { listen } from '../../../src/sdk/index.ts'
+import { ListenerTunnel } from '../../../src/sdk/tunnels/listener-tunnel.ts'
+import { MuxShared } from '../../../src/mux/mux-connection.ts'
+import { acceptWebSocket } from '../../../src/websocket/accept.ts'
+import type { Transport } from '../../../src/mux/transport.ts'
+import { adminPage, metricOf, startCluster } from '../../support/cluster.ts'
+import { HttpService } from '../../support/http-service.ts'
+import { send } from '../../support/http-client.ts'
+import { ENDPOINT, startAgent, startServer, startTcpAgent } from '../../support/piko.ts'
+import type { RunningServer } from '../../support/piko.ts'
+import { startListener, startNode } from '../../support/sdk.ts'
+import { dial, lineNames, lineValue } from '../../support/wire.ts'
+
+/** What agents, SDK programs and nodes tell each other of themselves, and what comes of it. */
+
+const ID = '0123456789abcdef0123456789abcdef'
+
+/** A node of which only the handshakes are seen: it says how many nodes the cluster has. */
+class HandshakeRecorder {
+  readonly seen: IncomingHttpHeaders[] = []
+  private readonly server: Server = createServer()
+  private readonly transports: Transport[] = []
+  private wake = (): void => {}
+
+  static async start(nodes = '1'): Promise<HandshakeRecorder> {
+    const recorder = new HandshakeRecorder()
+    const { server } = recorder
+    const fields = () => ({
+      'x-piko-node': `n${recorder.seen.length}`,
+      'x-piko-cluster': nodes,
+    })
+    server.on('upgrade', (request, socket, head) => {
+      acceptWebSocket(request, { socket, head, fields: fields() }, (transport) => {
+        transport.start({ bytes() {}, drained() {}, transportClosed() {} })
+        recorder.transports.push(transport)
+        recorder.seen.push(request.headers)
+        recorder.wake()
+      })
+    })
+    server.listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    onTestFinished(() => {
+      recorder.cut()
+      server.close()
+    })
+    return recorder
+  }
+
+  get at() {
+    return { host: '127.0.0.1', port: (this.server.address() as AddressInfo).port }
+  }
+
+  cut(): void {
+    for (const transport of this.transports.splice(0)) transport.destroy()
+  }
+
+  /** What the first `count` handshakes announced. */
+  async announced(count: number): Promise<AgentAnnouncement[]> {
+    while (this.seen.length < count) {
+      await new Promise<void>((resolve) => {
+        this.wake = resolve
+      })
+    }
+    return this.seen.map((headers) => {
+      const agent = parseAgent(String(headers[AGENT_FIELD]))
+      if ('error' in agent) throw new Error(agent.error)
+      return agent
+    })
+  }
+}
+
+test('an agent keeps the id of a listener over reconnects; each listener has its own', async () => {
+  const node = await HandshakeRecorder.start()
+  await startAgent(node.at, { port: 1 })
+  const [first] = await node.announced(1)
+  node.cut()
+  const [, again] = await node.announced(2)
+  expect(again).toEqual(first)
+  await startTcpAgent(node.at, { port: 1 })
+  const other = (await node.announced(3))[2]
+  expect(other?.listenerId).not.toBe(first?.listenerId)
+  expect(other?.name).toBe(first?.name)
+})
+
+test('an agent has the name of its host, or that of connect.name', async () => {
+  const node = await HandshakeRecorder.start()
+  await startAgent(node.at, { port: 1 })
+  await startAgent(node.at, { port: 1 }, { flags: ['--connect.name=Presse 7, Köln'] })
+  const agents = await node.announced(2)
+  expect(agents.map(({ name }) => name)).toEqual([hostname(), 'Presse 7, Köln'])
+})
+
+test('agents say how they keep logins apart', async () => {
+  const node = await HandshakeRecorder.start()
+  await startAgent(node.at, { port: 1 })
+  await startTcpAgent(node.at, { port: 1 })
+  const [http, tcp] = await node.announced(2)
+  const aboutPins = [http, tcp].map((agent) =>
+    (['connection-id', 'connection-per-stream'] as const).map((name) => agent?.features.has(name)),
+  )
+  expect(aboutPins).toEqual([
+    [true, false],
+    [false, true],
+  ])
+})
+
+test.each(['tunnels', 'connections'])(
+  'all %s of a listener of the SDK have its id',
+  async (option) => {
+    const node = await HandshakeRecorder.start('2')
+    const options = { url: `http://127.0.0.1:${node.at.port}`, [option]: 2 }
+    const listener = await listen(ENDPOINT, options)
+    onTestFinished(async () => listener.shutdown())
+    const [one, two] = await node.announced(2)
+    expect(one?.listenerId).toMatch(/^[0-9a-f]{32}$/)
+    expect(two).toEqual(one)
+    expect(one?.features.has('moves-first')).toBe(true)
+  },
+)
+
+test('a node keeps what an agent told, and tells it what it understands', async () => {
+  const { node, url } = await startNode()
+  await startListener(url)
+  expect(node.log.fieldsOf('upstream connected')).toEqual([
+    expect.objectContaining({
+      'listener-id': expect.stringMatching(/^[0-9a-f]{32}$/),
+      platform: `${process.platform}-${process.arch}`,
+    }),
+  ])
+  const connected = await new Promise<ListenerTunnel>((resolve, reject) => {
+    const tunnel = new ListenerTunnel(
+      {
+        url,
+        endpointId: ENDPOINT,
+        connectTimeoutMs: 5_000,
+        runtime: new MuxShared(),
+        announcement: { 'x-piko-agent': `id="${ID}"` },
+      },
+      { accepted() {}, connected: () => resolve(tunnel), disconnected() {}, refused: reject },
+    )
+    onTestFinished(() => tunnel.destroy())
+    tunnel.start()
+  })
+  expect(connected.nodeFeatures.has('avoid-node')).toBe(true)
+})
+
+/** Opens a tunnel with these fields; resolves with the lines of the answer. */
+async function handshake(node: RunningServer, fields: string): Promise<readonly string[]> {
+  const wire = await dial(node.addresses.upstream)
+  onTestFinished(() => wire.reset())
+  wire.send(
+    `GET /piko/v1/upstream/${ENDPOINT} HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\n` +
+      'Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n' +
+      `Sec-WebSocket-Key: ${Buffer.alloc(16).toString('base64')}\r\n${fields}\r\n`,
+  )
+  const { start, lines } = await wire.head()
+  expect(start).toContain('101')
+  return lines
+}
+
+test('one that announced nothing is told nothing that it does not know', async () => {
+  const node = await startServer()
+  const silent = await handshake(node, 'x-piko-client: js\r\n')
+  expect(lineNames(silent)).not.toContain('x-piko-features')
+  const announced = await handshake(node, `x-piko-agent: id="${ID}"\r\n`)
+  expect(lineValue(announced, 'x-piko-features')).toBe(NODE_FEATURES_VALUE)
+})
+
+test.each([
+  ['malformed', 'x-piko-agent: id="unfinished\r\n'],
+  ['of a wrong type', 'x-piko-agent: id=7\r\n'],
+  ['longer than a kilobyte', `x-piko-agent: name="${'x'.repeat(1_024)}"\r\n`],
+  ['twice, and malformed together', `x-piko-agent: id="${ID}"\r\nx-piko-agent: (\r\n`],
+])('a field that is %s is ignored and counted; the listener is let in', async (_what, fields) => {
+  const node = await startServer()
+  await handshake(node, fields)
+  await node.log.logged('upstream connected')
+  expect(node.log.fieldsOf('x-piko-agent ignored')).toEqual([
+    expect.objectContaining({ 'endpoint-id': ENDPOINT, reason: expect.any(String) }),
+  ])
+  expect(await metricOf(node, 'piko_upstreams_announcements_ignored_total')).toBe(1)
+  expect(node.log.fieldsOf('upstream connected')[0]).not.toHaveProperty('listener-id')
+})
+
+test('nodes tell each other what they read and understand', async () => {
+  const [n1] = await startCluster(2)
+  const { text } = await adminPage(n1 as RunningServer, '/status/gossip/nodes/n2')
+  const { Entries } = JSON.parse(text) as { Entries: { key: string; value: string }[] }
+  const told = new Map(Entries.map(({ key, value }) => [key, value]))
+  expect(told.get('relay_version')).toBe('1')
+  for (const [key, value] of GOSSIPED_FEATURES) expect(told.get(key)).toBe(value)
+})
+
+test('requests come through tunnels with an announcement', async () => {
+  const node = await startServer()
+  const service = await HttpService.start((_request, response) => void response.end('here'))
+  onTestFinished(async () => service.close())
+  await startAgent(node.addresses.upstream, service)
+  await node.log.logged('upstream connected')
+  expect((await send(node.addresses.proxy)).status).toBe(200)
+})

@@ -1,0 +1,60 @@
+import { once } from 'node:events'
+import { createServer, type IncomingMessage } from 'node:http'
+import { expect, onTestFinished, test } from 'vitest'
+import { listen } from '../../../src/sdk/index.ts'
+import { DIALS_MAX } from '../../../src/sdk/tunnels/dial-queue.ts'
+import { acceptWebSocket } from '../../../src/websocket/accept.ts'
+
+/** How the listeners of one program dial. The campaign `storm` does it with 30,000 tunnels. */
+
+/** A server that has the handshakes of listeners answered by the test. */
+async function startPort(dialled: (request: IncomingMessage, head: Buffer) => void) {
+  const server = createServer().on('upgrade', (request, socket, head) => {
+    socket.on('error', () => {})
+    onTestFinished(() => void socket.destroy())
+    dialled(request, head)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  return `http://127.0.0.1:${server.address().port}`
+}
+
+/** Closes listeners after the test. */
+function testSignal(): AbortSignal {
+  const over = new AbortController()
+  onTestFinished(() => over.abort())
+  return over.signal
+}
+
+const QUIET = { debug() {}, info() {}, warn() {}, error() {} }
+
+test('listeners dial a few at a time, and their first tunnels before the second ones', async () => {
+  const count = DIALS_MAX * 2
+  const url = await startPort((request, head) => {
+    const node = request.headers['x-piko-avoid'] === undefined ? 'n1' : 'n2'
+    const fields = { 'x-piko-node': node, 'x-piko-cluster': '2' }
+    acceptWebSocket(request, { socket: request.socket, head, fields }, () => {})
+  })
+  // The token function is called at the beginning of each dial.
+  const order: number[] = []
+  const signal = testSignal()
+  const started = Array.from({ length: count }, async (_, i) => {
+    const token = () => String(order.push(i))
+    return listen(`device-${i}`, { url, token, signal })
+  })
+  expect(order).toHaveLength(DIALS_MAX)
+  await Promise.all(started)
+  await expect.poll(() => order.length).toBeGreaterThanOrEqual(count * 2)
+  expect(new Set(order.slice(0, count)).size).toBe(count)
+})
+
+test('a listener waits for as long as Retry-After asks', async () => {
+  const url = await startPort(({ socket }) => {
+    socket.end('HTTP/1.1 503 Busy\r\nRetry-After: 5\r\nContent-Length: 0\r\n\r\n')
+  })
+  const retryIn = await new Promise((resolve) => {
+    const warn = (_message, fields) => resolve(fields['retry-in'])
+    listen('device', { url, logger: { ...QUIET, warn }, signal: testSignal() }).catch(() => {})
+  })
+  expect(retryIn).toMatch(/^[5-7](\.\d+)?s/)
+})
