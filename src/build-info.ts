@@ -1,33 +1,36 @@
 import { VERSION } from './std/version.ts'
 
-/** Which Piko this is. */
+/** Identifies this build of Piko. */
 export interface BuildInfo {
   readonly version: string
-  /** The commit that it was built from; undefined where the build knew none. */
+  /** The Git commit it was built from, if the build recorded one. */
   readonly commit?: string
 }
 
-/** JSON in a bundle (scripts/bundle-program.ts), which has no files beside it. */
+/**
+ * Build metadata as JSON, inlined by scripts/bundle-program.ts because a bundle is a single file.
+ */
 declare const PIKO_BUILD: string | undefined
 
-/** The loader of a bundle provides it (scripts/bundle-chunks.ts). */
+/** Provided by the bundle's loader (scripts/bundle-chunks.ts). */
 declare const PIKO_TEXT: (() => string) | undefined
 
 /**
- * The bundle that runs, as the build wrote it; undefined in a source tree. Its file would not do:
- * an upgrade replaces it, the image changes its first line, and an executable has none.
+ * Returns the source of the running bundle exactly as it was built, or undefined when running from
+ * a source tree. Reading the bundle's file would not work: an upgrade replaces the file, the
+ * container image rewrites its first line, and a standalone executable has no such file.
  */
 export function bundleText(): string | undefined {
   return typeof PIKO_TEXT === 'undefined' ? undefined : PIKO_TEXT()
 }
 
-/** The package's version, and in a bundle the commit that it was built from. */
+/** Returns the package version and, in a bundle, the commit it was built from. */
 export function buildInfo(): BuildInfo {
   if (typeof PIKO_BUILD === 'undefined') return { version: VERSION }
   return JSON.parse(PIKO_BUILD) as BuildInfo
 }
 
-/** `0.4.0 (750e6f9ae2cd)` */
+/** Formats the version for display, e.g. `0.4.0 (750e6f9ae2cd)`. */
 export function versionText(): string {
   const { version, commit } = buildInfo()
   return commit === undefined ? version : `${version} (${commit})`

@@ -2,28 +2,28 @@ import { readFileSync } from 'node:fs'
 import type { StaticFile } from './net/http/static-pages.ts'
 
 /**
- * The files of a web page by their names, as the build made them (scripts/build-pages.ts);
- * `index.html` is the first.
+ * The files of a web UI, keyed by file name, as produced by scripts/build-pages.ts. `index.html` is
+ * the entry point.
  */
 export type PageFiles = Readonly<Record<string, StaticFile>>
 
-/** The pages of this build. */
+/** The web UIs included in this build. */
 export interface BuiltPages {
-  /** The dashboard of the admin port. */
+  /** The dashboard served on the admin port. */
   readonly dashboard: PageFiles
-  /** The page of an agent. */
+  /** The agent's web UI. */
   readonly agent: PageFiles
 }
 
-/** JSON in a bundle (scripts/bundle-program.ts), which has no files beside it. */
+/** The UI files as JSON, inlined by scripts/bundle-program.ts because a bundle is a single file. */
 declare const PIKO_PAGES: string | undefined
 
-/** The pages; without files in a source tree that was not built. */
+/** Returns the web UIs. They contain no files in a source tree that has not been built. */
 export function builtPages(): BuiltPages {
   return typeof PIKO_PAGES === 'undefined' ? pagesOfBuild() : (JSON.parse(PIKO_PAGES) as BuiltPages)
 }
 
-/** The build writes them to `dist` for a program that runs from its sources. */
+/** Reads the UI files that the build writes to `dist`. Used when running from source. */
 function pagesOfBuild(): BuiltPages {
   try {
     const path = new URL('../dist/pages.json', import.meta.url)

@@ -1,17 +1,18 @@
 #!/usr/bin/env node
-// Before anything else is loaded: by default SIGUSR1 opens Node's debugger to every user of the
-// machine, and SIGUSR2 ends the process. A listener replaces the default.
+// Install no-op handlers before loading anything else. By default, SIGUSR1 opens Node's debugger to
+// every user on the machine, and SIGUSR2 terminates the process.
 for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => {})
 
-// A terminal and service managers send signals to all processes of a program, so workers ignore
-// them. A program that lasts listens before the first turn of the event loop (run-program.ts), and
-// so gets the signals that came while it was loaded.
+// Terminals and service managers signal the whole process group, so workers ignore these signals.
+// Long-running commands install their handlers before the first event-loop iteration
+// (run-program.ts), so they also receive signals that arrived while modules were loading.
 const isWorker = process.env['PIKO_WORKER'] !== undefined
 if (isWorker || process.pid === 1 || /^(server|agent|forward)$/.test(process.argv[2] ?? '')) {
   for (const [signal, code] of Object.entries({ SIGHUP: 129, SIGINT: 130, SIGTERM: 143 })) {
     process.on(signal, () => {
       if (isWorker || process.listenerCount(signal) > 1) return
-      // No command listens, so the signal ends the process. The kernel drops it for process 1.
+      // No command handles the signal, so re-raise it to terminate. The kernel ignores it for PID
+      // 1, hence the explicit exit.
       process.removeAllListeners(signal).kill(process.pid, signal)
       process.exit(code)
     })
@@ -41,6 +42,6 @@ async function main(): Promise<number> {
   return streams.finish(code)
 }
 
-// Without `await`, which CommonJS, the format of the bundle, does not allow at the top level. The
-// process exits even if timers or sockets are still open.
+// The bundle is CommonJS, which has no top-level `await`. Exit explicitly, even if timers or
+// sockets are still open.
 void main().then((code) => process.exit(code))

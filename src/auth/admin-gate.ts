@@ -5,14 +5,15 @@ import type { Denied } from './denial.ts'
 import type { KeySharing } from './key-sharing.ts'
 
 /**
- * Why a token does not permit a request to the admin port; undefined when it does.
+ * Checks that a token has the scope required for an admin request. Returns the denial, or undefined
+ * if the request is allowed.
  *
  *     piko.admin     read, unshared key         read, shared key       write
  *     none           yes                        no                     no
  *     read           yes                        yes                    no
  *     write          yes                        yes                    yes
  *
- * The key of one of `auth.issuers` counts as shared.
+ * The keys of `auth.issuers` count as shared.
  */
 export function missingAdminScope(
   { admin, isMapped }: Pick<Grant, 'admin' | 'isMapped'>,
@@ -25,32 +26,34 @@ export function missingAdminScope(
 }
 
 /**
- * Decides about requests to the admin port. A key that other ports or tenants also use does not
- * prove that a token is meant for administration: such tokens need the claim `piko.admin`.
+ * Authenticates and authorizes requests to the admin port. If the signing key is also used by
+ * another port or a tenant, a valid signature does not prove that the token was issued for
+ * administration, so the token must carry the `piko.admin` claim.
  */
 export class AdminGate {
   private readonly gate: PortGate
   private readonly sharing: () => KeySharing | undefined
 
-  /** `sharing` returns undefined where no token is required. */
+  /** `getSharing` returns undefined if the admin port requires no token. */
   constructor(gate: PortGate, sharing: () => KeySharing | undefined) {
     this.gate = gate
     this.sharing = sharing
   }
 
-  /** Whether every request is admitted. */
+  /** True if authentication is disabled. */
   get isOpen(): boolean {
     return this.gate.isOpen
   }
 
-  /** Whether the token of an admitted request was revoked since. */
+  /** Whether the token of an admitted request has since been revoked. */
   isRevoked(identity: Identity): boolean {
     return 'refused' in this.gate.unlessRevoked(identity)
   }
 
   /**
-   * Decides synchronously when no token has to be verified or the token is cached. Never rejects.
-   * Without keys every request is admitted, with no grant; each route then decides about writes.
+   * Authorizes a request. Returns synchronously if no verification is needed or the token is
+   * cached, and never rejects. If no keys are configured, every request is admitted without a
+   * grant, and each route decides whether to allow writes.
    */
   admit(
     credentials: Credentials,

@@ -29,18 +29,18 @@ export interface AuthenticationOptions {
   readonly upstream: AuthConfig
   readonly admin: AuthConfig
   readonly tenants: readonly TenantConfig[]
-  /** Whether other nodes can tell this one of tenants that were made at run time. */
+  /** Whether tenants created at run time can be replicated to this node from its peers. */
   readonly learnsTenants?: boolean
   readonly logger: Logger
   readonly metrics: Metrics
 }
 
-/** The authentication of a node's ports: keys, verifiers, and a gate for each port. */
+/** Sets up authentication for a node: the keys, the token verifiers, and one gate per port. */
 export class Authentication {
   readonly proxy: ProxyGate
   readonly upstream: PortGate
   readonly admin: AdminGate
-  /** Counts refused requests and listeners. */
+  /** Counts rejected requests and listeners. */
   readonly refusals: RefusalCounts
   readonly revoked = new RevokedTokens()
   private readonly options: AuthenticationOptions
@@ -49,7 +49,7 @@ export class Authentication {
   private readonly verifiers = new Map<AuthConfig, TokenVerifier>()
   private readonly tenants: TenantVerifiers
   private readonly sources = new Map<AuthConfig | IssuerConfig, KeySource>()
-  /** Undefined until all keys are loaded, and where the admin port requires no token. */
+  /** Undefined until all keys are loaded, or if the admin port requires no token. */
   private sharing: KeySharing | undefined
 
   constructor(options: AuthenticationOptions) {
@@ -57,7 +57,7 @@ export class Authentication {
     const { metrics, logger, tenants } = options
     this.tokens = metrics.counterFamily(
       'piko_auth_tokens_total',
-      'Tokens verified, by how: by their signature, or from the cache.',
+      'Tokens verified, by method: signature check or cache hit.',
       ['how'],
     )
     const loads = metrics.counterFamily(
@@ -65,11 +65,11 @@ export class Authentication {
       'Attempts to load a key set (JWKS).',
       ['result'],
     )
-    // Both from the start: the first failure is an increase, not a new time series.
+    // Initialize both series, so that the first failure shows up as an increase.
     for (const result of ['loaded', 'failed']) loads.with(result)
     this.refusals = metrics.counterFamily(
       'piko_auth_refusals_total',
-      'Requests and listeners that were refused.',
+      'Requests and listeners rejected by authentication.',
       ['port', 'reason'],
     )
     const { refusals, revoked } = this
@@ -109,7 +109,7 @@ export class Authentication {
     this.admin = new AdminGate(gate, () => this.sharing)
   }
 
-  /** Loads the keys and the JWT library. Rejects when a file of keys cannot be used. */
+  /** Loads the keys and the JWT library. Rejects if a key file is unusable. */
   async start(): Promise<void> {
     this.logRequirements()
     const verifiers = Array.from(this.verifiers.values(), async (each) => each.start())
@@ -119,7 +119,7 @@ export class Authentication {
     this.sharing = new KeySharing(own, this.sharersOfAdmin(), this.options.logger)
   }
 
-  /** Adds or replaces a tenant that was made at run time; undefined deletes it. */
+  /** Adds or replaces a tenant created at run time. Passing undefined deletes the tenant. */
   setTenant(id: string, tenant: TenantConfig | undefined): void {
     const name = `tenant ${id}`
     this.sharing?.remove(name)
@@ -128,8 +128,9 @@ export class Authentication {
   }
 
   /**
-   * A verifier for the tokens that an OpenID provider gives to clients of the proxy port. It leaves
-   * the audience to its caller, and keeps the keys loaded until `close`.
+   * Creates a verifier for the access tokens that an OIDC provider issues to clients of the proxy
+   * port. The verifier does not check the audience; the calling code must. Its keys stay loaded
+   * until `close`.
    */
   providerVerifier(location: IssuerLocation, readGrant: GrantReader): ProviderVerifier {
     const { jwks, leewayMs } = this.options.proxy
@@ -140,17 +141,17 @@ export class Authentication {
     )
   }
 
-  /** The tenants that list the domain. */
+  /** Returns the ids of the tenants that list the domain. */
   claimantsOf(domain: string): readonly string[] {
     return this.tenants.claimantsOf(domain)
   }
 
-  /** The longest time for which a port or a tenant accepts a token after its `exp`. */
+  /** The largest leeway of any port or tenant: how long a token may be accepted after its `exp`. */
   get leewayMs(): number {
     return this.settings().reduce((longest, [, auth]) => Math.max(longest, auth.leewayMs), 0)
   }
 
-  /** The state of each key set. */
+  /** Returns the status of each key set (JWKS). */
   keySets(): KeySetStatus[] {
     return this.keys.keySets()
   }
@@ -159,7 +160,10 @@ export class Authentication {
     this.keys.close()
   }
 
-  /** The length of each present HMAC key, those of key sets too, by the setting that has it. */
+  /**
+   * Returns the length of every loaded HMAC key, including those from key sets, with the name of
+   * the auth section it belongs to.
+   */
   hmacKeyLengths(): { auth: string; bytes: number }[] {
     return this.settings().flatMap(([name, auth]) =>
       (this.sources.get(auth)?.keys ?? []).flatMap(({ key: { symmetricKeySize: bytes } }) =>
@@ -168,7 +172,7 @@ export class Authentication {
     )
   }
 
-  /** The settings of all ports and tenants, with their names. */
+  /** Returns the auth sections of all ports and tenants, each with a display name. */
   private settings(): (readonly [string, AuthConfig])[] {
     const { proxy, upstream, admin } = this.options
     const tenants = [...this.tenants.all()]
@@ -181,8 +185,8 @@ export class Authentication {
   }
 
   /**
-   * Logs which ports require a token: a key whose environment variable was unset leaves its port
-   * open.
+   * Logs which ports require a token. This helps operators notice a port that was left open because
+   * its key came from an unset environment variable.
    */
   private logRequirements(): void {
     const { proxy, upstream, admin, tenants, logger } = this.options
@@ -195,7 +199,7 @@ export class Authentication {
     for (const [name, auth] of this.settings()) this.warnOfWeakKey(name, auth)
   }
 
-  /** Existing configurations have such keys: they keep working. */
+  /** Only warns, because existing configurations use short keys and must keep working. */
   private warnOfWeakKey(name: string, { hmacSecretKey: key }: AuthConfig): void {
     if (!key.isSet || key.byteLength >= HMAC_BYTES_MIN) return
     this.options.logger.warn(
@@ -206,8 +210,8 @@ export class Authentication {
   }
 
   /**
-   * Compares the admin port's keys with those of ports and tenants whose tokens have the same
-   * audience and issuer.
+   * Returns the ports and tenants that might share a key with the admin port: those whose tokens
+   * cannot be distinguished from admin tokens by audience or issuer.
    */
   private sharersOfAdmin(): KeySharer[] {
     const { proxy, upstream } = this.options
@@ -279,14 +283,17 @@ export class Authentication {
   }
 }
 
-/** Whether audience or issuer differ: then neither port accepts tokens of the other. */
+/** Whether the audiences or issuers differ, so that neither side accepts the other's tokens. */
 function areToldApart(one: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
   const differ = (a: string, b: string) => a !== '' && b !== '' && a !== b
   const issuers = 'jwks' in other ? [other.issuer] : spellingsOf(other.issuer)
   return differ(one.audience, other.audience) || issuers.every((each) => differ(one.issuer, each))
 }
 
-/** A set that is found by discovery is taken to be any set at its issuer's origin. */
+/**
+ * Whether both sections use the same key set. A key set located through OIDC discovery is assumed
+ * to match any key set URL on the issuer's origin.
+ */
 function haveSameSet({ jwks }: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
   if (jwks.endpoint === '') return false
   const { href, origin } = new URL(jwks.endpoint)

@@ -2,26 +2,26 @@ import { flag } from '../config/schema/number-fields.ts'
 import type { ConfigOf, Diagnostic, Section } from '../config/schema/section.ts'
 import { text } from '../config/schema/text-fields.ts'
 
-/** The settings of a provider or an issuer that say which of its claims describe a caller. */
+/** Settings, shared by login providers and issuers, that select the claims describing a caller. */
 export const callerFields = {
   nameClaim: text({
     ifEmpty: 'deliberate',
     help:
-      "The claim with the caller's name for services and logs, such as preferred_username or " +
-      'upn. By default, and for a caller without it, sub.',
+      "Claim that holds the caller's name as shown to services and in logs, such as " +
+        'preferred_username or upn. Falls back to sub if unset or missing from the token.',
   }),
   emailClaim: text({
     ifEmpty: 'deliberate',
-    help: "The claim with the caller's address. By default email.",
+    help: "Claim that holds the caller's email address. Defaults to email.",
   }),
   groupsClaim: text({
     ifEmpty: 'deliberate',
-    help: "The claim with the caller's groups, such as realm_access/roles. By default groups.",
+    help: "Claim that holds the caller's groups, such as realm_access/roles. Defaults to groups.",
   }),
   trustEmail: flag({
     help:
-      'Whether an address counts without the claim email_verified. Set it only if users cannot ' +
-      'choose their address at the provider.',
+      'Trust email addresses without the email_verified claim. Enable this only if users ' +
+        'cannot choose their own address at the provider.',
   }),
 }
 

@@ -16,7 +16,7 @@ function mappingOf(mapping: object): ClaimMapping {
 
 const account = (rest: string) => ({ sub: `system:serviceaccount:${rest}` })
 
-test('the parts of a claim fill the permissions, and nothing else is permitted', () => {
+test('values captured from a claim are substituted into the permissions, and nothing else is granted', () => {
   const mapping = mappingOf({
     claims: ACCOUNT,
     listen: ['{ns}--{name}'],
@@ -35,14 +35,14 @@ test('the parts of a claim fill the permissions, and nothing else is permitted',
 })
 
 test.each(['a:*', '*:b', 'a:b*', 'a--b:c', 'a:b--c', 'a-:b', 'a:-b', 'a:b:c', 'a:', ':b', 'a:b/c'])(
-  'the account %s matches nothing',
+  'the service account %s matches no mapping',
   (rest) => {
     const mapping = mappingOf({ claims: ACCOUNT, listen: ['{ns}--{name}'] })
     expect(mapping.permissionsOf(account(rest))).toBeUndefined()
   },
 )
 
-test('no account reaches the endpoint of another, nor the namespace of another', () => {
+test("a service account cannot reach another account's endpoint or namespace", () => {
   const mapping = mappingOf({ claims: ACCOUNT, listen: ['{ns}--{name}'], connect: ['{ns}--*'] })
   const part = fc.string({ unit: fc.constantFrom('a', '-'), minLength: 1, maxLength: 3 })
   const property = fc.property(part, part, part, part, (ns, name, otherNs, otherName) => {
@@ -55,7 +55,7 @@ test('no account reaches the endpoint of another, nor the namespace of another',
   fc.assert(property, { numRuns: 5_000 })
 })
 
-test('all claims must match: nested ones, lists, numbers, and prefixes', () => {
+test('all claims must match, including nested claims, lists, numbers and prefixes', () => {
   const mapping = mappingOf({
     claims: {
       sub: 'repo:acme/{repo}:*',
@@ -83,7 +83,7 @@ test('all claims must match: nested ones, lists, numbers, and prefixes', () => {
   }
 })
 
-test('a list gives at most 100 matches, and one tenant', () => {
+test('a list claim yields at most 100 matches and only one tenant', () => {
   const groups = Array.from({ length: 101 }, (_, index) => `g${index}`)
   const claims = { groups: '{group}' }
   const mapping = mappingOf({ claims, listen: ['{group}'] })
@@ -105,12 +105,12 @@ test.each([
   [{ mappings: [{ claims: ACCOUNT, listen: ['{ns}*'] }] }, 'needs a separator'],
   [{ mappings: [{ ...ANY, hosts: ['https://a'] }] }, 'is not a host'],
   [{ mappings: [{ ...ANY, tenant: '*' }] }, 'is not the id of a tenant'],
-])('an issuer with %j is refused', (change, text) => {
+])('an issuer with %j is rejected', (change, text) => {
   const issuers = JSON.parse(JSON.stringify([{ ...ISSUER, mappings: [ANY], ...change }]))
   expect(() => loadValue(authSection, { issuers })).toThrow(text)
 })
 
-test('an issuer is defined once, and there are at most 100', () => {
+test('duplicate issuers and more than 100 issuers are rejected', () => {
   const issuers = Array.from({ length: 101 }, (_, index) => ({
     ...ISSUER,
     issuer: `https://${index}.example.com`,

@@ -12,16 +12,19 @@ import type { Grant } from './grant.ts'
 import { readHosts } from './host-grant.ts'
 import { conditionOf, type MappingConfig } from './issuer-settings.ts'
 
-/** The part of a grant that says what its token may do. */
+/** The part of a grant that describes what the token may do. */
 export type Permissions = Pick<Grant, 'listen' | 'connect' | 'hosts' | 'admin' | 'tenantId'>
 
-/** The most ways in which the lists among a token's claims match; further ones give nothing. */
+/** Maximum number of matching combinations of list-valued claims. Further matches are ignored. */
 const MATCHES_MAX = 100
 
-/** One label in lower case: other values would reach below a host, or name another one's. */
+/**
+ * A single lowercase DNS label. Other values could expand to a deeper subdomain or to someone
+ * else's host.
+ */
 const LABEL = /^[a-z\d-]+$/
 
-/** Gives permissions to the tokens of an issuer whose claims match. */
+/** Grants permissions to an issuer's tokens when their claims match the configured patterns. */
 export class ClaimMapping {
   private readonly conditions: readonly (readonly [claim: string, ClaimTemplate])[]
   private readonly listen: readonly ClaimTemplate[]
@@ -29,7 +32,7 @@ export class ClaimMapping {
   private readonly hosts: readonly ClaimTemplate[]
   private readonly tenant: ClaimTemplate
   private readonly admin: Grant['admin']
-  /** The placeholders in all permissions, and the separators among them. */
+  /** The placeholder names and separators used in all permission templates. */
   private readonly names: readonly string[]
   private readonly separators: readonly string[]
 
@@ -45,13 +48,13 @@ export class ClaimMapping {
     this.separators = templates.flatMap(separatorsOf)
   }
 
-  /** Undefined when the claims do not match. */
+  /** Returns the permissions for these claims, or undefined if the claims do not match. */
   permissionsOf(claims: Claims): Permissions | undefined {
     const matches = this.matchesOf(claims).filter((values) => this.areSafe(values))
     const filled = (templates: readonly ClaimTemplate[]): string[] => [
       ...new Set(matches.flatMap((values) => templates.map((each) => fillTemplate(each, values)))),
     ]
-    // A token belongs to one tenant.
+    // A token can belong to only one tenant.
     const [tenantId, ...otherTenants] = filled([this.tenant])
     if (tenantId === undefined || otherTenants.length > 0) return undefined
     return {

@@ -1,21 +1,24 @@
 /**
- * A text with placeholders, which takes values out of a claim or puts them into a permission.
+ * A string with placeholders, used both to extract values from a claim and to substitute them into
+ * a permission.
  *
  *     system:serviceaccount:{ns}:{name}      literals  'system:serviceaccount:'  ':'  ''
  *     {ns}--*                                literals  ''  '--', and a prefix
  */
 export interface ClaimTemplate {
-  /** The texts before, between and after the placeholders: one more than `names`. */
+  /** The strings before, between and after the placeholders. One element longer than `names`. */
   readonly literals: readonly string[]
   readonly names: readonly string[]
-  /** It ends in `*`, which is not among the literals. */
+  /** Whether the template ends in `*`. The `*` is not part of `literals`. */
   readonly isPrefix: boolean
 }
 
-/** The values of placeholders, by name. */
+/** Placeholder values by name. */
 export type Values = ReadonlyMap<string, string>
 
-/** No wildcard, and nothing that separates the parts of a route key, a path or a subject. */
+/**
+ * A valid placeholder value: no wildcards, and no delimiters used in route keys, paths or subjects.
+ */
 const VALUE = /^[\w.-]{1,253}$/
 
 export function parseTemplate(text: string): ClaimTemplate {
@@ -28,7 +31,7 @@ export function parseTemplate(text: string): ClaimTemplate {
   }
 }
 
-/** What is wrong with a template, as the rest of a sentence about it. */
+/** Validates a template. Returns an error phrase to append to the template text, or undefined. */
 export function templateMistake(template: ClaimTemplate): string | undefined {
   if (template.literals.some((literal) => /[{}]/.test(literal))) {
     return 'has a brace that is not part of a placeholder such as {name}'
@@ -39,14 +42,14 @@ export function templateMistake(template: ClaimTemplate): string | undefined {
   return undefined
 }
 
-/** The literals that tell a placeholder's value from what varies after it. */
+/** Returns the literals that separate a placeholder from the next placeholder or `*`. */
 export function separatorsOf({ literals, isPrefix }: ClaimTemplate): readonly string[] {
   return literals.slice(1, isPrefix ? undefined : -1)
 }
 
 /**
- * Whether a value next to these separators can be read in one way only. It may not even overlap
- * with one: `a-` and `b` would give the same `a---b` as `a` and `-b`.
+ * Whether a value can be parsed unambiguously next to these separators. It must not contain or
+ * partially overlap a separator: with `--`, both (`a-`, `b`) and (`a`, `-b`) would produce `a---b`.
  */
 export function standsApart(value: string, separators: readonly string[]): boolean {
   return separators.every(
@@ -56,7 +59,10 @@ export function standsApart(value: string, separators: readonly string[]): boole
   )
 }
 
-/** `known` and the values in `text`; undefined if it does not match, or contradicts `known`. */
+/**
+ * Matches `text` against the template and returns `boundValues` plus the captured values. Returns
+ * undefined if the text does not match or conflicts with an already bound value.
+ */
 export function matchTemplate(
   template: ClaimTemplate,
   text: string,

@@ -1,15 +1,16 @@
 import { isObject } from '../std/shape.ts'
 
-/** The payload of a token, or what a provider's userinfo says. */
+/** A token's payload, or the response of a provider's userinfo endpoint. */
 export type Claims = Readonly<Record<string, unknown>>
 
-/** The claims in which providers put an address, whether they have verified it or not. */
+/** Claims in which providers put an email address, verified or not. */
 const ADDRESS_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
 
 /**
- * The values of a claim as texts: it may be one value or a list. A name reaches into objects by `/`
- * or `.`, as in `realm_access/roles`. Names have these signs themselves (`kubernetes.io/pod/name`),
- * so the longest name that the claims have counts at each level.
+ * Returns the values of a claim as strings. The claim may be a single value or a list. Nested
+ * claims are addressed with `/` or `.`, as in `realm_access/roles`. Claim names can themselves
+ * contain these characters (`kubernetes.io/pod/name`), so the longest existing name wins at each
+ * level.
  */
 export function claimValues(claims: Claims, name: string): string[] {
   const claim = claimAt(claims, name)
@@ -22,8 +23,8 @@ export function claimValues(claims: Claims, name: string): string[] {
 }
 
 /**
- * The other names by which an operator may know the subject: its addresses, and the values of the
- * claims that settings have `chosen`. They serve to take access away, never to give it.
+ * Returns other names an operator may know the subject by: its email addresses and the values of
+ * `configuredClaims`. Aliases are only used to revoke access, never to grant it.
  */
 export function aliasesOf(claims: Claims, chosen: readonly string[] = []): string[] {
   const first = (name: string): string[] => claimValues(claims, name).slice(0, 1)
@@ -32,10 +33,13 @@ export function aliasesOf(claims: Claims, chosen: readonly string[] = []): strin
   return [...aliases].filter((alias) => alias !== claims['sub'] && alias.length <= ALIAS_MAX)
 }
 
-/** The longest name that a revocation takes. */
+/** Maximum length of a subject name in a revocation. */
 const ALIAS_MAX = 255
 
-/** An address in small letters. Only ASCII changes: Unicode would turn the Kelvin sign into k. */
+/**
+ * Lowercases an email address. Only ASCII is affected, because Unicode case mapping would turn the
+ * Kelvin sign into `k`.
+ */
 export function foldedAddress(address: string): string {
   return address.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase())
 }
@@ -51,7 +55,10 @@ function claimAt(claims: Claims, name: string): unknown {
   return undefined
 }
 
-/** JSON may have held a larger integer, which now looks like its neighbours. */
+/**
+ * Whether the value is a number in the safe integer range. Larger integers lose precision when
+ * parsed from JSON, so distinct ids could compare equal.
+ */
 function isExact(value: unknown): value is number {
   return typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER
 }

@@ -2,24 +2,24 @@ import { TENANT_FIELD, TOKEN_FIELD } from '../protocol/header-fields.ts'
 import { fieldValue, type Fields, isField } from '../http/fields.ts'
 import type { Denied } from './denial.ts'
 
-/** The header field that held Piko's token. */
+/** The header that carried the Piko token. */
 export type TokenField = typeof TOKEN_FIELD | 'authorization'
 
-/** The credentials of a request, read once. */
+/** The credentials of a request, parsed once from its headers. */
 export interface Credentials {
   readonly token: string | Denied
-  /** The field of the token; undefined without one. */
+  /** The header that carried the token, if any. */
   readonly field: TokenField | undefined
-  /** '' when the request names no tenant. */
+  /** Empty if the request does not specify a tenant. */
   readonly tenantId: string
-  /** The client's address: verifications are shared fairly among addresses. */
+  /** The client IP. Verification capacity is shared fairly among client IPs. */
   readonly address: string
 }
 
 /**
- * Finds the token and the tenant among a request's fields. `x-piko-authorization` comes first, so
- * that `Authorization` stays free for the service. The first of several fields of the same name
- * counts.
+ * Extracts the token and tenant id from the request headers. `x-piko-authorization` takes
+ * precedence, which leaves `Authorization` free for the service. If a header is repeated, the first
+ * value wins.
  */
 export function findCredentials(fields: Readonly<Fields>, address: string): Credentials {
   let own = ''
@@ -38,12 +38,12 @@ export function findCredentials(fields: Readonly<Fields>, address: string): Cred
   return { token: { refused: 'missing-authorization' }, field: undefined, tenantId, address }
 }
 
-/** Whether a request has the field that names a tenant. */
+/** Whether the request has a tenant id header. */
 export function namesTenant(fields: Readonly<Fields>): boolean {
   return fieldValue(fields, TENANT_FIELD) !== undefined
 }
 
-/** RFC 6750 §2.1, but the scheme is case-sensitive, as in the Go Piko. */
+/** Parses a bearer credential (RFC 6750 §2.1). The scheme is case-sensitive, as in the Go Piko. */
 function tokenOf(value: string): string | Denied {
   const space = value.indexOf(' ')
   if (space < 0) return { refused: 'invalid-authorization' }

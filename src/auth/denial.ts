@@ -1,7 +1,9 @@
 import type { LocalReply } from '../net/http/local-reply.ts'
 import type { Grant, Scope } from './grant.ts'
 
-/** Why a request or listener is refused; the label of `piko_auth_refusals_total`. */
+/**
+ * Why a request or listener was rejected. Used as the `reason` label of `piko_auth_refusals_total`.
+ */
 export type RefusalReason =
   | 'missing-authorization'
   | 'invalid-authorization'
@@ -20,23 +22,26 @@ export type RefusalReason =
   | 'unknown-key'
   | 'busy'
 
-/** Marks the refusal of an invalid token, also in copies with further fields. */
+/** Property that marks an invalid-token response. It survives copies made to add headers. */
 const BAD_TOKEN = 'isBadToken'
 
-/** The response to each; status and text are a contract (compatibility, §1.3). */
+/**
+ * The response for each reason. Status codes and error strings are part of the public contract
+ * (compatibility, §1.3).
+ */
 export const DENIALS = {
   'missing-authorization': unauthorized('missing authorization'),
   'invalid-authorization': unauthorized('invalid authorization'),
   'unsupported-auth-type': unauthorized('unsupported auth type'),
   'invalid-token': { ...unauthorized('invalid token'), [BAD_TOKEN]: true },
   'expired-token': unauthorized('expired token'),
-  // Its `nbf` is a moment ahead. Listeners retry after a 401 that has Retry-After.
+  // The token's `nbf` is slightly in the future. Listeners retry a 401 that has Retry-After.
   'early-token': { ...unauthorized('invalid token'), fields: { 'Retry-After': '1' } },
   'revoked-token': unauthorized('revoked token'),
   'unmapped-token': unauthorized('no mapping matches the token'),
   'unknown-tenant': unauthorized('unknown tenant'),
   'endpoint-not-permitted': unauthorized('endpoint not permitted'),
-  // The token is valid, but its scope does not suffice (RFC 6750 §3.1).
+  // The token is valid but has insufficient scope (RFC 6750 §3.1).
   'admin-read-required': forbidden('admin scope required: piko.admin must be read or write'),
   'admin-write-required': forbidden('admin scope required: piko.admin must be write'),
   // The token may be valid: listeners retry after a 503 and give up after a 401.
@@ -59,24 +64,24 @@ function forbidden(error: string) {
   return { status: 403, error, kind: 'request' } as const
 }
 
-/** The outcome of a refusal. */
+/** A failed authentication or authorization. */
 export interface Denied {
   readonly refused: RefusalReason
-  /** For the node's log, never for the client. */
+  /** Details for the node's log. Never sent to the client. */
   readonly failed?: FailedClaim
 }
 
-/** The claim, or the member of the header, for which a token is refused. */
+/** The claim or JWT header parameter that caused a token to be rejected. */
 export interface FailedClaim {
   readonly claim: string
-  /** The token's value; undefined if it has none. */
+  /** The value in the token, or undefined if it is missing. */
   readonly found: unknown
-  /** The node's value. */
+  /** The value that the node expected. */
   readonly expected: unknown
   readonly subject?: unknown
 }
 
-/** The refusal of a token whose claim names another tenant than `expected`. */
+/** Builds the denial for a token whose tenant claim differs from `expected`. */
 export function foreignTenant({ tenantId: found, subject }: Grant, expected: string): Denied {
   return {
     refused: 'unknown-tenant',
@@ -84,19 +89,24 @@ export function foreignTenant({ tenantId: found, subject }: Grant, expected: str
   }
 }
 
-/** The refusal of a link where it does not belong, or of another token in the place of one. */
+/**
+ * Builds the denial for a share link token used in the wrong place, or for an ordinary token used
+ * as a share link.
+ */
 export function misplacedLink({ link: found, subject }: Grant, expected: string): Denied {
   return { refused: 'invalid-token', failed: { claim: 'piko.link', found, expected, subject } }
 }
 
-/** The refusal of a token whose grant does not cover the endpoint. */
+/** Builds the denial for a token whose grant does not cover the endpoint. */
 export function notPermitted(grant: Grant, scope: Scope, expected: string): Denied {
   const claim = `piko.${scope} or piko.endpoints`
   const failed = { claim, found: grant[scope], expected, subject: grant.subject }
   return { refused: 'endpoint-not-permitted', failed }
 }
 
-/** Whether a response refuses an invalid token; a client that is not abusive sends few of them. */
+/**
+ * Whether the response rejects an invalid token. Well-behaved clients rarely send invalid tokens.
+ */
 export function refusesBadToken(response: object | undefined): boolean {
   return response !== undefined && BAD_TOKEN in response
 }

@@ -13,19 +13,19 @@ function drained(queue: FairQueue<string>): string[] {
   return items
 }
 
-test('addresses take turns, and the items of each keep their order', () => {
+test("addresses are served round-robin, and each address's items stay in order", () => {
   const queue = filled(10, ['a1', 'a2', 'a3', 'b1', 'c1', 'c2'])
   expect(drained(queue)).toEqual(['a1', 'b1', 'c1', 'a2', 'c2', 'a3'])
   expect(queue.size).toBe(0)
 })
 
-test('a single address may fill the queue, and its next item is dropped', () => {
+test('a single address can fill the queue, after which its next item is dropped', () => {
   const queue = filled(3, ['a1', 'a2', 'a3'])
   expect(queue.add('a', 'a4')).toBe('a4')
   expect(drained(queue)).toEqual(['a1', 'a2', 'a3'])
 })
 
-test('a full queue drops the latest item of the longest line for a shorter line', () => {
+test('when full, the newest item of the longest per-address queue is evicted in favor of a shorter queue', () => {
   const queue = filled(4, ['a1', 'a2', 'a3', 'b1'])
   expect(queue.add('c', 'c1')).toBe('a3')
   expect(queue.add('b', 'b2')).toBe('b2')
@@ -33,7 +33,7 @@ test('a full queue drops the latest item of the longest line for a shorter line'
   expect(drained(queue)).toEqual(['a1', 'b1', 'c1', 'a2'])
 })
 
-test('removing an item leaves the others', () => {
+test('removing an item does not affect the other items', () => {
   const queue = filled(4, ['a1', 'a2', 'b1'])
   queue.remove('a', 'a1')
   queue.remove('b', 'b1')

@@ -37,7 +37,7 @@ test.each([
   [{ tenant_id: 1 }, 'malformed', 'malformed'],
   [[], 'malformed', 'malformed'],
   ['orders', 'malformed', 'malformed'],
-])('the claim %j gives %s, and where endpoints are required %s', (piko, lenient, required) => {
+])('the claim %j grants %s, or %s with require_endpoints', (piko, lenient, required) => {
   expect(scopes(piko)).toBe(lenient)
   expect(scopes(piko, strict)).toBe(required)
 })
@@ -54,6 +54,6 @@ test.each([
   [true, undefined],
   [['read'], undefined],
   [undefined, undefined],
-])('piko.admin: %j is the scope %s', (admin, scope) => {
+])('piko.admin: %j maps to the scope %s', (admin, scope) => {
   expect(readGrant({ piko: { admin } }, open)?.admin).toBe(scope)
 })

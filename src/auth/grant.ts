@@ -4,49 +4,54 @@ import { aliasesOf, type Claims } from './claims.ts'
 import { readHosts } from './host-grant.ts'
 import { isLink, readLink } from './link-claim.ts'
 
-/** The use of an endpoint: registering for it, or sending requests to it. */
+/** How a token may use an endpoint: listen on it, or send requests to it. */
 export type Scope = 'listen' | 'connect'
 
-/** The rights on the admin port that the claim `piko.admin` gives; `write` implies `read`. */
+/** Admin port access granted by the `piko.admin` claim. `write` implies `read`. */
 export type AdminScope = 'read' | 'write'
 
 /** The permissions of a valid token. */
 export interface Grant {
-  /** Endpoint ids, or beginnings of them that end in `*`; undefined allows all. */
+  /** Endpoint ids, or prefixes ending in `*`. Undefined allows all endpoints. */
   readonly listen: readonly string[] | undefined
   readonly connect: readonly string[] | undefined
-  /** Hosts that listeners may claim, for `covers`. */
+  /** Host patterns that listeners may claim. See `coversHost`. */
   readonly hosts: readonly string[]
-  /** Targets in networks that connections may ask for, as in an AllowList; undefined allows all. */
+  /** Network targets that connections may request, in AllowList syntax. Undefined allows all. */
   readonly targets?: readonly string[] | undefined
-  /** Undefined when the token has no such claim; AdminGate decides then. */
+  /** Undefined if the token has no `piko.admin` claim, in which case AdminGate decides. */
   readonly admin: AdminScope | undefined
-  /** Set in the token of a link: its host. Only `ProxyGate.examineLink` accepts such a token. */
+  /** The host of a share link token. Only `ProxyGate.examineLink` accepts these tokens. */
   readonly link?: string
-  /** The permissions are those of a mapping of `auth.issuers`, and nothing is implied. */
+  /**
+   * Set if the permissions come from an `auth.issuers` mapping, which grants nothing implicitly.
+   */
   readonly isMapped?: true
-  /** Set in the tokens that nodes give to an enrolled agent, whose name is `subject`. */
+  /** Set in tokens that nodes issue to an enrolled agent. `subject` is then the agent's name. */
   readonly agentPublicKey?: string
-  /** The id of its machine that this agent sent for the token; '' if it sent none. */
+  /** The machine id that the agent sent when requesting the token. Empty if it sent none. */
   readonly agentMachine?: string | undefined
-  /** The claims `sub` and `jti`, by which logs name the caller. */
+  /** The `sub` and `jti` claims, which identify the caller in logs. */
   readonly subject?: string | undefined
   readonly tokenId?: string | undefined
   /** See Revocable. */
   readonly aliases?: readonly string[] | undefined
-  /** Those of its issuer; undefined for a token of a port's or a tenant's own keys. */
+  /**
+   * The issuer's caller settings. Undefined if the token was verified with a port's or tenant's own
+   * keys.
+   */
   readonly callerSettings?: CallerSettings
-  /** The claim `iat`, in milliseconds since 1970; 0 without one. */
+  /** The `iat` claim as Unix time in ms, or 0 if missing. */
   readonly issuedAtMs?: number
-  /** The only tenant that the token is valid for; undefined for any. */
+  /** The tenant that the token is restricted to. Undefined means any tenant. */
   readonly tenantId: string | undefined
-  /** `exp` and the leeway, in milliseconds since 1970; infinite for a token without `exp`. */
+  /** `exp` plus the leeway, as Unix time in ms. Infinity if the token has no `exp`. */
   readonly expiresAtMs: number
   /** The fingerprint of the key that verified the token. */
   readonly keyFingerprint: string
 }
 
-/** The settings and the key that a token's claims are read with. */
+/** The settings and key information needed to turn a token's claims into a grant. */
 export interface GrantContext {
   readonly requireEndpoints: boolean
   readonly keyFingerprint: string
@@ -54,20 +59,20 @@ export interface GrantContext {
 }
 
 /**
- * Reads the grant from a token's claims; undefined when they are malformed.
+ * Parses the grant from a token's claims. Returns undefined if they are malformed.
  *
  *     "piko": {
- *       "endpoints": ["orders", "team-a-*"],     both scopes; empty or absent: all of them
- *       "listen": [], "connect": ["orders"],     each takes the place of `endpoints`
- *       "hosts": ["app.customer.com"],           that listeners may claim; absent: none
- *       "targets": ["10.0.0.7:5432"],            that connections may ask for; absent: all
- *       "admin": "read",                         or "write": the admin port
+ *       "endpoints": ["orders", "team-a-*"],     both scopes; empty or absent: all endpoints
+ *       "listen": [], "connect": ["orders"],     each overrides `endpoints`
+ *       "hosts": ["app.customer.com"],           hosts that listeners may claim; absent: none
+ *       "targets": ["10.0.0.7:5432"],            targets that connections may request; absent: all
+ *       "admin": "read",                         or "write": access to the admin port
  *       "tenant_id": "acme"
  *     }
  *
- * A token with `listen`, `connect` or `admin` is limited: a scope that it does not name takes
- * `endpoints`, or no endpoint without it. With `requireEndpoints`, empty or absent `endpoints` mean
- * no endpoint. Other values of `admin` are ignored, as in the Go Piko.
+ * A token with `listen`, `connect` or `admin` is scoped: any scope it omits falls back to
+ * `endpoints`, or to no endpoints if that is missing too. With `requireEndpoints`, an empty or
+ * absent `endpoints` allows no endpoints. Other values of `admin` are ignored, as in the Go Piko.
  */
 export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
   if (isLink(claims)) return linkGrant(claims, context)
@@ -101,7 +106,7 @@ function linkGrant(claims: Claims, context: GrantContext): Grant | undefined {
   return { link: host, connect: [endpointId], tenantId, ...nothingElse, ...names }
 }
 
-/** The part of a grant that says whose token it is, and for how long. */
+/** Extracts the part of a grant that identifies the token and its lifetime. */
 export function namesOf(
   claims: Claims,
   { keyFingerprint, leewayMs = 0 }: GrantContext,
@@ -119,13 +124,15 @@ export function namesOf(
   }
 }
 
-/** Whether the grant covers this use of the endpoint. */
+/** Whether the grant allows the given scope on the endpoint. */
 export function allows(grant: Grant, scope: Scope, endpointId: string): boolean {
   const patterns = grant[scope]
   return patterns === undefined || patterns.some((pattern) => matches(pattern, endpointId))
 }
 
-/** Whether the id is the pattern, or begins with the part before its `*`. */
+/**
+ * Whether the endpoint id equals the pattern, or starts with its prefix if the pattern ends in `*`.
+ */
 export function matches(pattern: string, endpointId: string): boolean {
   return pattern.endsWith('*')
     ? endpointId.startsWith(pattern.slice(0, -1))

@@ -12,11 +12,11 @@ test.each([
   ['app.example.com', '*.example.com', false],
   ['example.com', 'app.example.com', false],
   ['https://app.example.com', 'app.example.com', false],
-])('a token for the host %s permits to claim %s: %s', (pattern, host, isPermitted) => {
+])('a token for the host %s allows claiming %s: %s', (pattern, host, isPermitted) => {
   expect(covers(readHosts([pattern]), host)).toBe(isPermitted)
 })
 
-test('no host is permitted without a pattern, and a name without a dot only as it is', () => {
+test('an empty pattern list allows no host, and a single-label name needs an exact match', () => {
   expect(covers([], 'app.example.com')).toBe(false)
   expect(covers(['*.com'], 'localhost')).toBe(false)
   expect(covers(ANY_HOST, 'localhost')).toBe(true)

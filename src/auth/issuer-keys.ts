@@ -5,32 +5,32 @@ import { describeError } from '../std/errors.ts'
 import { type IssuerMetadata, metadataUrls, readMetadata } from './issuer-metadata.ts'
 import { type DocumentAccess, readDocument } from './jwks-document.ts'
 
-/** Where the keys of an issuer are. */
+/** Where and how to fetch an issuer's keys. */
 export interface IssuerLocation {
   readonly issuer: string
-  /** '' or absent: the issuer's metadata says it. */
+  /** If empty or absent, the URL is discovered from the issuer's metadata. */
   readonly jwksUrl?: string
-  /** The path of a PEM file. */
+  /** Path to a PEM file of CA certificates. */
   readonly rootCas?: string
-  /** In place of `rootCas`. */
+  /** Alternative to `rootCas`. */
   readonly tls?: { readonly current: ClientTls }
   readonly token?: SecretText
 }
 
-/** The first URL that is asked: the key set, or the metadata. */
+/** Returns the first URL to fetch: the key set if configured, otherwise the issuer's metadata. */
 export function firstUrlOf({ issuer, jwksUrl = '' }: IssuerLocation): URL {
   return jwksUrl === '' ? metadataUrls(issuer)[0] : new URL(jwksUrl)
 }
 
-/** The text of a key set, and the metadata that led to it. */
+/** The raw key set document, and the metadata used to discover it. */
 export interface KeySetText {
   readonly text: string
   readonly metadata?: IssuerMetadata
 }
 
 /**
- * Reads the text of an issuer's key set. The metadata, the authorities and the token are read
- * again each time, since all of them change. Rejects like `readDocument`.
+ * Fetches an issuer's key set. The metadata, CA certificates and bearer token are re-read on every
+ * call, since any of them can change. Rejects like `readDocument`.
  */
 export async function readIssuerKeys(
   location: IssuerLocation,

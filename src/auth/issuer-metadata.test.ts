@@ -18,7 +18,7 @@ test.each([
   ['https://id.test/.well-known/openid-configuration', 'https://other.test'],
   [`${ENTRA}/example.com/v2.0`, `${ENTRA}/1234/v2.0`],
   ['https://a.b2clogin.com/a.example.com/policy/v2.0', 'https://a.b2clogin.com/1234/v2.0/'],
-])('the metadata of %s may name %s', async (configured, named) => {
+])('the metadata of %s may declare the issuer %s', async (configured, named) => {
   expect(await issuerAt(configured, named)).toBe(named)
 })
 
@@ -30,11 +30,11 @@ test.each([
   ['https://id.test', ''],
   [`${ENTRA}.other.test/a`, `${ENTRA}/1234/v2.0`],
   [`${ENTRA}/common/v2.0`, `${ENTRA}/{tenantid}/v2.0`],
-])('the metadata of %s may not name %s', async (configured, named) => {
+])('the metadata of %s may not declare the issuer %s', async (configured, named) => {
   expect(await issuerAt(configured, named)).toBeUndefined()
 })
 
-test('each place is tried, and named when none has metadata', async () => {
+test('every candidate URL is tried, and the error lists them all if none has metadata', async () => {
   const responses = ['<html>', '{}', '[]']
   const read = async () => responses.shift() ?? Promise.reject(new CodedError('no-document', '404'))
   await expect(readMetadata('https://id.test/a/', read)).rejects.toThrow(
@@ -45,7 +45,7 @@ test('each place is tried, and named when none has metadata', async () => {
   )
 })
 
-test('a server that is down is asked once', async () => {
+test('a server that is down is only tried once', async () => {
   let asked = 0
   const read = async () => Promise.reject(new Error(`down ${(asked += 1)}`))
   await expect(readMetadata('https://id.test/a', read)).rejects.toThrow('down 1')

@@ -2,13 +2,13 @@ import { CodedError, describeError, errorCode } from '../std/errors.ts'
 import { isObject } from '../std/shape.ts'
 import { parseJson } from './jwks-document.ts'
 
-/** What an issuer says of itself (OpenID Connect Discovery §3, RFC 8414 §2). */
+/** An issuer's discovery document (OpenID Connect Discovery §3, RFC 8414 §2). */
 export interface IssuerMetadata extends Readonly<Record<string, unknown>> {
-  /** As its tokens spell it, which the settings need not. */
+  /** The issuer exactly as it appears in tokens, which may differ from the configured spelling. */
   readonly issuer: string
 }
 
-/** The code of the error for metadata that names another issuer than the settings. */
+/** Error code for metadata whose issuer does not match the configured one. */
 export const OTHER_ISSUER = 'other-issuer'
 
 const ENTRA = 'https://login.microsoftonline.com/'
@@ -16,15 +16,16 @@ const OPENID = '/.well-known/openid-configuration'
 const OAUTH = '/.well-known/oauth-authorization-server'
 
 /**
- * Microsoft serves the metadata of a tenant also under its domain, and that of Azure AD B2C under
- * the name of a policy. Both name the issuer by the tenant's id.
+ * Issuers that can be reached under an alias. Microsoft also serves a tenant's metadata under its
+ * domain name, and Azure AD B2C metadata under a policy name. In both cases the metadata identifies
+ * the issuer by tenant id.
  */
 const WITH_ALIASES = /^https:\/\/(?:login\.microsoftonline\.com|[\w.-]+\.b2clogin\.com)\//
 
 /**
- * Where the metadata may be, in the order of asking. OpenID Connect Discovery §4 appends its path
- * to the issuer; RFC 8414 §3.1 and §5 put theirs before the issuer's path. A URL that is well-known
- * itself is that of the metadata.
+ * Returns the candidate metadata URLs in the order to try them. OpenID Connect Discovery §4 appends
+ * the well-known path to the issuer, whereas RFC 8414 §3.1 and §5 insert it before the issuer's
+ * path. An issuer that is already a well-known URL is used as is.
  */
 export function metadataUrls(issuer: string): [URL, ...URL[]] {
   if (isOfMetadata(issuer)) return [new URL(issuer)]
@@ -35,8 +36,8 @@ export function metadataUrls(issuer: string): [URL, ...URL[]] {
 }
 
 /**
- * Finds the metadata of an issuer. `read` rejects like `readDocument`; after an error that is not
- * about the one URL, no other is tried. `takesAllTenants`: see `isForAllTenants`.
+ * Discovers an issuer's metadata. `read` must reject like `readDocument`. Stops at the first error
+ * that is not specific to one URL. For `allowMultiTenant`, see `isMultiTenantIssuer`.
  */
 export async function readMetadata(
   issuer: string,
@@ -64,7 +65,9 @@ export async function readMetadata(
   throw mismatch ?? new Error(`found no metadata: ${misses.join('; ')}`)
 }
 
-/** The issuer as it is written, and with or without a slash at its end if it is a URL. */
+/**
+ * Returns the issuer as written and, if it is a URL, also with its trailing slash added or removed.
+ */
 export function spellingsOf(issuer: string): string[] {
   if (!/^https?:\/\//.test(issuer)) return [issuer]
   return [issuer, issuer.endsWith('/') ? issuer.slice(0, -1) : `${issuer}/`]
@@ -79,8 +82,9 @@ function isOfMetadata(url: string): boolean {
 }
 
 /**
- * Discovery §4.3 and RFC 8414 §3.3 want the two identical, so that no issuer passes for another.
- * Two that differ in the last slash have the same metadata, and so are one.
+ * Whether the metadata's issuer matches the configured one. Discovery §4.3 and RFC 8414 §3.3
+ * require them to be identical, so that one issuer cannot impersonate another. Issuers that differ
+ * only in a trailing slash share a metadata URL and are treated as equal.
  */
 function isOf(expected: string, found: string): boolean {
   if (!URL.canParse(found)) return false
@@ -90,8 +94,9 @@ function isOf(expected: string, found: string): boolean {
 }
 
 /**
- * Entra's `common` and `organizations`, whose tokens have the id of their tenant in place of
- * `{tenantid}`. Anyone can make a tenant, and name its users and roles. Only a login takes them.
+ * Whether this is Entra's multi-tenant issuer (`common` or `organizations`), whose tokens have
+ * their own tenant id in place of `{tenantid}`. Anyone can create an Entra tenant and name its
+ * users and roles, so only the login feature accepts this issuer.
  */
 export function isForAllTenants(issuer: string): boolean {
   return issuer.includes('{tenantid}')

@@ -15,7 +15,7 @@ const mappingSection = section(
       isPairs: true,
       help:
         'Claims that a token must have, as in sub: system:serviceaccount:{ns}:{name}. A ' +
-        'placeholder takes a part of the value, and * at the end stands for any rest.',
+          'placeholder captures part of the value, and a trailing * matches any suffix.',
     }),
     listen: list({
       ifEmpty: 'harmless',
@@ -27,12 +27,12 @@ const mappingSection = section(
     }),
     hosts: list({
       ifEmpty: 'harmless',
-      help: 'Hosts that its listeners may claim, as in {name}.example.com.',
+      help: "Hosts that the token's listeners may claim, as in {name}.example.com.",
     }),
-    admin: choice(['none', 'read', 'write'], { help: 'What the token may do on the admin port.' }),
+    admin: choice(['none', 'read', 'write'], { help: "The token's access to the admin port." }),
     tenant: text({
       ifEmpty: 'deliberate',
-      help: 'The only tenant that the token is valid for, like piko.tenant_id.',
+      help: 'Tenant that the token is restricted to, like piko.tenant_id.',
     }),
   },
   {
@@ -60,29 +60,32 @@ const issuerSection = section(
   {
     issuer: text({
       required: true,
-      help: 'The claim iss of its tokens. Without jwks_url, OpenID discovery finds its keys.',
+      help: "Value of the iss claim in this issuer's tokens. Without jwks_url, the keys are " +
+        'located through OIDC discovery.',
     }),
-    audience: text({ required: true, help: 'Audience that the claim aud must contain.' }),
+    audience: text({ required: true, help: 'Audience that the aud claim must contain.' }),
     jwksUrl: url({
       ifEmpty: 'harmless',
       schemes: ['https', 'http', 'file'],
-      help: 'URL of its key set (JWKS), instead of discovery: https, http or file.',
+      help: "URL of the issuer's key set (JWKS), used instead of discovery: https, http or file.",
     }),
     rootCas: path({
       ifEmpty: 'harmless',
       followsFile: true,
-      help: "PEM file with the authorities of the servers of its keys, instead of the system's.",
+      help: 'PEM file of CA certificates to trust when fetching the keys, instead of the system CAs.',
     }),
     ...orFile(
       'token',
       bearerToken({
-        help: 'Bearer token for loading its keys. Only the origin of jwks_url or issuer gets it.',
+        help: 'Bearer token for fetching the keys. It is only sent to the origin of jwks_url or ' +
+          'issuer.',
       }),
     ),
     ...callerFields,
     mappings: items(mappingSection, {
       ifEmpty: 'harmless',
-      help: 'What its tokens permit: the first mapping that matches decides. Otherwise nothing.',
+      help: 'Rules that map token claims to permissions. The first match wins; a token that ' +
+        'matches none has no permissions.',
     }),
   },
   {
@@ -106,16 +109,19 @@ const issuerSection = section(
 
 export type IssuerConfig = ConfigOf<typeof issuerSection>
 
-/** `auth.issuers`: others whose tokens are accepted, such as Kubernetes or a CI service. */
+/**
+ * `auth.issuers`: third-party issuers whose tokens are accepted, such as Kubernetes or a CI
+ * service.
+ */
 export const issuerItems = items(issuerSection, {
   ifEmpty: 'deliberate',
   called: { noun: 'issuer', by: 'issuer' },
   help:
-    'Issuers of workload tokens, such as Kubernetes or a CI service. Mappings say what their ' +
-    'tokens permit; the claim piko is ignored. They work beside the other keys.',
+    'Issuers of workload tokens, such as Kubernetes or a CI service. Permissions come from ' +
+      'mappings, and the piko claim is ignored. Can be combined with the other keys.',
 })
 
-/** Conflicts among the issuers of a port, and with the issuer of its own keys. */
+/** Checks a port's issuers for duplicates, including of the issuer configured for its own keys. */
 export function* issuerMistakes(
   issuers: readonly IssuerConfig[],
   ownIssuer: string,
@@ -128,7 +134,7 @@ export function* issuerMistakes(
   }
 }
 
-/** The name and the pattern of `name: pattern`. Both may have colons, as `cognito:groups` does. */
+/** Splits `name: pattern` into its two parts. Both may contain colons, as in `cognito:groups`. */
 export function conditionOf(pair: string): [claim: string, pattern: string] {
   const at = pair.indexOf(': ')
   return at < 0 ? [pair, ''] : [pair.slice(0, at), pair.slice(at + 2)]

@@ -12,16 +12,20 @@ import {
 import type { KeySource } from './key-source.ts'
 
 /**
- * The verifier of a port or tenant with `auth.issuers`. A token's `iss` is not verified yet when it
- * is read here: it only selects among the configured verifiers, and leads to no request.
+ * The verifier for a port or tenant that has `auth.issuers`. It reads the token's `iss` before the
+ * signature is checked. This is safe because the value only selects one of the configured verifiers
+ * and never determines what is fetched.
  */
 export class IssuerVerifiers implements TokenVerifier {
   private readonly byIssuer: ReadonlyMap<string, TokenVerifier>
-  /** Also by the other spelling of each issuer, unless that is an issuer of its own. */
+  /**
+   * Like `byIssuer`, plus each issuer's alternative trailing-slash spelling, unless that spelling
+   * is configured as a separate issuer.
+   */
   private readonly bySpelling: ReadonlyMap<string, TokenVerifier>
   private readonly own: TokenVerifier | undefined
 
-  /** `own` has the other keys of the port, and verifies the tokens of all other issuers. */
+  /** `fallback` holds the port's own keys and verifies tokens from any issuer not in `byIssuer`. */
   constructor(
     byIssuer: ReadonlyMap<string, TokenVerifier>,
     own: TokenVerifier | undefined,
@@ -57,7 +61,7 @@ export class IssuerVerifiers implements TokenVerifier {
   }
 }
 
-/** The verifier of the access tokens of a login provider. */
+/** Verifies the access tokens of a login provider. */
 export class ProviderVerifier {
   private readonly configured: string
   private readonly keys: KeySource
@@ -73,7 +77,10 @@ export class ProviderVerifier {
     this.verifier = verifierFor(() => this.tokenIssuers())
   }
 
-  /** As the provider spells it, which clients insist on; until it has responded, as configured. */
+  /**
+   * The issuer as the provider spells it, because clients require an exact match. Falls back to the
+   * configured value until the metadata has loaded.
+   */
   get issuer(): string {
     return this.keys.metadata?.issuer ?? this.configured
   }
@@ -84,7 +91,9 @@ export class ProviderVerifier {
     return this.verifier.verify(token, address)
   }
 
-  /** AD FS gives its access tokens an issuer of their own ([MS-OIDCE]). */
+  /**
+   * Returns the accepted `iss` values. AD FS uses a separate issuer for access tokens ([MS-OIDCE]).
+   */
   private tokenIssuers(): string[] {
     const named = this.keys.metadata?.['access_token_issuer']
     return typeof named === 'string' && named !== ''
@@ -93,7 +102,10 @@ export class ProviderVerifier {
   }
 }
 
-/** The values that `iss` may have: the one that the metadata names, or else either spelling. */
+/**
+ * Returns the accepted `iss` values: the one in the metadata if available, otherwise the configured
+ * issuer with or without a trailing slash.
+ */
 export function issuersOf(configured: string, { metadata }: KeySource): string[] {
   return metadata === undefined ? spellingsOf(configured) : [metadata.issuer]
 }
@@ -102,10 +114,13 @@ function unknownIssuer(found: string, expected: readonly string[]): Verdict {
   return { refused: 'invalid-token', failed: { claim: UNKNOWN_ISSUER, found, expected } }
 }
 
-/** The failed claim of a token that was not checked, because no keys belong to its issuer. */
+/**
+ * The claim name reported for a token that was not verified because its issuer has no configured
+ * keys.
+ */
 export const UNKNOWN_ISSUER = 'iss (unverified)'
 
-/** Reads the grant of an issuer's token by the first mapping that matches. */
+/** Returns a GrantReader that applies the issuer's first matching mapping. */
 export function mappedGrants(settings: IssuerConfig): GrantReader {
   const mappings = settings.mappings.map((mapping) => new ClaimMapping(mapping))
   return (claims, context) => {
@@ -120,7 +135,7 @@ export function mappedGrants(settings: IssuerConfig): GrantReader {
   }
 }
 
-/** '' for a token without an issuer, and for what is not a token. */
+/** Returns the unverified `iss` claim, or '' if it is missing or the token is malformed. */
 function issuerOf(token: string): string {
   if (token.length > TOKEN_CHARACTERS_MAX) return ''
   const { iss } = unverifiedClaims(token)

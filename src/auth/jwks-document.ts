@@ -12,10 +12,12 @@ import { keyOfJwk, type VerificationKey } from './verification-key.ts'
 const DOCUMENT_BYTES_MAX = 256 * 1024
 const KEYS_MAX = 100
 
-/** The first is the type of RFC 7517 §8.5. Servers of plain files have others. */
+/**
+ * Prefers the media type from RFC 7517 §8.5, but accepts any, since static file servers use others.
+ */
 const ACCEPT = 'application/jwk-set+json, application/json, */*;q=0.1'
 
-/** What a server of keys may need. */
+/** Options for fetching a key set or metadata document. */
 export interface DocumentAccess {
   readonly tls?: ClientTls | undefined
   readonly token?: string | undefined
@@ -23,9 +25,9 @@ export interface DocumentAccess {
 }
 
 /**
- * Reads a key set or an issuer's metadata from an http, https or file URL. Rejects with an Error
- * whose message is fit for a log and contains nothing of the response. Its code is `no-document` if
- * the server works, and has nothing at this URL.
+ * Reads a key set or issuer metadata from an http, https or file URL. Rejects with an Error whose
+ * message is safe to log and contains none of the response body. The error code is `no-document` if
+ * the server is up but has nothing at this URL.
  */
 export async function readDocument(
   url: URL,
@@ -49,29 +51,29 @@ export async function readDocument(
     if (!signal.aborted && response?.complete === false && response.errored !== null) {
       throw new Error('the response is truncated', { cause: error })
     }
-    // The error only says that the signal has aborted the request.
+    // Replace the generic abort error with one that mentions the timeout.
     throw signal.aborted ? new Error('the server does not respond in time') : error
   }
 }
 
-/** Reads the text of a key set from a file URL. Throws an Error that says why it cannot. */
+/** Reads a key set from a file URL. Throws an Error with the reason if the file is unreadable. */
 export function readJwksFile(url: URL): string {
   const content = readFileText(fileURLToPath(url))
   if ('refused' in content) throw new Error(`it ${content.refused}`)
   return content.text
 }
 
-/** A key set's usable keys, and for each unusable member the reason. */
+/** The usable keys of a key set, and the reason each unusable key was skipped. */
 export interface ParsedJwks {
   readonly keys: readonly VerificationKey[]
   readonly unusable: readonly string[]
 }
 
 /**
- * The usable keys of a key set (RFC 7517 §5). Members for other uses are skipped. A set without
- * keys for signatures is valid: its issuer has withdrawn them. Throws an Error when the set has
- * such keys and none is usable. In a set that `isPublished`, a secret is unusable: all who can read
- * the set could sign with it (RFC 7517 §9.2).
+ * Parses a key set (RFC 7517 §5). Keys that are not meant for signatures are skipped. A set with no
+ * signature keys is valid and means that the issuer has withdrawn them. Throws if the set has
+ * signature keys but none is usable. If `isPublished`, secret keys are unusable, because anyone who
+ * can read the set could sign with them (RFC 7517 §9.2).
  */
 export function parseJwks(text: string, isPublished = false): ParsedJwks {
   const members = membersOf(text)
@@ -96,7 +98,7 @@ function hasSecret(member: unknown): boolean {
   return isObject(member) && (member['kty'] === 'oct' || 'd' in member)
 }
 
-/** The name of a member in the log: its key id, or its position. */
+/** Identifies a key in log messages by its key id, or else by its position. */
 function nameOf(member: unknown, index: number): string {
   const kid = isObject(member) ? member['kid'] : undefined
   return typeof kid === 'string' ? `key ${JSON.stringify(kid.slice(0, 100))}` : `key ${index + 1}`
@@ -109,7 +111,7 @@ function membersOf(text: string): readonly unknown[] {
   return members
 }
 
-/** Drops the parser's message, which quotes the text. */
+/** Parses JSON. Discards the parser's error message, which quotes the possibly secret input. */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(unwrapped(text))

@@ -46,7 +46,7 @@ async function verifierAt(server: KeyServer, options: Partial<JwksOptions> = {})
   return { keys, outcome, loads, reasons, warnings }
 }
 
-test('a token is verified by the key that it names, or by any when it names none', async () => {
+test('a token is verified with the key matching its kid, or with any key if it has no kid', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first, b: second })
   const { outcome } = await verifierAt(server)
@@ -57,7 +57,7 @@ test('a token is verified by the key that it names, or by any when it names none
   expect(await outcome(makeSigningKey('ES256'), 'a')).toBe('invalid-token')
 })
 
-test('after a rotation the new key is found at once, and the old one is useless', async () => {
+test('after key rotation, the new key is accepted immediately and the old one is rejected', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { outcome } = await verifierAt(server)
@@ -69,19 +69,19 @@ test('after a rotation the new key is found at once, and the old one is useless'
   expect(await outcome(first, 'a')).toBe('invalid-token')
 })
 
-test('unknown key ids cause loads at the allowed rate only', async () => {
+test('refreshes triggered by unknown key ids are rate limited', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { outcome } = await verifierAt(server, { lookAgainMs: 3_600_000 })
   expect(await outcome(second, 'b')).toBe('invalid-token')
   const wrong = ['c', 'd', 'e'].map(async (kid) => outcome(second, kid, kid))
   expect(new Set(await Promise.all(wrong))).toEqual(new Set(['unknown-key']))
-  // Time cures no token whose key is known.
+  // Retrying cannot help an invalid token whose key is known.
   expect(await outcome(second, 'a')).toBe('invalid-token')
   expect(server.asked).toBe(2)
 })
 
-test('a failing server leaves the keys as they are, and unknown tokens undecided', async () => {
+test('when the server fails, existing keys are kept and tokens with unknown keys get "unavailable"', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { outcome, reasons } = await verifierAt(server)
@@ -91,7 +91,7 @@ test('a failing server leaves the keys as they are, and unknown tokens undecided
   expect(reasons()).toEqual(['the server responds with status 503'])
 })
 
-test('until the first load succeeds, tokens are undecided', async () => {
+test('tokens get "unavailable" until the first load succeeds', async () => {
   const server = await KeyServer.start()
   server.say('', 500)
   const { outcome } = await verifierAt(server)
@@ -100,7 +100,7 @@ test('until the first load succeeds, tokens are undecided', async () => {
   expect(await outcome(first, 'a')).toBe('in')
 })
 
-test('a set is loaded again in the background before its cache time ends', async () => {
+test('a key set is refreshed in the background before its cache TTL expires', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { loads } = await verifierAt(server, { cacheTtlMs: 20 })
@@ -121,17 +121,17 @@ test('a failed load is retried until it succeeds', async () => {
 
 const rsa1024 = { kty: 'RSA', e: 'AQAB', n: Buffer.alloc(128, 0xab).toString('base64url') }
 
-test('clients with unknown key ids do not keep others from a new key', async () => {
+test('clients with unknown key ids do not prevent other clients from using a new key', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { outcome } = await verifierAt(server, { lookAgainMs: 1 })
   expect(await outcome(second, 'x', 'stranger', 'b')).toBe('invalid-token')
   server.serve({ a: first, b: second })
-  // Too soon for another load, even for another address: the token stays undecided.
+  // Too soon for another load, even for another address: the error is retryable.
   await expect.poll(async () => outcome(second, 'b')).toBe('in')
 })
 
-test('an address causes a load once per interval, and others soon after it', async () => {
+test('a client IP triggers one refresh per interval, but other IPs can trigger one soon after', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { keys } = await verifierAt(server, { lookAgainMs: 3_600_000 })
@@ -161,7 +161,7 @@ test('unusable keys are skipped with one warning, and the others are used', asyn
 test.each([
   ['no members', []],
   ['keys for encryption only', [publicJwk(second, { use: 'enc' })]],
-])('a set with %s withdraws its keys', async (_what, members) => {
+])('a key set with %s removes all previous keys', async (_what, members) => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { keys, outcome } = await verifierAt(server)
@@ -259,7 +259,7 @@ test.each<[string, (headers: Record<string, unknown>) => boolean, string]>([
   expect(await (await verifierAt(server)).outcome(first)).toBe('in')
 })
 
-test('a key set loads through the proxy of the environment', async () => {
+test('a key set loads through the proxy configured in the environment', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const proxy = await startConnectProxy()
@@ -272,7 +272,7 @@ test('a key set loads through the proxy of the environment', async () => {
   expect(proxy.requests).toHaveLength(1)
 })
 
-test('the query of a key set is in no line of the log', async () => {
+test('the query string of a key set URL is never logged', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const logger = new RecordingLogger()

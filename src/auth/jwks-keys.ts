@@ -9,32 +9,35 @@ import { fewerThan, HMAC_BYTES_MIN, isShorter, type VerificationKey } from './ve
 
 export interface JwksOptions {
   readonly url: URL
-  /** The set is that of another issuer: `url` may be its metadata, and secrets are skipped. */
+  /**
+   * Set for a third-party issuer's key set. `url` may then point to its metadata, and secret keys
+   * are skipped.
+   */
   readonly issuer?: IssuerLocation
   readonly cacheTtlMs: number
-  /** HMAC keys of fewer bytes are skipped. */
+  /** HMAC keys shorter than this are skipped. */
   readonly minKeyBytes?: number
-  /** The timeout of one attempt to load the set. */
+  /** Timeout for each load attempt. */
   readonly timeoutMs: number
   readonly logger: Logger
   /** Called after every attempt. */
   readonly loaded: (isGood: boolean) => void
-  /** The least time between two loads for tokens with an unknown key id from one address. */
+  /** Minimum interval between refreshes triggered by unknown key ids from the same client IP. */
   readonly lookAgainMs?: number
 }
 
 const LOOK_AGAIN_MS = 5_000
 
-/** The least time between two loads for unknown key ids, from all addresses together. */
+/** Minimum interval between refreshes triggered by unknown key ids, across all clients. */
 const LOOK_FOR_ALL_MS = 1_000
 
-/** The delays before a failed load is retried. */
+/** Backoff for retrying a failed load. */
 const RETRY = { minMs: 1_000, maxMs: 60_000, jitter: 0.1 }
 
-/** Spreads the loads of nodes that started at the same time. */
+/** Staggers the periodic refreshes of nodes that started at the same time. */
 const JITTER = 0.1
 
-/** The state of a key set. Its URL has neither user nor query, which may hold secrets. */
+/** The status of a key set. The URL omits the userinfo and query, which may contain secrets. */
 export interface KeySetStatus {
   readonly url: string
   readonly keys: number
@@ -42,8 +45,8 @@ export interface KeySetStatus {
 }
 
 /**
- * A key set from a URL. It is loaded again in the background before it is too old, and at once when
- * a token names a key that is not in it. A failed load leaves the keys as they are.
+ * A key set (JWKS) loaded from a URL. It is refreshed in the background before its TTL expires, and
+ * immediately when a token has an unknown key id. If a load fails, the previous keys stay in use.
  */
 export class JwksKeys implements KeySource {
   private readonly options: JwksOptions
@@ -55,7 +58,7 @@ export class JwksKeys implements KeySource {
   private lastIsGood = false
   private lookedAgainMs = Number.NEGATIVE_INFINITY
   /**
-   * When the set was last loaded for each address, while that address may not cause another load.
+   * Maps each client IP to the time it last triggered a refresh, for as long as it is rate limited.
    */
   private readonly lookedFor = new Map<string, number>()
   private timer: NodeJS.Timeout | undefined
@@ -67,7 +70,8 @@ export class JwksKeys implements KeySource {
   }
 
   /**
-   * Rejects when a file is missing; a server that cannot be reached is retried in the background.
+   * Performs the first load. Rejects if the key set is a missing file. An unreachable server is
+   * retried in the background.
    */
   async start(): Promise<void> {
     const { url } = this.options
@@ -81,7 +85,7 @@ export class JwksKeys implements KeySource {
     clearTimeout(this.timer)
   }
 
-  /** Where the set comes from, how many of its keys are in use, and how the last load went. */
+  /** Returns the key set's URL, its number of usable keys, and whether the last load succeeded. */
   status(): KeySetStatus {
     return { url: this.shownUrl, keys: this.keys.length, loaded: this.lastIsGood }
   }
@@ -96,7 +100,8 @@ export class JwksKeys implements KeySource {
       const nowMs = performance.now()
       this.forgetLooks(nowMs - lookAgainMs)
       if (this.lookedFor.has(address)) return this.lastIsGood ? 'paused' : 'failed'
-      // Clients with unknown keys must neither keep others from a new key nor cause endless loads.
+      // Clients with unknown key ids must not cause unlimited loads, nor delay the discovery of a
+      // new key for other clients.
       const pauseMs = Math.min(LOOK_FOR_ALL_MS, lookAgainMs)
       if (nowMs - this.lookedAgainMs < pauseMs) return 'paused'
       this.lookedAgainMs = nowMs
@@ -105,7 +110,7 @@ export class JwksKeys implements KeySource {
     return (await this.load()) ? 'looked' : 'failed'
   }
 
-  /** Loads the set now, whatever its age. */
+  /** Loads the key set now, regardless of its age. Resolves with whether the load succeeded. */
   async load(): Promise<boolean> {
     this.loading ??= this.attempt().finally(() => {
       this.loading = undefined
@@ -113,13 +118,13 @@ export class JwksKeys implements KeySource {
     return this.loading
   }
 
-  /** Without user and query, which may hold secrets. */
+  /** The URL without userinfo and query, which may contain secrets. */
   private get shownUrl(): string {
     const { protocol, host, pathname } = this.options.url
     return `${protocol}//${host}${pathname}`
   }
 
-  /** The map is in the order of the loads. */
+  /** Removes refresh times up to `cutoffMs`. Relies on the map being in chronological order. */
   private forgetLooks(untilMs: number): void {
     for (const [address, lookedMs] of this.lookedFor) {
       if (lookedMs > untilMs) return

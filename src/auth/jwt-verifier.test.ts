@@ -11,7 +11,7 @@ const signer = makeSigningKey('ES256')
 const other = makeSigningKey('ES256')
 const NOW_S = 1_800_000_000
 
-/** A verifier with a clock that the test sets, and how each token was verified. */
+/** Creates a verifier with a fake clock, and records how each token was verified. */
 function start(options: Partial<JwtVerifierOptions> = {}) {
   const clock = { nowMs: NOW_S * 1_000 }
   const how: string[] = []
@@ -34,7 +34,7 @@ function start(options: Partial<JwtVerifierOptions> = {}) {
   return { verifier, outcome, keys, clock, how, logger }
 }
 
-test('a burst of one token costs one signature, and later ones none', async () => {
+test('a burst with one token needs one signature check, and later requests need none', async () => {
   const { verifier, outcome, how } = start()
   const token = await signToken(signer, { exp: NOW_S + 60 })
   expect(verifier.knows(token)).toBe(false)
@@ -46,7 +46,7 @@ test('a burst of one token costs one signature, and later ones none', async () =
   expect(how).toEqual(['signature', 'cache'])
 })
 
-test('a cached token expires at its time', async () => {
+test('a cached token still expires on time', async () => {
   const { outcome, clock } = start()
   const token = await signToken(signer, { exp: NOW_S + 60 })
   expect(await outcome(token)).toBe('in')
@@ -56,13 +56,13 @@ test('a cached token expires at its time', async () => {
   expect(await outcome(token)).toBe('expired-token')
 })
 
-test('a token of another issuer needs `exp`', async () => {
+test('a token from a third-party issuer must have `exp`', async () => {
   const { outcome } = start({ readGrant })
   expect(await outcome(await signToken(signer, { exp: NOW_S + 60 }))).toBe('in')
   expect(await outcome(await signToken(signer, { exp: undefined }))).toBe('invalid-token')
 })
 
-test('a token is refused before `nbf` and accepted from then on', async () => {
+test('a token is rejected before `nbf` and accepted from then on', async () => {
   const { outcome, clock } = start()
   const token = await signToken(signer, { nbf: NOW_S + 1 })
   expect(await outcome(token)).toBe('early-token')
@@ -70,7 +70,7 @@ test('a token is refused before `nbf` and accepted from then on', async () => {
   expect(await outcome(token)).toBe('in')
 })
 
-test('after a change of keys cached tokens are verified again', async () => {
+test('cached tokens are verified again after the keys change', async () => {
   const { outcome, keys } = start()
   const token = await signToken(signer)
   expect(await outcome(token)).toBe('in')
@@ -80,7 +80,7 @@ test('after a change of keys cached tokens are verified again', async () => {
   expect(await outcome(token)).toBe('in')
 })
 
-test('a token whose verification overlapped a change of keys is verified again', async () => {
+test('a token is verified again if the keys changed during its verification', async () => {
   const { outcome, keys } = start()
   const token = await signToken(signer)
   const pending = outcome(token)
@@ -108,13 +108,13 @@ test.each([' ', '\t', '\n', '=', '+', '.'])(
   },
 )
 
-test('a token that is too long is refused without parsing', async () => {
+test('an oversized token is rejected without being parsed', async () => {
   const { outcome, how } = start()
   expect(await outcome(`${'a'.repeat(20_000)}.b.c`)).toBe('invalid-token')
   expect(how).toEqual([])
 })
 
-test('keys that cannot be loaded leave all tokens undecided, and the log says why', async () => {
+test('if the keys cannot be loaded, all tokens get "unavailable" and the reason is logged', async () => {
   const keys: KeySource = {
     version: 0,
     keys: [],
@@ -130,7 +130,7 @@ test('keys that cannot be loaded leave all tokens undecided, and the log says wh
   expect(logger.entries.map(({ fields }) => fields['reason'])).toEqual(['no disk'])
 })
 
-test('tokens that wait for newer keys do not keep out those that need none', async () => {
+test('tokens waiting for a key refresh do not block tokens with a known key', async () => {
   let answer: (outcome: LookOutcome) => void = () => {}
   const answered = new Promise<LookOutcome>((resolve) => {
     answer = resolve
@@ -151,11 +151,11 @@ test('tokens that wait for newer keys do not keep out those that need none', asy
   const waiting = strange.map(async (token) => outcome(token))
   expect(await outcome(await signToken(signer, {}, 'known'))).toBe('in')
   answer('looked')
-  // Beyond this number tokens do not wait: they are refused as busy.
+  // Tokens beyond the queue limit are rejected as busy.
   expect(new Set(await Promise.all(waiting))).toEqual(new Set(['invalid-token', 'busy']))
 })
 
-test('a flood from one address is refused as busy and keeps no other address out', async () => {
+test('a flood from one address is rejected as busy without blocking other addresses', async () => {
   const { outcome } = start()
   const flood = await Promise.all(
     Array.from({ length: 400 }, async (_, i) => signToken(other, { sub: `${i}` })),
@@ -169,7 +169,7 @@ test('a flood from one address is refused as busy and keeps no other address out
   expect(await outcome(await signToken(signer, { sub: 'later' }), 'stranger')).toBe('in')
 })
 
-test('tokens that wait for newer keys make room for those of other addresses', async () => {
+test('tokens waiting for a key refresh are evicted in favor of tokens from other addresses', async () => {
   let answer: (outcome: LookOutcome) => void = () => {}
   const answered = new Promise<LookOutcome>((resolve) => {
     answer = resolve
@@ -198,7 +198,7 @@ test('tokens that wait for newer keys make room for those of other addresses', a
   expect(await refused[0]).toBe('invalid-token')
 })
 
-test('a cached token is accepted at once during a flood from its own address', async () => {
+test('a cached token is accepted immediately, even during a flood from the same address', async () => {
   const { verifier, outcome } = start()
   const token = await signToken(signer)
   await outcome(token, 'shared')
@@ -232,7 +232,7 @@ test.each([
   [{ nbf: NOW_S + 301 }, 'invalid-token', ['nbf', /T08:05:01/, /^not after .*T08:00:00/]],
   [{ nbf: 1e300 }, 'invalid-token', ['nbf', /e\+300/, /^not after/]],
   [{ piko: { listen: 'a' } }, 'invalid-token', ['piko', { listen: 'a' }, /lists of texts/]],
-])('the refusal of %j names the claim and both values', async (claims, refused, values) => {
+])('the denial of %j reports the claim with its actual and expected values', async (claims, refused, values) => {
   const { verifier } = start({ audience: 'piko', issuer: 'idp' })
   const [claim, found, expected] = values.map((value) =>
     value instanceof RegExp ? expect.stringMatching(value) : value,
@@ -241,7 +241,7 @@ test.each([
   expect(verdict).toEqual({ refused, failed: { claim, found, expected } })
 })
 
-test('the leeway widens the life of a token at both ends, also in the cache', async () => {
+test("the leeway extends a token's validity at both ends, including for cached tokens", async () => {
   const { outcome, clock } = start({ leewayMs: 30_000 })
   const token = await signToken(signer, { nbf: NOW_S + 31, exp: NOW_S + 60 })
   expect(await outcome(token)).toBe('early-token')
@@ -257,7 +257,7 @@ test('the leeway widens the life of a token at both ends, also in the cache', as
 test.each([
   ['an IPv6 network', (i) => `2001:db8::${i.toString(16)}`],
   ['the ports that a proxy names', (i) => `203.0.113.9:${1_024 + i}`],
-])('a flood from %s keeps no other client out', async (_, addressOf) => {
+])('a flood from %s does not block other clients', async (_, addressOf) => {
   const { outcome } = start()
   const [forged, good] = await Promise.all([signToken(other, {}), signToken(signer, {})])
   const flood = Array.from({ length: 400 }, async (_each, i) => outcome(forged + i, addressOf(i)))

@@ -11,16 +11,16 @@ import { isLink, LINK_FORM } from './link-claim.ts'
 import { hashToken, TokenCache } from './token-cache.ts'
 import type { VerificationKey } from './verification-key.ts'
 
-/** The JWT library; loaded only by programs that have keys. */
+/** The JWT library. It is imported lazily, only by programs that verify tokens. */
 type Jose = Pick<typeof Library, 'decodeProtectedHeader' | 'jwtVerify'>
 
 /** The result of a verification. */
 export type Verdict = Grant | Denied
 
-/** The verifier of a port or a tenant; JwtVerifier describes the methods. */
+/** The token verifier of a port or tenant. See JwtVerifier for the methods. */
 export type TokenVerifier = Pick<JwtVerifier, 'start' | 'knows' | 'hasKey' | 'verify'>
 
-/** Says what a well-signed token permits. */
+/** Derives the grant from a token whose signature is valid. */
 export type GrantReader = (
   claims: Claims,
   context: GrantContext,
@@ -29,18 +29,24 @@ export type GrantReader = (
 
 export interface JwtVerifierOptions {
   readonly keys: KeySource
-  /** Both are checked when given. A function gives the values of `iss` that count at present. */
+  /**
+   * Audience and issuer are checked unless empty. `issuer` may be a function that returns the
+   * currently accepted `iss` values.
+   */
   readonly audience: string
   readonly issuer: string | (() => string[])
-  /** Widens the time between `nbf` and `exp` at both ends (RFC 7519 §4.1.4). */
+  /** Allowed clock skew, applied to both `nbf` and `exp` (RFC 7519 §4.1.4). */
   readonly leewayMs?: number
   readonly requireEndpoints: boolean
-  /** For the tokens of others, which must have `exp`. By default, the claim `piko` is read. */
+  /**
+   * Custom grant reader for third-party tokens, which must then have `exp`. By default the grant is
+   * read from the `piko` claim.
+   */
   readonly readGrant?: GrantReader
   readonly logger: Logger
   /** Called for each verified token. */
   readonly verified: (how: 'cache' | 'signature') => void
-  /** Milliseconds since 1970. */
+  /** Returns Unix time in ms. */
   readonly now?: () => number
 }
 
@@ -51,7 +57,7 @@ const ISSUERS_LINK: Denied = {
   failed: { claim: 'piko.link', found: 'a link', expected: 'none in the token of an issuer' },
 }
 
-/** The fields of a token's header that select a key. */
+/** The JWT header parameters that select a key. */
 interface Header {
   readonly kid: string | undefined
   readonly alg: string
@@ -64,21 +70,24 @@ interface Checked {
   readonly header: Header
 }
 
-/** Longer than any real token in a header field. */
+/** Maximum token length. Longer than any real token sent in a header. */
 export const TOKEN_CHARACTERS_MAX = 16 * 1024
 
 /**
- * RFC 7515 §7.1 and §2: no white space or padding. The library ignores white space in the
- * signature, so that one valid token could otherwise be varied without end, past the cache.
+ * The JWS compact serialization, with no whitespace or padding (RFC 7515 §7.1 and §2). The library
+ * ignores whitespace in the signature, so without this check a client could bypass the cache with
+ * endless variants of one valid token.
  */
 const COMPACT = /^[\w-]+\.[\w-]+\.[\w-]+$/
 
 const CACHED_TOKENS_MAX = 10_000
 
-/** The most keys that are tried for a token without a key id: signatures are costly. */
+/**
+ * Maximum number of keys tried for a token without a key id, since signature checks are expensive.
+ */
 const CANDIDATES_MAX = 8
 
-/** The most tokens that wait for newer keys. */
+/** Maximum number of tokens waiting for a key refresh. */
 const WAITING_MAX = 256
 
 /**
@@ -89,14 +98,18 @@ export class JwtVerifier {
   private readonly options: JwtVerifierOptions
   private readonly now: () => number
   private readonly cache = new TokenCache(CACHED_TOKENS_MAX)
-  /** Verifications in progress by hash: a burst of one token costs one signature. */
+  /**
+   * In-flight verifications by token hash, so that a burst with one token needs one signature
+   * check.
+   */
   private readonly pending = new Map<string, Promise<Verdict>>()
   private readonly turns = new VerificationTurns()
   /**
-   * Tokens that wait for newer keys, kept apart so that they do not block tokens that need none.
+   * Tokens waiting for a key refresh. They have their own queue so that they do not block tokens
+   * whose key is known.
    */
   private readonly waiting = new FairQueue<() => void>(WAITING_MAX)
-  /** Keys that made the library fail and were logged. */
+  /** Keys that the library failed to use and that have already been logged. */
   private readonly failed = new WeakSet<VerificationKey>()
   private jose: Promise<Jose> | undefined
 
@@ -115,14 +128,14 @@ export class JwtVerifier {
     return this.cache.get(hashToken(token), this.options.keys.version) !== undefined
   }
 
-  /** Whether the key that verified the grant is still one of its keys. */
+  /** Whether the key that verified the grant is still present. */
   hasKey({ keyFingerprint }: Grant): boolean {
     return this.options.keys.keys.some(({ fingerprint }) => fingerprint === keyFingerprint)
   }
 
   /**
-   * Returns synchronously for a cached token, which never waits. Other tokens wait in the queue of
-   * the client's network. Never rejects.
+   * Verifies a token. Returns synchronously if the token is cached; otherwise the token is queued
+   * fairly by client subnet. Never rejects.
    */
   verify(token: string, address: string): Verdict | Promise<Verdict> {
     if (token.length > TOKEN_CHARACTERS_MAX) return INVALID
@@ -167,7 +180,8 @@ export class JwtVerifier {
   }
 
   /**
-   * Looks for newer keys when no key fits; returns why the token cannot be checked, or undefined.
+   * Refreshes the keys if none matches the token's header. Returns a denial if there is still no
+   * matching key.
    */
   private async findKeys({ kid, alg }: Header, address: string): Promise<Denied | undefined> {
     const { keys } = this.options
@@ -196,7 +210,8 @@ export class JwtVerifier {
 
   private async check(jose: Jose, { token, hash, header }: Checked): Promise<Verdict> {
     const { keys, verified } = this.options
-    // Read before the keys are used: keys that replace them meanwhile have not verified the token.
+    // Read the version first, so that the result is not cached under keys that were rotated in
+    // during verification.
     const { version } = keys
     verified('signature')
     for (const key of keys.candidates(header.kid, header.alg).slice(0, CANDIDATES_MAX)) {
@@ -225,7 +240,8 @@ export class JwtVerifier {
         ...(issuer !== '' && { issuer: typeof issuer === 'string' ? issuer : issuer() }),
         ...(read !== undefined && { requiredClaims: ['exp'] }),
       })
-      // Older releases ignore the claim `piko` of an issuer's token, so they would admit it.
+      // Reject share links from third-party issuers: older releases ignore the `piko` claim in
+      // these tokens and would accept them as bearer tokens.
       if (read !== undefined && isLink(payload)) return ISSUERS_LINK
       const context = { requireEndpoints, keyFingerprint, leewayMs }
       const verdict = read?.(payload, context, protectedHeader) ?? readGrant(payload, context)
@@ -236,7 +252,9 @@ export class JwtVerifier {
     }
   }
 
-  /** A key that the library cannot use is skipped: another key may verify the token. */
+  /**
+   * Logs once and skips a key that the library cannot use. Another key may still verify the token.
+   */
   private passOver(key: VerificationKey, error: unknown): 'other-key' {
     if (this.failed.has(key)) return 'other-key'
     this.failed.add(key)
@@ -251,7 +269,9 @@ export class JwtVerifier {
   }
 }
 
-/** The `kid` and `alg` of a token's header, which are not trusted for more than selecting a key. */
+/**
+ * Parses `kid` and `alg` from the token's header. They are untrusted and only used to select a key.
+ */
 function headerOf(jose: Jose, token: string): Header | undefined {
   try {
     const { kid, alg } = jose.decodeProtectedHeader(token)
@@ -268,7 +288,9 @@ function isClaimError(error: unknown): error is Library.errors.JWTClaimValidatio
   return code === 'ERR_JWT_CLAIM_VALIDATION_FAILED' || code === 'ERR_JWT_EXPIRED'
 }
 
-/** Undefined when the error is not the token's fault. */
+/**
+ * Maps a library error to a verdict. Returns undefined if the error was not caused by the token.
+ */
 function verdictOf(error: unknown): Verdict | 'other-key' | undefined {
   const code = errorCode(error)
   if (code === 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED') return 'other-key'
@@ -276,20 +298,23 @@ function verdictOf(error: unknown): Verdict | 'other-key' | undefined {
   return undefined
 }
 
-/** Signatures that are checked concurrently: enough to keep the thread pool busy. */
+/** Maximum number of concurrent signature checks. Enough to keep the thread pool busy. */
 const RUNNING_MAX = 8
 
-/** The most tokens that wait for a check: some tens of milliseconds with most algorithms. */
+/**
+ * Maximum number of tokens queued for a signature check. With most algorithms, this is a few tens
+ * of milliseconds of work.
+ */
 const QUEUED_MAX = 256
 
-/** Limits concurrent signature checks; waiting tokens are taken from each address in turn. */
+/** Limits concurrent signature checks. Queued tokens are served round-robin by client address. */
 class VerificationTurns {
   private readonly waiting = new FairQueue<(isMine: boolean) => void>(QUEUED_MAX)
   private running = 0
 
   /**
-   * Resolves with true when a token of this address may be checked: `release` must be called
-   * afterwards. Resolves with false when too many tokens wait.
+   * Waits for a slot. Resolves with true once the check may run, after which `release` must be
+   * called. Resolves with false if the queue is full.
    */
   async acquire(address: string): Promise<boolean> {
     if (this.running < RUNNING_MAX) {
@@ -301,7 +326,7 @@ class VerificationTurns {
     })
   }
 
-  /** A check has ended; the next token may be checked. */
+  /** Releases a slot, handing it to the next queued token if there is one. */
   release(): void {
     const next = this.waiting.next()
     if (next === undefined) this.running -= 1
@@ -309,13 +334,19 @@ class VerificationTurns {
   }
 }
 
-/** The settings that claims are compared with. */
+/** The settings that claims are validated against. */
 type Expectations = Pick<JwtVerifierOptions, 'audience' | 'issuer' | 'leewayMs'>
 
-/** A token that becomes valid within this time is worth a retry: clocks differ by that much. */
+/**
+ * A token that becomes valid within this time is worth retrying, since clock skew can be this
+ * large.
+ */
 const EARLY_MAX_MS = 300_000
 
-/** The refusal of a well-signed token for one claim, with the token's value and the node's. */
+/**
+ * Builds the denial for a correctly signed token with an invalid claim, including the actual and
+ * expected values.
+ */
 function claimRefusal(
   claim: string,
   claims: Readonly<Record<string, unknown>>,
@@ -347,8 +378,8 @@ function claimRefusal(
 }
 
 /**
- * The refusal of a token that no key fits. `mayBeNew`: the keys were not loaded for it, so its key
- * may have been published since.
+ * Builds the denial for a token that matches no key. `mayBeNew` means that the key refresh was rate
+ * limited, so the key may have been published since the last load.
  */
 function keyRefusal(
   { kid, alg }: { readonly kid: string | undefined; readonly alg: string },
@@ -364,7 +395,7 @@ function keyRefusal(
   return { refused: 'invalid-token', failed: { claim: 'alg', found: alg, expected } }
 }
 
-/** A number beyond the range of dates stays a number of seconds. */
+/** Formats a time as ISO 8601, or as a number of seconds if it is outside the range of Date. */
 function timeText(timeMs: number): string {
   const time = new Date(timeMs)
   return Number.isNaN(time.getTime()) ? String(timeMs / 1_000) : time.toISOString()

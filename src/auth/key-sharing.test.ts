@@ -33,19 +33,19 @@ test.each([
   ],
   ['RSA', rsaKey(rsa.verifier), jwkOf(publicJwk(rsa, { kid: 'a', alg: 'RS256' }))],
   ['EC', ecdsaKey(ec.verifier), jwkOf(publicJwk(ec, { kid: 'b' }))],
-])('%s is the same key in every form', (_, own, other) => {
+])('%s is recognized as the same key in every encoding', (_, own, other) => {
   const { sharing, warnings } = sharingOf(new StaticKeys([own]), sharer(new StaticKeys([other])))
   expect(sharing.isShared(own.fingerprint)).toBe(true)
   expect(warnings()).toEqual(['upstream'])
 })
 
-test('a key that only admin has is not shared, even if another one is', () => {
+test('a key used only by the admin port is not shared, even if another admin key is', () => {
   const admin = new StaticKeys([hmacKey(SECRET), ecdsaKey(ec.verifier)])
   const { sharing } = sharingOf(admin, sharer(new StaticKeys([hmacKey(SECRET)])))
   expect(admin.keys.map(({ fingerprint }) => sharing.isShared(fingerprint))).toEqual([true, false])
 })
 
-test('a key becomes shared when another port uses it, and stays so after a rotation', () => {
+test('a key becomes shared when another port uses it, and stays shared after rotation', () => {
   const own = hmacKey(SECRET)
   const source = new StaticKeys([ecdsaKey(ec.verifier)])
   const { sharing, warnings } = sharingOf(
@@ -60,7 +60,7 @@ test('a key becomes shared when another port uses it, and stays so after a rotat
   expect(warnings()).toEqual(['tenant acme'])
 })
 
-test('all keys of a key set that two ports load are shared', () => {
+test('all keys are shared when two ports load the same key set', () => {
   const own = hmacKey(SECRET)
   const { sharing, warnings } = sharingOf(
     new StaticKeys([own]),

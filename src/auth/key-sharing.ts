@@ -1,33 +1,37 @@
 import type { Logger } from '../log/logger.ts'
 import type { KeySource } from './key-source.ts'
 
-/** Another port or tenant whose tokens have the admin port's audience and issuer. */
+/** Another port or tenant whose tokens have the same audience and issuer as the admin port's. */
 export interface KeySharer {
-  /** For the log: `upstream`, `tenant acme`. */
+  /** The name used in logs, e.g. `upstream` or `tenant acme`. */
   readonly name: string
   readonly source: KeySource
-  /** It uses the same key set, perhaps loaded at another time: all of its keys are shared. */
+  /**
+   * Whether it uses the admin port's key set. If so, all keys count as shared, even if the two
+   * copies were loaded at different times.
+   */
   readonly isSameSet: boolean
-  /** Its keys never change, so they are compared once. */
+  /** Whether its keys never change, so they only need to be compared once. */
   readonly isFixed?: boolean
 }
 
-/** The most keys on record: more than all ports and tenants have. */
+/** Maximum number of remembered fingerprints. More than all ports and tenants can have at once. */
 const REMEMBERED_MAX = 400_000
 
 /**
- * Finds the admin port's keys that other ports or tenants use, too. A key that was shared counts as
- * shared for the life of the process: tokens issued for the others may still be valid.
+ * Detects admin port keys that are also used by other ports or tenants. Once shared, a key counts
+ * as shared for the life of the process, because tokens issued for those other uses may still be
+ * valid.
  */
 export class KeySharing {
   private readonly admin: KeySource
-  /** The sharers whose keys can change, by name. Each issuer of a port is one. */
+  /** The sharers whose keys can change, by name. Each issuer of a port is a separate sharer. */
   private readonly sharers = new Map<string, readonly KeySharer[]>()
   private readonly logger: Logger
-  /** Fingerprints of the sharers' keys, present and past, the newest last. */
+  /** Fingerprints of the sharers' current and past keys, newest last. */
   private readonly fingerprints = new Set<string>()
   private isAllShared = false
-  /** The sum of the versions of all sources at the last look; versions only grow. */
+  /** The sum of all key source versions at the last comparison. Versions only increase. */
   private version = -1
   private warned = ''
 
@@ -46,7 +50,7 @@ export class KeySharing {
     this.compare(sharers)
   }
 
-  /** A tenant is gone. Keys that it shared stay shared. */
+  /** Removes a deleted tenant. Keys that it shared remain marked as shared. */
   remove(name: string): void {
     const gone = this.sharers.get(name)
     if (gone === undefined) return
@@ -61,7 +65,7 @@ export class KeySharing {
     return this.isAllShared || this.fingerprints.has(fingerprint)
   }
 
-  /** Compares the keys when any has changed, and warns of shared ones. */
+  /** Compares the keys again if any have changed, and warns about shared keys. */
   look(): void {
     let { version } = this.admin
     for (const named of this.sharers.values()) {

@@ -1,32 +1,36 @@
 import type { IssuerMetadata } from './issuer-metadata.ts'
 import type { VerificationKey } from './verification-key.ts'
 
-/** The keys of a verifier, which may change while it runs. */
+/** Supplies a verifier's keys, which may change at run time. */
 export interface KeySource {
   /**
-   * Grows with each change of the keys; tokens verified with an older version are verified again.
+   * Incremented whenever the keys change. Tokens verified under an older version are verified
+   * again.
    */
   readonly version: number
-  /** All present keys. */
+  /** The current keys. */
   readonly keys: readonly VerificationKey[]
-  /** What the issuer of these keys says of itself, if they were found by discovery. */
+  /** The issuer's metadata, if the keys were located through discovery. */
   readonly metadata?: IssuerMetadata | undefined
-  /** Loads the keys. Rejects when only a change of the configuration can help. */
+  /** Loads the keys. Rejects only on errors that require a configuration change. */
   start(): Promise<void>
   close(): void
   /** Keys that may have signed a token with this `kid` and `alg`. */
   candidates(id: string | undefined, algorithm: string): readonly VerificationKey[]
-  /** Loads newer keys because no key fits a token from this client address. */
+  /** Reloads the keys because none matches a token from this client IP. */
   lookAgain(address: string): Promise<LookOutcome>
 }
 
 /**
- * The outcome of `lookAgain`. `failed`: the keys could not be loaded, so the token may be valid.
- * `paused`: not loaded, because the set was loaded a moment ago; a later look may find the key.
+ * The outcome of `refresh`.
+ *
+ * - `looked`: the keys are up to date.
+ * - `failed`: the keys could not be loaded, so the token may still be valid.
+ * - `paused`: the refresh was rate limited; a later one may find the key.
  */
 export type LookOutcome = 'looked' | 'failed' | 'paused'
 
-/** The keys that fit a token's header. */
+/** Returns the keys that match a token's `kid` and `alg`. */
 export function fittingKeys(
   keys: readonly VerificationKey[],
   id: string | undefined,

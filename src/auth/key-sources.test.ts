@@ -42,7 +42,7 @@ const FILES: readonly (readonly [string, string, (key: SigningKey) => string])[]
   ['jwks.endpoint', 'ES256', asSet],
 ]
 
-test.each(FILES)('%s: a new key in the file is used at once', async (...kind) => {
+test.each(FILES)('%s: a new key in the file takes effect immediately', async (...kind) => {
   const [setting, algorithm, contentOf] = kind
   const [first, second] = [makeSigningKey(algorithm), makeSigningKey(algorithm)]
   const { write, source, keyFor } = await start(setting, contentOf(first))
@@ -53,7 +53,7 @@ test.each(FILES)('%s: a new key in the file is used at once', async (...kind) =>
   expect(before?.equals(keyFor(algorithm)!)).toBe(false)
 })
 
-test.each(FILES.slice(1))('%s: a broken file keeps the last key', async (...kind) => {
+test.each(FILES.slice(1))('%s: the previous key stays in use if the file becomes invalid', async (...kind) => {
   const [setting, algorithm, contentOf] = kind
   const { write, logger, keyFor } = await start(setting, contentOf(makeSigningKey(algorithm)))
   const before = keyFor(algorithm)
@@ -65,7 +65,7 @@ test.each(FILES.slice(1))('%s: a broken file keeps the last key', async (...kind
   expect(JSON.stringify(logger.entries)).not.toContain('half a k')
 })
 
-test('ports with the same key set share it', async () => {
+test('ports with the same key set URL share one instance', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-keys-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'keys.json')

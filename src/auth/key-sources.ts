@@ -17,7 +17,7 @@ import {
   type VerificationKey,
 } from './verification-key.ts'
 
-/** The values that zero stands for, as in the Go Piko. */
+/** Defaults used when the setting is zero, as in the Go Piko. */
 const CACHE_TTL_MS = 3_600_000
 const TIMEOUT_MS = 10_000
 
@@ -27,21 +27,21 @@ export interface KeySourcesOptions {
   readonly logger: Logger
   /** Called after every attempt to load a key set. */
   readonly loaded: (isGood: boolean) => void
-  /** Keys may have changed: a set was loaded, or a file was read again. */
+  /** Called when keys may have changed, after a key set is loaded or a key file is re-read. */
   readonly changed: () => void
 }
 
 /**
- * The keys of all ports and tenants. Settings that name the same key set share it; files are read
- * again when they change.
+ * Manages the keys of all ports and tenants. Auth sections that refer to the same key set share one
+ * instance, and key files are reloaded when they change.
  */
 export class KeySources {
   private readonly options: KeySourcesOptions
   private readonly sets = new Map<string, JwksKeys>()
-  /** How many settings use each source. */
+  /** The reference count of each source. */
   private readonly uses = new Map<KeySource, number>()
   private hasStarted = false
-  /** The reloads to run when a file has changed, by its path. */
+  /** Callbacks to run when a file changes, by path. */
   private readonly reloads = new Map<string, (() => void)[]>()
   private readonly watch = new FileWatch((paths) => {
     for (const path of paths) for (const reload of this.reloads.get(path) ?? []) reload()
@@ -51,14 +51,14 @@ export class KeySources {
     this.options = options
   }
 
-  /** The keys that `auth` names. */
+  /** Returns the key source for an auth section. */
   add(auth: AuthConfig): KeySource {
     const { jwks, minKeyBytes } = auth
     if (jwks.endpoint === '') return this.use(this.addStatic(auth))
     return this.use(this.addSet({ url: new URL(jwks.endpoint), minKeyBytes }, jwks))
   }
 
-  /** The keys of another issuer. */
+  /** Returns the key source for a third-party issuer. */
   addIssuer(issuer: IssuerLocation, times: KeySetTimes): KeySource {
     return this.use(this.addSet({ url: firstUrlOf(issuer), issuer }, times))
   }
@@ -66,12 +66,12 @@ export class KeySources {
   private use(source: KeySource): KeySource {
     const uses = this.uses.get(source) ?? 0
     this.uses.set(source, uses + 1)
-    // Tenants that are made while the node runs name no files, and so this does not reject.
+    // This cannot reject, because tenants created at run time cannot refer to files.
     if (uses === 0 && this.hasStarted) void source.start()
     return source
   }
 
-  /** Ends one use of a source that `add` returned. */
+  /** Releases a source returned by `add`, and closes it once it is no longer referenced. */
   release(source: KeySource): void {
     const uses = (this.uses.get(source) ?? 0) - 1
     if (uses > 0) {
@@ -90,7 +90,7 @@ export class KeySources {
     await Promise.all(Array.from(this.uses.keys(), async (source) => source.start()))
   }
 
-  /** The state of each key set. */
+  /** Returns the status of each key set (JWKS). */
   keySets(): KeySetStatus[] {
     return Array.from(this.sets.values(), (set) => set.status())
   }
@@ -155,10 +155,7 @@ export class KeySources {
   }
 }
 
-/**
- * The keys in a configuration and in the files that it names, read now. Throws an Error that names
- * the unusable file.
- */
+/** Reads the keys configured inline or in key files. Throws an Error naming any unusable file. */
 function configuredKeys(auth: AuthConfig): readonly VerificationKey[] {
   const { hmacSecretKey, rsaPublicKey, rsaPublicKeyFile, ecdsaPublicKey, ecdsaPublicKeyFile } = auth
   const rsa = current(rsaPublicKey, rsaPublicKeyFile)
@@ -175,18 +172,20 @@ function longEnough(key: VerificationKey, minKeyBytes: number): VerificationKey 
   return key
 }
 
-/** Whether the keys come from neither a key set nor a file, and so never change. */
+/**
+ * Whether all keys are configured inline, rather than in a key set or file, and so never change.
+ */
 export function hasFixedKeys(auth: AuthConfig): boolean {
   return auth.jwks.endpoint === '' && keyFiles(auth).length === 0
 }
 
-/** The files that the configured keys are read from. */
+/** Returns the paths of the configured key files. */
 function keyFiles(auth: AuthConfig): readonly string[] {
   const { hmacSecretKeyFile, rsaPublicKeyFile, ecdsaPublicKeyFile } = auth
   return [hmacSecretKeyFile, rsaPublicKeyFile, ecdsaPublicKeyFile].filter((path) => path !== '')
 }
 
-/** The key's text: the present content of its file, if it has one. */
+/** Returns the current content of the key file if one is set, otherwise the inline value. */
 function current(text: string, file: string): string {
   if (file === '') return text
   const content = readValueFile(file)
@@ -194,7 +193,7 @@ function current(text: string, file: string): string {
   return content.text
 }
 
-/** Keys from the configuration, or from files that it names. */
+/** Keys configured inline or in key files. */
 export class StaticKeys implements KeySource {
   keys: readonly VerificationKey[]
   version = 0
@@ -203,7 +202,6 @@ export class StaticKeys implements KeySource {
     this.keys = keys
   }
 
-  /** Replaces the keys. */
   replace(keys: readonly VerificationKey[]): void {
     this.keys = keys
     this.version += 1

@@ -3,35 +3,39 @@ import { hostNameOf, isHostOrWildcard } from '../std/host-name.ts'
 import { isObject } from '../std/shape.ts'
 import type { Claims } from './claims.ts'
 
-/** The parameter of a URL that holds the token of a link. */
+/** The query parameter that carries a share link's token. */
 export const LINK_PARAMETER = 'piko-link'
 
-/** The token becomes a cookie, and browsers keep 4,096 bytes with the name (RFC 6265 §6.1). */
+/**
+ * Maximum length of a share link token. It is stored in a cookie, and browsers limit cookies to
+ * 4,096 bytes including the name (RFC 6265 §6.1).
+ */
 export const LINK_CHARACTERS_MAX = 4_000
 
-/** What a refusal says that the claims of a link must be. */
+/** The expected shape of a share link's claims, as reported when a token is rejected. */
 export const LINK_FORM = 'a host in link and one endpoint in connect, both as texts, and exp'
 
-/** The only place that a link opens. */
+/** The single host and endpoint that a share link gives access to. */
 export interface LinkClaim {
   readonly host: string
   readonly endpointId: string
   readonly tenantId: string | undefined
 }
 
-/** Whether the claims are marked as those of a link, well-formed or not. */
+/** Whether the claims are marked as a share link, even if they are malformed. */
 export function isLink({ piko }: Claims): boolean {
   return isObject(piko) && piko['link'] !== undefined
 }
 
 /**
- * Reads the claims of a link; undefined when they are malformed.
+ * Parses a share link's claims. Returns undefined if they are malformed.
  *
  *     "exp": 1798448400,
  *     "piko": { "link": "preview-42.example.com", "connect": "preview-42", "tenant_id": "acme" }
  *
- * `connect` is a text and no list. That is why releases without links refuse the token on every
- * port: they would ignore `link`, and take it for a bearer token.
+ * `connect` is deliberately a string rather than a list. This makes releases without share link
+ * support reject the token on every port. Otherwise they would ignore `link` and accept it as a
+ * bearer token.
  */
 export function readLink({ piko, exp }: Claims): LinkClaim | undefined {
   if (!isObject(piko) || typeof exp !== 'number' || !Number.isFinite(exp)) return undefined

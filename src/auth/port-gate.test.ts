@@ -8,7 +8,7 @@ test.each([
   ['missing', undefined, '(none)'],
   ['long', 'a'.repeat(10_000), 'a'.repeat(200)],
   ['deep', JSON.parse('['.repeat(100_000) + ']'.repeat(100_000)), expect.any(String)],
-])('PortGate: a %s claim is logged once, and briefly', (_what, found, shown) => {
+])('PortGate: a %s claim is logged only once, and truncated', (_what, found, shown) => {
   const logger = new RecordingLogger()
   const refusals = new Metrics().counterFamily('refusals_total', 'Refusals.', ['port', 'reason'])
   const revoked = new RevokedTokens()

@@ -10,48 +10,52 @@ import type { RevokedTokens } from './revoked-tokens.ts'
 
 /** The identity of an admitted request or listener. */
 export interface Identity {
-  /** Undefined on a port without authentication: all is permitted. */
+  /** Undefined on a port without authentication, where everything is allowed. */
   readonly grant: Grant | undefined
-  /** '' without a tenant. */
+  /** Empty if there is no tenant. */
   readonly tenantId: string
-  /** The field of the token, which must not be forwarded. */
+  /** The header that carried the token. It must not be forwarded. */
   readonly field: TokenField | undefined
 }
 
-/** Refusals, by port and reason. */
+/** Counts rejections by port and reason. */
 export type RefusalCounts = Family<Counter>
 
 export interface PortGateOptions {
-  /** The label of the metric: `upstream`. */
+  /** The value of the metric's `port` label, e.g. `upstream`. */
   readonly port: string
-  /** Undefined: no token is required. */
+  /** Undefined if no token is required. */
   readonly verifier: TokenVerifier | undefined
-  /** The tenants' verifiers, which change while the node runs; undefined: the port has none. */
+  /** The verifiers by tenant id, which change at run time. Undefined if the port has no tenants. */
   readonly tenants?: ReadonlyMap<string, TokenVerifier>
-  /** Whether there are tenants, or were lately. */
+  /** Whether tenants exist or have existed on this node. */
   readonly hasTenants?: () => boolean
-  /** Whether other nodes can tell this one of tenants. */
+  /** Whether tenants can be replicated to this node from its peers. */
   readonly learnsTenants?: boolean
-  /** Whether each caller belongs to a tenant. Otherwise `verifier` decides about the others. */
+  /**
+   * Whether every caller must belong to a tenant. If not, `verifier` handles callers without one.
+   */
   readonly requiresTenant?: boolean
   readonly refusals: RefusalCounts
   readonly logger: Logger
   readonly revoked: RevokedTokens
-  /** Tenants ('' for none) whose tunnels may outlive their tokens. */
+  /**
+   * Ids of the tenants whose tunnels stay open after their token expires. '' stands for no tenant.
+   */
   readonly outliving?: ReadonlySet<string>
 }
 
-/** A port logs each claim once in this time, whatever clients send. */
+/** Each port logs failures of a given claim at most once per interval, whatever clients send. */
 const SAME_CLAIM_MS = 10_000
-/** Values of tokens are logged up to this length. */
+/** Claim values are truncated to this length in logs. */
 const SHOWN_MAX = 200
 
 /**
- * Decides about connections to the upstream and the admin port. A listener that
- * names a tenant needs a token that the tenant's own keys verify.
+ * Authenticates connections to the upstream and admin ports. A listener that specifies a tenant
+ * needs a token signed with that tenant's keys.
  */
 export class PortGate {
-  /** Decides about the tokens that nodes give to enrolled agents; undefined for other tokens. */
+  /** Verifies tokens that nodes issue to enrolled agents. Returns undefined for any other token. */
   verifyEnrolled: ((token: string) => Verdict | undefined) | undefined
   private readonly options: PortGateOptions
   private readonly loggedClaims = new RepeatFilter(SAME_CLAIM_MS)
@@ -60,14 +64,15 @@ export class PortGate {
     this.options = options
   }
 
-  /** Whether no token is required. */
+  /** True if authentication is disabled. */
   get isOpen(): boolean {
     const { verifier, hasTenants } = this.options
     return verifier === undefined && hasTenants?.() !== true
   }
 
   /**
-   * Decides synchronously when no token has to be verified or the token is cached. Never rejects.
+   * Authenticates the credentials. Returns synchronously if no verification is needed or the token
+   * is cached. Never rejects.
    */
   admit(credentials: Credentials): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants, requiresTenant = false } = this.options
@@ -86,13 +91,13 @@ export class PortGate {
     })
   }
 
-  /** When a tunnel with this identity must be closed, in milliseconds since 1970. */
+  /** Returns when a tunnel with this identity must be closed, as Unix time in ms. */
   expiryOf({ grant, tenantId }: Identity): number {
     const isEndless = grant === undefined || this.options.outliving?.has(tenantId) === true
     return isEndless ? Number.POSITIVE_INFINITY : grant.expiresAtMs
   }
 
-  /** The outcome for a token that was verified: it may be revoked. */
+  /** Returns a denial if the token has been revoked, otherwise the unchanged outcome. */
   unlessRevoked(outcome: Identity | Denied): Identity | Denied {
     const isRevoked =
       'grant' in outcome &&
@@ -101,7 +106,7 @@ export class PortGate {
     return isRevoked ? { refused: 'revoked-token' } : outcome
   }
 
-  /** Counts the outcome if it is a refusal, and returns it. */
+  /** Counts and logs the outcome if it is a denial. Returns the outcome unchanged. */
   refuse<Outcome extends Identity | Denied>(outcome: Outcome): Outcome {
     const { port, refusals } = this.options
     if (!('refused' in outcome)) return outcome
@@ -110,7 +115,10 @@ export class PortGate {
     return outcome
   }
 
-  /** The nodes have put the tenant into the token, so the listener need not name it. */
+  /**
+   * Admits an enrolled agent. Its token already contains the tenant, so the listener need not send
+   * one.
+   */
   private ofEnrolled(verdict: Verdict, { field, tenantId: named }: Credentials): Identity | Denied {
     if ('refused' in verdict) return verdict
     const { tenants, requiresTenant = false } = this.options
@@ -129,8 +137,9 @@ export class PortGate {
   }
 
   /**
-   * A node that restarts may take listeners before any other node has found it. They must try
-   * again then, and a 401 would make them give up.
+   * Builds the denial for an unknown tenant. A restarted node may accept listeners before it has
+   * synced tenants from its peers. Those listeners get a retryable error, because a 401 would make
+   * them give up.
    */
   private unknownTenant(): Denied {
     const { hasTenants, learnsTenants = false } = this.options
@@ -144,15 +153,18 @@ function shown(value: unknown): string {
   try {
     return (typeof value === 'string' ? value : JSON.stringify(value)).slice(0, SHOWN_MAX)
   } catch {
-    // Tenants sign their own tokens, and can nest lists deeper than the stack.
+    // Tenants sign their own tokens, and could nest lists deeply enough to overflow the stack.
     return '(nested too deeply)'
   }
 }
 
-/** The identity on a port without authentication. */
+/** The identity of every caller on a port without authentication. */
 export const OPEN: Identity = { grant: undefined, tenantId: '', field: undefined }
 
-/** A token is valid for the tenant in its claim only; without the claim, for any. */
+/**
+ * Builds the identity for a verdict. A token with a tenant claim is valid for that tenant only; a
+ * token without one is valid for any tenant.
+ */
 function identity(
   verdict: Verdict,
   { field, tenantId }: Pick<Identity, 'field' | 'tenantId'>,
@@ -162,13 +174,16 @@ function identity(
   return isForeign ? foreignTenant(verdict, tenantId) : { grant: verdict, field, tenantId }
 }
 
-/** A link is in URLs and chats, so it is no bearer token. */
+/**
+ * Rejects share link tokens. They appear in URLs and chat messages, so they must not work as bearer
+ * tokens.
+ */
 export function unlessLink(outcome: Identity | Denied): Identity | Denied {
   if ('refused' in outcome || outcome.grant?.link === undefined) return outcome
   return misplacedLink(outcome.grant, 'none in a bearer token')
 }
 
-/** Applies `use` to a value, synchronously unless the value is a promise. */
+/** Calls `use` with the value: synchronously, or once it resolves if it is a promise. */
 export function whenKnown<Value, Result>(
   value: Value | Promise<Value>,
   use: (value: Value) => Result,

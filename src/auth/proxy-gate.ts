@@ -13,11 +13,11 @@ import { hostNameOf } from '../std/host-name.ts'
 import { type Denied, foreignTenant, misplacedLink, type RefusalReason } from './denial.ts'
 
 export interface ProxyGateOptions extends PortGateOptions {
-  /** Tenants by domain: `acme.example.com` → `acme`. */
+  /** Maps domains to tenant ids: `acme.example.com` → `acme`. */
   readonly tenantDomains: ReadonlyMap<string, string>
 }
 
-/** The tenant's keys have not accepted the token, and those of the port may. */
+/** Reasons for which a token rejected by the tenant's keys is retried with the port's keys. */
 const UNVERIFIED: ReadonlySet<RefusalReason> = new Set([
   'invalid-token',
   'unmapped-token',
@@ -27,7 +27,7 @@ const UNVERIFIED: ReadonlySet<RefusalReason> = new Set([
 
 const KEY_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', UNKNOWN_ISSUER])
 
-/** The token of a request that names a tenant. */
+/** The credentials of a request that specifies a tenant. */
 interface Presented {
   readonly token: string
   readonly tenantId: string
@@ -36,11 +36,12 @@ interface Presented {
 }
 
 /**
- * Decides about requests to the proxy port, and determines their tenant: the one that
- * `x-piko-tenant-id` names, else the one of the host's domain, else the one of the token's claim.
+ * Authenticates requests to the proxy port and determines their tenant. The tenant comes from
+ * `x-piko-tenant-id`, or else the host's domain, or else the token's tenant claim.
  *
- *     tenant named        token of that tenant's keys, or of the port's keys with its claim
- *     no tenant named     token of the port's keys; its claim, if any, determines the tenant
+ *     tenant specified    token signed with the tenant's keys, or with the port's keys and
+ *                         carrying that tenant's claim
+ *     no tenant           token signed with the port's keys; its claim, if any, sets the tenant
  */
 export class ProxyGate {
   private readonly options: ProxyGateOptions
@@ -51,14 +52,15 @@ export class ProxyGate {
     this.gate = new PortGate(options)
   }
 
-  /** Whether no token is required. */
+  /** True if authentication is disabled. */
   get isOpen(): boolean {
     return this.gate.isOpen
   }
 
   /**
-   * Decides synchronously when no token has to be verified or the token is cached. Never rejects.
-   * A refusal is not counted before `refuse`: a rule may admit the request in another way.
+   * Authenticates a request. Returns synchronously if no verification is needed or the token is
+   * cached, and never rejects. A denial is only counted once `refuse` is called, because an access
+   * rule may still admit the request by another method.
    */
   examine(credentials: Credentials, host: string): Identity | Denied | Promise<Identity | Denied> {
     return whenKnown(this.decide(credentials, host), (outcome) =>
@@ -66,20 +68,20 @@ export class ProxyGate {
     )
   }
 
-  /** As `examine`, but it accepts only the token of a link for this host and the host's tenant. */
+  /** Like `examine`, but only accepts a share link token for this host and the host's tenant. */
   examineLink(credentials: Credentials, host: string): ReturnType<ProxyGate['examine']> {
     return whenKnown(this.decide(credentials, host), (outcome): Identity | Denied => {
       if ('refused' in outcome) return outcome
       const { grant, tenantId } = outcome
       if (grant === undefined) return { refused: 'invalid-token' }
       if (grant.link !== hostNameOf(host)) return misplacedLink(grant, hostNameOf(host))
-      // Otherwise the pages of two tenants would share an origin.
+      // The link's tenant must be the host's tenant, or two tenants' pages would share an origin.
       const ofHost = credentials.tenantId || this.tenantOf(host)
       return tenantId === ofHost ? this.gate.unlessRevoked(outcome) : foreignTenant(grant, ofHost)
     })
   }
 
-  /** When a link ends, in milliseconds since 1970; 0 once its key has been removed. */
+  /** Returns when a share link expires, as Unix time in ms, or 0 if its signing key was removed. */
   endOfLink({ grant, tenantId }: Identity): number {
     const { verifier, tenants } = this.options
     if (grant === undefined) return 0
@@ -87,19 +89,22 @@ export class ProxyGate {
     return hasKey ? grant.expiresAtMs : 0
   }
 
-  /** The tenant of the host's domain; '' without one. */
+  /** Returns the id of the tenant that owns the host's domain, or '' if there is none. */
   tenantOf(host: string): string {
     return this.options.tenantDomains.get(domainOf(host)) ?? ''
   }
 
-  /** The outcome of `examine` as it is now: the token may be revoked, and a link may have ended. */
+  /**
+   * Rechecks an earlier result of `examine`, since the token may have been revoked or the share
+   * link may have expired.
+   */
   recall(outcome: Identity | Denied): Identity | Denied {
     const isLink = 'grant' in outcome && outcome.grant?.link !== undefined
     if (isLink && this.endOfLink(outcome) <= Date.now()) return { refused: 'expired-token' }
     return this.gate.unlessRevoked(outcome)
   }
 
-  /** Counts a refusal. */
+  /** Counts and logs a denial. */
   refuse(refusal: Denied): Denied {
     return this.gate.refuse(refusal)
   }
@@ -118,7 +123,7 @@ export class ProxyGate {
       return whenKnown(verifier.verify(token, address), (verdict) => this.byClaim(verdict, field))
     }
     const presented = { token, tenantId, field, address }
-    // A cached token of the port's keys is not tried with the tenant's keys at every request.
+    // If the port's verifier has the token cached, skip trying the tenant's keys on every request.
     if (verifier.knows(token)) return this.asOperator(verifier, presented)
     return whenKnown(own.verify(token, address), (verdict) => {
       const mayBeOfPort = 'refused' in verdict && UNVERIFIED.has(verdict.refused)
@@ -148,7 +153,7 @@ export class ProxyGate {
   }
 }
 
-/** Whether the token is not signed with these keys: their refusal says nothing about it. */
+/** Whether the denial only means that the token was not signed with these keys. */
 function isForeignKey({ refused, failed }: Denied): boolean {
   return refused === 'invalid-token' && (failed === undefined || KEY_CLAIMS.has(failed.claim))
 }
@@ -159,7 +164,7 @@ function asTenant(verdict: Verdict, { tenantId, field }: Presented): Identity | 
   return isItsTenant ? { grant: verdict, tenantId, field } : foreignTenant(verdict, tenantId)
 }
 
-/** The host name after its first label, in the form of hostNameOf. */
+/** Returns the host's parent domain: the normalized host name without its first label. */
 function domainOf(host: string): string {
   const name = hostNameOf(host)
   const dot = name.indexOf('.')

@@ -13,14 +13,14 @@ function revoked(revocation: Revocation, scope = {}): RevokedTokens {
 
 const grant = (claims: Partial<Grant>) => claims as Grant
 
-test('RevokedTokens: an id means one token, whenever it was issued', () => {
+test('RevokedTokens: revoking an id affects that one token, regardless of when it was issued', () => {
   const tokens = revoked({ claim: 'jti', value: 'a', tenantId: '' })
   expect(tokens.has(grant({ tokenId: 'a', issuedAtMs: NOW + 9 }), '', NOW)).toBe(true)
   expect(tokens.has(grant({ tokenId: 'b', subject: 'a' }), '', NOW)).toBe(false)
   expect(tokens.has(grant({}), '', NOW)).toBe(false)
 })
 
-test('RevokedTokens: a subject means its tokens until then; a later one is valid', () => {
+test('RevokedTokens: revoking a subject affects its existing tokens, but not those issued later', () => {
   const tokens = revoked({ claim: 'sub', value: 'device', tenantId: '' })
   const token = (issuedAtMs?: number) =>
     grant({ subject: 'device', ...(issuedAtMs && { issuedAtMs }) })
@@ -29,7 +29,7 @@ test('RevokedTokens: a subject means its tokens until then; a later one is valid
   expect(tokens.has(token(NOW + 1), '', NOW)).toBe(false)
 })
 
-test('RevokedTokens: a revocation of one tenant leaves the tokens of others', () => {
+test('RevokedTokens: a revocation in one tenant does not affect other tenants', () => {
   const tokens = revoked({ claim: 'sub', value: 'device', tenantId: 'acme' })
   const of = (tenantId: string) => tokens.has(grant({ subject: 'device' }), tenantId, NOW)
   expect([of('acme'), of('other'), of('')]).toEqual([true, false, false])
@@ -37,7 +37,7 @@ test('RevokedTokens: a revocation of one tenant leaves the tokens of others', ()
   expect(all.has(grant({ subject: 'device' }), 'acme', NOW)).toBe(true)
 })
 
-test('RevokedTokens: a revocation ends when it expires, or is taken back', () => {
+test('RevokedTokens: a revocation no longer applies once it expires or is deleted', () => {
   const revocation = { claim: 'jti', value: 'a', tenantId: '' } as const
   const tokens = revoked(revocation, { expiresAtMs: NOW + 10 })
   expect(tokens.has(grant({ tokenId: 'a' }), '', NOW + 9)).toBe(true)

@@ -1,36 +1,42 @@
 import { foldedAddress } from './claims.ts'
 
-/** A token, or a caller that proved itself in another way. */
+/** The revocable identity of a token, or of a caller that authenticated by another method. */
 export interface Revocable {
   readonly subject?: string | undefined
-  /** For services and logs, if it is not the subject. */
+  /** The name shown to services and in logs, if it differs from the subject. */
   readonly name?: string | undefined
-  /** Only an address that counts as verified. */
+  /** Only set if the email address is verified. */
   readonly email?: string | undefined
-  /** Further names, which nobody has verified. A revocation of any of them covers it. */
+  /** Additional, unverified names. Revoking any of them revokes this identity. */
   readonly aliases?: readonly string[] | undefined
   readonly tokenId?: string | undefined
-  /** In milliseconds since 1970. A revocation of its subject covers what was issued before it. */
+  /** Unix time in ms. Revoking a subject only affects tokens issued before the revocation. */
   readonly issuedAtMs?: number | undefined
 }
 
-/** Which tokens are revoked: those with this id, or those of this subject. */
+/** Selects the tokens to revoke, by token id or by subject. */
 export interface Revocation {
   readonly claim: 'jti' | 'sub'
   readonly value: string
-  /** Only tokens of this tenant; '' for all tokens. */
+  /** Limits the revocation to this tenant's tokens. Empty applies it to all tokens. */
   readonly tenantId: string
 }
 
 interface Scope {
-  /** Tokens of a subject that were issued later are valid. In milliseconds since 1970. */
+  /** The subject's tokens issued after this time (Unix time in ms) remain valid. */
   readonly issuedUntilMs: number
   readonly expiresAtMs: number
 }
 
-/** The tokens that operators revoked. They are refused, and what was opened with them ends. */
+/**
+ * The tokens that operators have revoked. They are rejected, and connections opened with them are
+ * closed.
+ */
 export class RevokedTokens {
-  /** By `comparable` key, then by key: revocations of one address may differ in its case. */
+  /**
+   * Indexed by normalized key, then by exact key, because several revocations of one email address
+   * may differ only in case.
+   */
   private readonly scopes = new Map<string, Map<string, Scope>>()
 
   set(key: string, scope: Scope): void {
@@ -47,7 +53,7 @@ export class RevokedTokens {
     return this.keyOf(grant, tenantId, nowMs) !== undefined
   }
 
-  /** The key of a revocation that covers the token; undefined if none does. */
+  /** Returns the key of a revocation that applies to the token, or undefined if there is none. */
   keyOf(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
     if (this.scopes.size === 0) return undefined
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
@@ -75,14 +81,14 @@ export class RevokedTokens {
   }
 }
 
-/** The key with its subject in small letters, if that is an address. */
+/** Lowercases the subject in a revocation key if it is an email address. */
 function comparable(key: string): string {
   if (!key.includes('@')) return key
   const start = key.slice(0, key.indexOf(':') + 1)
   return start.endsWith('sub:') ? start + foldedAddress(key.slice(start.length)) : key
 }
 
-/** Names a revocation: `sub:device-1`, or `acme/sub:device-1` for a tenant. */
+/** Builds the key of a revocation: `sub:device-1`, or `acme/sub:device-1` for a tenant. */
 export function revocationKey({ claim, value, tenantId }: Revocation): string {
   return `${tenantId === '' ? '' : `${tenantId}/`}${claim}:${value}`
 }

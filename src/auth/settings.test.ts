@@ -11,7 +11,7 @@ const load = (...argv: readonly string[]) => loadConfig(root, { argv }).auth
 const ecKey = makeSigningKey('ES256').verifier
 const rsaKey = makeSigningKey('RS256').verifier
 
-test('a port with a key of any kind requires tokens', () => {
+test('configuring any kind of key makes a port require tokens', () => {
   expect(isAuthEnabled(load())).toBe(false)
   expect(isAuthEnabled(load('--auth.hmac-secret-key=a'))).toBe(true)
   expect(isAuthEnabled(load(`--auth.rsa-public-key=${rsaKey}`))).toBe(true)
@@ -43,7 +43,7 @@ test.each([
     'unsupported scheme: ftp',
   ],
   ['a password in a URL', [`jwks.endpoint=${WITH_PASSWORD}`], 'endpoint cannot hold a password'],
-])('%s is an error, and shows no secret', (_name, settings, expected) => {
+])('%s is an error that does not reveal secrets', (_name, settings, expected) => {
   let said = ''
   try {
     load(...settings.map((setting) => `--auth.${setting}`))

@@ -29,8 +29,8 @@ const jwksSection = section(
       ifEmpty: 'deliberate',
       schemes: ['https', 'http', 'file'],
       help:
-        'URL of a key set (JWKS) whose keys verify tokens: https, http or file. No other ' +
-        'key can be set with it.',
+        'URL of a key set (JWKS) for verifying tokens: https, http or file. Cannot be ' +
+          'combined with other keys.',
       check: (endpoint) =>
         endpoint !== '' && new URL(endpoint).password !== ''
           ? 'endpoint cannot hold a password'
@@ -39,12 +39,12 @@ const jwksSection = section(
     cacheTtlMs: duration({
       default: '1h',
       help:
-        'How long the key set is used before it is loaded again. A token with an unknown key id ' +
-        'causes a load at once, at most every 5s. 0 is 1h.',
+        'How long the key set is cached before it is refreshed. A token with an unknown key ' +
+          'id triggers an immediate refresh, at most every 5s. 0 means 1h.',
     }),
     timeoutMs: duration({
       default: '10s',
-      help: 'How long the key set may take to load. 0 is 10s.',
+      help: 'Timeout for loading the key set. 0 means 10s.',
     }),
   },
   { ifEmpty: 'deliberate' },
@@ -55,7 +55,7 @@ const authFields = {
     'hmacSecretKey',
     sharedSecret({
       followsFile: true,
-      help: 'Secret that verifies tokens signed with HS256, HS384 or HS512.',
+      help: 'Secret for verifying tokens signed with HS256, HS384 or HS512.',
     }),
   ),
   ...orFile(
@@ -63,7 +63,7 @@ const authFields = {
     text({
       ifEmpty: 'deliberate',
       followsFile: true,
-      help: 'Public keys in PEM that verify tokens signed with RS256, RS384 or RS512.',
+      help: 'PEM public keys for verifying tokens signed with RS256, RS384 or RS512.',
     }),
   ),
   ...orFile(
@@ -71,7 +71,7 @@ const authFields = {
     text({
       ifEmpty: 'deliberate',
       followsFile: true,
-      help: 'Public keys in PEM that verify tokens signed with ES256, ES384 or ES512.',
+      help: 'PEM public keys for verifying tokens signed with ES256, ES384 or ES512.',
     }),
   ),
   minKeyBytes: integer({
@@ -79,38 +79,37 @@ const authFields = {
     min: 0,
     max: 1_024,
     help:
-      'HMAC keys with fewer bytes are refused, also in key sets; RFC 7518 requires 32. 0 ' +
-      'only warns of keys below 32 bytes.',
+      'Minimum length of HMAC keys in bytes, including those in key sets; RFC 7518 requires ' +
+        '32. With 0, keys shorter than 32 bytes only cause a warning.',
   }),
   audience: text({
     ifEmpty: 'deliberate',
-    help: 'Audience that the claim aud of a token must contain.',
+    help: "Audience that a token's aud claim must contain.",
   }),
-  issuer: text({ ifEmpty: 'deliberate', help: 'Issuer that the claim iss of a token must be.' }),
+  issuer: text({ ifEmpty: 'deliberate', help: "Issuer that a token's iss claim must match." }),
   leewayMs: duration({
     default: '0',
     max: '10m',
     help:
-      'How far the clock of the issuer may differ: a token is valid for this long before its ' +
-      'nbf and after its exp. It also holds for the provider of login and oauth; ID tokens get ' +
-      'at least 30s.',
+      'Allowed clock skew: a token is accepted for this long before its nbf and after its ' +
+        'exp. Also applies to the login and oauth provider; ID tokens get at least 30s.',
   }),
   requireEndpoints: flag({
     ifEmpty: 'deliberate',
     help:
-      'Whether a token without piko.endpoints, or with an empty list, permits no endpoint. ' +
-      'Otherwise it permits all endpoints.',
+      'Deny all endpoints to tokens whose piko.endpoints claim is missing or empty. By ' +
+        'default, these tokens can access all endpoints.',
   }),
   disableDisconnectOnExpiry: flag({
-    help: 'Whether a tunnel stays open after its token has expired.',
+    help: 'Keep a tunnel open after its token expires.',
   }),
   jwks: jwksSection,
   issuers: issuerItems,
 }
 
-const HELP = 'Verification of tokens (JWT) on this port. Without a key, no token is required.'
+const HELP = 'Token (JWT) authentication for this port. If no key is set, no token is required.'
 
-/** How a port or a tenant verifies tokens. Without a key no token is required. */
+/** How a port or tenant verifies tokens. If no key is set, no token is required. */
 export type AuthConfig = ConfigOf<Section<typeof authFields>>
 
 export const authSection = section(authFields, {
@@ -124,23 +123,25 @@ const limitsSection = section({
   endpoints: integer({
     ifEmpty: 'deliberate',
     min: 0,
-    help: 'Endpoints of the tenant on a node. 0 is unlimited.',
+    help: "Maximum number of the tenant's endpoints per node. 0 is unlimited.",
   }),
   connections: integer({
     ifEmpty: 'deliberate',
     min: 0,
-    help: 'Tunnels of the tenant on a node. 0 is unlimited.',
+    help: "Maximum number of the tenant's tunnels per node. 0 is unlimited.",
   }),
   requestsInFlight: integer({
     ifEmpty: 'deliberate',
     min: 0,
-    help: 'Requests and connections of its clients in flight on a node. 0 is unlimited.',
+    help: "Maximum number of the tenant's in-flight requests and connections per node. 0 is " +
+      'unlimited.',
   }),
   bytesPerSecond: bytes({
     ifEmpty: 'deliberate',
     help:
-      'Bytes per second of its requests, responses and connections together, in both directions, ' +
-      'that a node carries. Above the limit all of them are slowed down. 0 is unlimited.',
+      "Bandwidth limit per node, in bytes per second, across all of the tenant's requests, " +
+        'responses and connections in both directions. Above the limit, all of them are ' +
+        'throttled. 0 is unlimited.',
   }),
 })
 
@@ -149,22 +150,22 @@ export const tenantSection = section(
   {
     id: text({
       ifEmpty: 'harmless',
-      help: 'Id that listeners and clients send as x-piko-tenant-id.',
+      help: 'Tenant id, which listeners and clients send as x-piko-tenant-id.',
       check: (id) => (isTenantId(id) ? undefined : 'id may have up to 64 of A-Z a-z 0-9 . _ -'),
     }),
     auth: authSection,
     domains: list({
       ifEmpty: 'harmless',
       help:
-        'Domains of the tenant, whose subdomains name its endpoints: a request for ' +
-        'orders.acme.example.com reaches the endpoint orders if the list has acme.example.com.',
+        "Domains whose subdomains route to the tenant's endpoints. With acme.example.com in " +
+          'the list, a request for orders.acme.example.com reaches the endpoint orders.',
     }),
     hosts: list({
       ifEmpty: 'harmless',
       of: hostPattern({ ifEmpty: 'harmless', help: 'A host.' }),
       help:
-        'Hosts that listeners of the tenant may claim, if their tokens permit it, too: ' +
-        'app.acme.com, or *.acme.com. Without any, they may claim none.',
+        "Hosts that the tenant's listeners may claim, provided their tokens also allow it, " +
+          'such as app.acme.com or *.acme.com. If empty, they cannot claim any host.',
     }),
     limits: limitsSection,
   },
@@ -178,15 +179,15 @@ export const tenantSection = section(
 
 export type TenantConfig = ConfigOf<typeof tenantSection>
 
-/** The tenants of a cluster; all nodes need the same ones. */
+/** The tenants of a cluster. All nodes must have the same list. */
 export const tenantItems = items(tenantSection, {
   ifEmpty: 'deliberate',
   help:
-    'Tenants. With any, every listener belongs to a tenant and is verified with its keys. ' +
-    'All nodes need the same tenants.',
+    'Tenants. If any are defined, every listener must belong to a tenant and is verified ' +
+      "with that tenant's keys. All nodes must have the same tenants.",
 })
 
-/** Conflicts between tenants. */
+/** Checks the tenants for duplicate ids and for duplicate or malformed domains. */
 export function* tenantMistakes(tenants: readonly TenantConfig[]): Generator<Diagnostic> {
   const [ids, names] = [new Set<string>(), new Set<string>()]
   for (const tenant of tenants) {
@@ -202,12 +203,15 @@ export function* tenantMistakes(tenants: readonly TenantConfig[]): Generator<Dia
   }
 }
 
-/** The domains of a tenant, in the form in which hosts are compared. */
+/** Returns a tenant's domains, normalized for comparison with host names. */
 export function domainsOf({ domains }: Pick<TenantConfig, 'domains'>): string[] {
   return [...new Set(domains.flatMap((domain) => parseDomain(domain) ?? []))]
 }
 
-/** Not a check of the field: a tenant that 0.2.0 stored with such a domain is still served. */
+/**
+ * Checks that a tenant's domains are valid host names. This is separate from field validation so
+ * that tenants stored by 0.2.0 with a malformed domain keep working.
+ */
 export function domainMistake({ id, domains }: TenantConfig): string | undefined {
   const malformed = domains.find((domain) => parseDomain(domain) === undefined)
   if (malformed === undefined) return undefined
@@ -221,7 +225,7 @@ export function isAuthEnabled(auth: AuthConfig): boolean {
   return hasOwnKeys(auth) || auth.issuers.length > 0
 }
 
-/** Whether there are keys besides those of `issuers`. */
+/** Whether any keys are configured other than those of `issuers`. */
 export function hasOwnKeys({ hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks }: AuthConfig) {
   return hmacSecretKey.isSet || [rsaPublicKey, ecdsaPublicKey, jwks.endpoint].some(isNamed)
 }
@@ -242,7 +246,7 @@ function* mistakesOf(auth: AuthConfig): Generator<Diagnostic> {
   }
   if (!hasOwnKeys(auth) && wants) yield 'missing verification key'
   yield* issuerMistakes(auth.issuers, issuer)
-  // Not checks of the fields, because those quote the value: it may be a private key.
+  // These are not field-level checks, because those quote the value, which may be a private key.
   yield* keyMistakes('rsa', rsaPublicKey, rsaKeys)
   yield* keyMistakes('ecdsa', ecdsaPublicKey, ecdsaKeys)
 }
@@ -274,7 +278,7 @@ function* keyMistakes(
   }
 }
 
-/** Characters that are safe in logs, URLs and gossip keys. */
+/** Tenant ids are limited to characters that are safe in logs, URLs and gossip keys. */
 function isTenantId(id: string): boolean {
   return id === '' || /^[A-Za-z0-9._-]{1,64}$/.test(id)
 }

@@ -14,7 +14,7 @@ function tenantOf(id: string, domain: string) {
 test.each([
   ['acme', 'globex'],
   ['globex', 'acme'],
-])('TenantVerifiers: the lowest id has a shared domain, after %s and %s', (...ids) => {
+])('TenantVerifiers: the lowest id wins a contested domain when added in the order %s, %s', (...ids) => {
   const tenants = new TenantVerifiers(FACTORY, [])
   for (const id of ids) tenants.set(id, tenantOf(id, 'Shop.example.com'))
   expect(tenants.domains.get('shop.example.com')).toBe('acme')
@@ -24,7 +24,7 @@ test.each([
   expect([...tenants.domains]).toEqual([['globex.example.com', 'globex']])
 })
 
-test('TenantVerifiers: a tenant of the file keeps its domain', () => {
+test('TenantVerifiers: a tenant from the configuration file keeps its domain', () => {
   const tenants = new TenantVerifiers(FACTORY, [tenantOf('globex', 'shop.example.com')])
   tenants.set('acme', tenantOf('acme', 'shop.example.com'))
   expect(tenants.domains.get('shop.example.com')).toBe('globex')

@@ -3,26 +3,29 @@ import { type AuthConfig, type TenantConfig, domainsOf } from './settings.ts'
 
 export interface VerifierFactory {
   open(auth: AuthConfig): TokenVerifier
-  /** The verifier of these settings is not used any more. */
+  /** Releases the verifier that was opened for these settings. */
   close(auth: AuthConfig): void
 }
 
 /**
- * The verifier and the domains of each tenant. Tenants can be made while the node runs, so the
- * gates of the ports read these maps at each request.
+ * Holds each tenant's verifier and domains. Tenants can be created at run time, so the gates read
+ * these maps on every request.
  */
 export class TenantVerifiers {
   readonly verifiers = new Map<string, TokenVerifier>()
-  /** Tenants by domain: `acme.example.com` → `acme`. */
+  /** Maps domains to tenant ids: `acme.example.com` → `acme`. */
   readonly domains = new Map<string, string>()
-  /** Tenants whose tunnels may outlive their tokens. */
+  /** Ids of the tenants whose tunnels stay open after their token expires. */
   readonly outliving = new Set<string>()
   private readonly factory: VerifierFactory
   private readonly ofFile: ReadonlySet<string>
   private readonly tenants = new Map<string, TenantConfig>()
-  /** All tenants that list a domain. Tenants that were made in a partition may have the same. */
+  /**
+   * All tenants that list each domain. Tenants created on different sides of a network partition
+   * can have the same domain.
+   */
   private readonly claims = new Map<string, readonly string[]>()
-  /** Whether there are tenants, or were some. */
+  /** Whether tenants exist or have ever existed. */
   areInUse = false
 
   constructor(factory: VerifierFactory, ofFile: readonly TenantConfig[]) {
@@ -35,12 +38,14 @@ export class TenantVerifiers {
     return this.tenants.values()
   }
 
-  /** The tenants that list the domain, which has the form of `domainsOf`. */
+  /**
+   * Returns the tenants that list the domain, which must be normalized as by `getTenantDomains`.
+   */
   claimantsOf(domain: string): readonly string[] {
     return this.claims.get(domain) ?? []
   }
 
-  /** Adds or replaces one tenant; undefined deletes it. */
+  /** Adds or replaces a tenant. Passing undefined deletes the tenant. */
   set(id: string, tenant: TenantConfig | undefined): void {
     this.areInUse = true
     const before = this.tenants.get(id)
@@ -68,7 +73,10 @@ export class TenantVerifiers {
     }
   }
 
-  /** Each node gives the domain to the same tenant: one of the file, else the lowest id. */
+  /**
+   * Assigns the domain deterministically, so that all nodes agree: a tenant from the configuration
+   * file wins, otherwise the lowest id.
+   */
   private setClaimants(name: string, ids: readonly string[]): void {
     const owner = ids.find((id) => this.ofFile.has(id)) ?? ids.toSorted()[0]
     if (owner === undefined) {

@@ -26,7 +26,7 @@ test('the least recently used token is evicted first', () => {
   expect(cache.size).toBe(2)
 })
 
-test('a new version of the keys finds no token', () => {
+test('cached tokens are invalidated when the key version changes', () => {
   const cache = new TokenCache(2)
   cache.set('a', GRANT, 0)
   expect(cache.get('a', 1)).toBeUndefined()

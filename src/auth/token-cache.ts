@@ -8,11 +8,11 @@ interface Entry {
 }
 
 /**
- * A cache of verified tokens, so that a client's next request costs a hash instead of a signature.
- * Holds hashes, never tokens; evicts the least recently used entry.
+ * An LRU cache of verified tokens, so that a client's next request costs a hash instead of a
+ * signature check. It stores only hashes, never the tokens themselves.
  */
 export class TokenCache {
-  /** In the order of their use, the most recent last. */
+  /** Ordered from least to most recently used. */
   private readonly entries: BoundedMap<string, Entry>
 
   constructor(entriesMax: number) {
@@ -23,7 +23,7 @@ export class TokenCache {
     return this.entries.size
   }
 
-  /** The grant of a token that was verified with this version of the keys. */
+  /** Returns the cached grant if the token was verified under this version of the keys. */
   get(hashed: string, keysVersion: number): Grant | undefined {
     const entry = this.entries.get(hashed)
     if (entry === undefined) return undefined
@@ -38,7 +38,7 @@ export class TokenCache {
   }
 }
 
-/** The cache key of a token. */
+/** Returns the cache key for a token. */
 export function hashToken(token: string): string {
   return hash('sha256', token, 'base64')
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { HTPASSWD } from '../../test/support/htpasswd.ts'
 import { parseUsers } from './users-file.ts'
 
-test('reads users among comments, empty lines and any line ends', () => {
+test('parses users, ignoring comments and blank lines, with any line ending', () => {
   const { hashes, mistakes } = parseUsers(`# team\r\n${HTPASSWD.ann}:Ann\r\n\n ${HTPASSWD.bob} \r`)
   expect([...(hashes ?? [])].map((user) => user.join(':'))).toEqual([HTPASSWD.ann, HTPASSWD.bob])
   expect(mistakes).toEqual([])
@@ -16,7 +16,7 @@ test.each([
   ['a cut hash', HTPASSWD.ann.slice(0, -1)],
   ['a cost of hours', HTPASSWD.ann.replace('$05$', '$31$')],
   ['a user twice', HTPASSWD.ann.replace('ann', 'bob')],
-])('a line with %s admits nobody, and is named by its number alone', (_, line) => {
+])('a line with %s is skipped and reported by line number only', (_, line) => {
   const { hashes, mistakes } = parseUsers(`${HTPASSWD.bob}\n${line}\n`)
   expect([...(hashes ?? [])].map((user) => user.join(':'))).toEqual([HTPASSWD.bob])
   expect(mistakes).toEqual([expect.stringMatching(/^line 2 /)])

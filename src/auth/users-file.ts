@@ -1,14 +1,20 @@
 import { readText } from '../config/schema/read-text.ts'
 
-/** The content of a file that `htpasswd -B` wrote. */
+/** A parsed htpasswd file, as written by `htpasswd -B`. */
 export interface UsersFile {
-  /** The bcrypt hash of each user; undefined when the file cannot be read. */
+  /** Each user's bcrypt hash. Undefined if the file cannot be read. */
   readonly hashes: ReadonlyMap<string, string> | undefined
-  /** They name lines by number only: a line may hold a password in clear text. */
+  /**
+   * Parse errors. They refer to lines by number only, because a line may contain a plaintext
+   * password.
+   */
   readonly mistakes: readonly string[]
 }
 
-/** htpasswd takes costs of 4 to 17; each step doubles the time of a check. */
+/**
+ * A bcrypt hash with a cost of 4 to 17, the range htpasswd supports. Each step doubles the
+ * verification time.
+ */
 const BCRYPT = /^\$2[aby]\$(?:0[4-9]|1[0-7])\$[./A-Za-z0-9]{53}$/
 
 export function readUsersFile(path: string): UsersFile {
@@ -18,12 +24,14 @@ export function readUsersFile(path: string): UsersFile {
   return { hashes, mistakes: mistakes.map((mistake) => `${path}: ${mistake}`) }
 }
 
-/** Reads `name:hash` lines. A line with a mistake admits nobody, and the others stay in force. */
+/**
+ * Parses `name:hash` lines. Invalid lines are reported and skipped; the other users remain valid.
+ */
 export function parseUsers(text: string): UsersFile {
   const hashes = new Map<string, string>()
   const mistakes: string[] = []
   for (const [index, line] of text.split(/\r\n|\r|\n/).entries()) {
-    // nginx allows a comment as the third part.
+    // nginx allows a comment as a third field.
     const [name = '', hash = ''] = line.trim().split(':')
     if (line.trim() === '' || name.startsWith('#')) continue
     if (name === '' || !BCRYPT.test(hash)) {

@@ -25,7 +25,7 @@ test.each([
   expect(ecdsaKeys(text).map(({ fingerprint }) => fingerprint)).toEqual(fingerprints)
 })
 
-test('ecdsaKeys: a damaged key behind a good one is refused', () => {
+test('ecdsaKeys: a corrupt key after a valid one is rejected', () => {
   expect(() => ecdsaKeys(one + two.slice(0, 90))).toThrow('key 2 is cut off or damaged')
 })
 
@@ -37,11 +37,11 @@ test.each([
   ['a certificate in base64', new X509Certificate(certificate).raw.toString('base64')],
   ['a key set', JSON.stringify({ keys: [createPublicKey(one).export({ format: 'jwk' })] })],
   ['the form of SSH', 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 me@here'],
-])('hmacKey: a public key as %s is refused', (_name, text) => {
+])('hmacKey: a public key as %s is rejected', (_name, text) => {
   expect(() => hmacKey(text)).toThrow('is a public key')
 })
 
-test('hmacKey: random bytes that begin like DER are a secret', () => {
+test('hmacKey: random bytes that start like DER are accepted as a secret', () => {
   const secret = `MI${randomBytes(64).toString('base64')}`
   expect(hmacKey(secret).key.export().toString()).toBe(secret)
 })

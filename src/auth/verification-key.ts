@@ -11,15 +11,15 @@ import { pemBlocks, unwrapped } from '../std/key-text.ts'
 /** A key that verifies signatures. */
 export interface VerificationKey {
   readonly key: KeyObject
-  /** The key's `kid` in a key set; undefined fits every token. */
+  /** The key's `kid` in a key set. A key without an id matches any token. */
   readonly id: string | undefined
-  /** The algorithms that the key permits; the token has no say in them (RFC 8725 §3.1). */
+  /** The algorithms allowed with this key. The token cannot influence them (RFC 8725 §3.1). */
   readonly algorithms: readonly string[]
-  /** Equal for the same key in any encoding. */
+  /** A hash of the key material, independent of its encoding. */
   readonly fingerprint: string
 }
 
-/** Shorter keys are insecure, and jose refuses them (RFC 7518 §3.3). */
+/** Shorter keys are insecure, and jose rejects them (RFC 7518 §3.3). */
 const RSA_BITS_MIN = 2_048
 
 const KEYS_MAX = 100
@@ -28,14 +28,16 @@ const HMAC = ['HS256', 'HS384', 'HS512']
 const RSA = ['RS256', 'RS384', 'RS512']
 const RSA_PSS = ['PS256', 'PS384', 'PS512']
 
-/** RFC 7518 §3.4: the curve belongs to the algorithm. Names are OpenSSL's. */
+/** Maps OpenSSL curve names to algorithms. Each curve has exactly one (RFC 7518 §3.4). */
 const ECDSA: ReadonlyMap<string | undefined, readonly string[]> = new Map([
   ['prime256v1', ['ES256']],
   ['secp384r1', ['ES384']],
   ['secp521r1', ['ES512']],
 ])
 
-/** A shared secret; its bytes are the UTF-8 encoding. Throws an Error for a public key. */
+/**
+ * Creates an HMAC key from the secret's UTF-8 bytes. Throws if the secret is actually a public key.
+ */
 export function hmacKey(secret: string): VerificationKey {
   if (isPublicKey(secret)) throw new Error(`the secret ${PUBLIC_AS_SECRET}`)
   return verificationKey(createSecretKey(secret, 'utf8'), HMAC)
@@ -43,7 +45,7 @@ export function hmacKey(secret: string): VerificationKey {
 
 export const PUBLIC_AS_SECRET = 'is a public key, with which anyone could sign tokens'
 
-/** Whether a text is a public key or certificate: in PEM, base64, JSON or the form of SSH. */
+/** Whether the string is a public key or certificate in PEM, base64, JWK or SSH format. */
 export function isPublicKey(text: string): boolean {
   const bare = unwrapped(text)
   const decoded = Buffer.from(bare, 'base64')
@@ -70,12 +72,14 @@ function succeeds(action: () => unknown): boolean {
   }
 }
 
-/** The RSA public keys and certificates in PEM. Throws an Error that says what is wrong. */
+/**
+ * Parses RSA public keys and certificates from PEM. Throws a descriptive Error on invalid input.
+ */
 export function rsaKeys(pem: string): VerificationKey[] {
   return publicPems(pem).map(rsaKey)
 }
 
-/** The public keys and certificates in PEM, on the curves P-256, P-384 and P-521. */
+/** Parses ECDSA public keys and certificates (P-256, P-384 or P-521) from PEM. */
 export function ecdsaKeys(pem: string): VerificationKey[] {
   return publicPems(pem).map(ecdsaKey)
 }
@@ -104,7 +108,10 @@ export interface UnusableKey {
   readonly unusable: string
 }
 
-/** A member of a key set; undefined when it is not meant for verifying signatures. */
+/**
+ * Converts a JWK to a verification key. Returns undefined if it is not meant for verifying
+ * signatures.
+ */
 export function keyOfJwk(jwk: JsonWebKey): VerificationKey | UnusableKey | undefined {
   const { kid, use, key_ops: operations } = jwk
   if (use !== undefined && use !== 'sig') return undefined
@@ -140,8 +147,8 @@ function importJwk(jwk: JsonWebKey): KeyObject | undefined {
 }
 
 /**
- * Why a key is too short for the library, which fails with an empty secret; undefined if it is not.
- * The least length of other secrets is a setting (`auth.min_key_bytes`).
+ * Returns an error if the key is too short for the library, which also fails on an empty secret.
+ * The minimum length of non-empty secrets is configurable (`auth.min_key_bytes`).
  */
 function shortness(key: KeyObject): string | undefined {
   const { symmetricKeySize, asymmetricKeyType, asymmetricKeyDetails } = key
@@ -152,7 +159,7 @@ function shortness(key: KeyObject): string | undefined {
     : undefined
 }
 
-/** The algorithms that a public, private or secret key can be used with, the usual one first. */
+/** Returns the algorithms that a public, private or secret key supports, most common first. */
 export function algorithmsOf(key: KeyObject): readonly string[] {
   const { namedCurve } = key.asymmetricKeyDetails ?? {}
   switch (key.asymmetricKeyType) {
@@ -169,9 +176,12 @@ export function algorithmsOf(key: KeyObject): readonly string[] {
   }
 }
 
-/** All keys of a PEM text, except the authorities of a chain, which are not meant for tokens. */
+/**
+ * Splits PEM text into its public keys and certificates. CA certificates in a chain are dropped,
+ * because they are not meant for verifying tokens.
+ */
 export function publicPems(text: string): string[] {
-  // Node would use its public half; but a private key in this place is a mistake to report.
+  // Node would derive the public key, but a private key here is a misconfiguration worth reporting.
   if (text.includes('PRIVATE KEY')) throw new Error('it is a private key')
   const blocks = pemBlocks(text).filter(({ label }) => !label.endsWith('PARAMETERS'))
   if (blocks.length === 0) throw new Error('it is not a public key in PEM')
@@ -193,15 +203,18 @@ function is(wanted: string): (value: string) => boolean {
   return (value) => value === wanted
 }
 
-/** RFC 7518 §3.2: an HMAC key has at least as many bytes as the hash, 32 of them with HS256. */
+/** An HMAC key must be at least as long as the hash output, 32 bytes for HS256 (RFC 7518 §3.2). */
 export const HMAC_BYTES_MIN = 32
 
-/** Whether the key is a secret of fewer bytes, so that tokens can be forged by guessing it. */
+/**
+ * Whether the key is an HMAC secret shorter than `byteLength`. Short secrets can be brute-forced to
+ * forge tokens.
+ */
 export function isShorter({ key }: VerificationKey, byteLength: number): boolean {
   return key.symmetricKeySize !== undefined && key.symmetricKeySize < byteLength
 }
 
-/** For messages: `has fewer than 32 bytes`. */
+/** Formats a message fragment such as `has fewer than 32 bytes`. */
 export function fewerThan(byteLength: number): string {
   return `has fewer than ${byteLength} bytes`
 }

@@ -68,7 +68,7 @@ piko.yaml:1:12: cluster: unknown key "nodeId"
       |            ^^^^^^
   did you mean node_id?
 
-## server: a key that nothing resembles
+## server: an unknown key with no close match
 colour: blue
 =>
 piko.yaml:1:1: unknown key "colour"
@@ -84,7 +84,7 @@ piko.yaml:2:1: key "proxy" is written twice
     2 | proxy: { timeout: 2s }
       | ^^^^^
 
-## server: the prototype
+## server: __proto__ as a key
 __proto__: { a: 1 }
 =>
 piko.yaml:1:1: unknown key "__proto__"
@@ -92,7 +92,7 @@ piko.yaml:1:1: unknown key "__proto__"
       | ^^^^^^^^^
   allowed: the keys of the section
 
-## server: the constructor
+## server: constructor as a key
 cluster:
   constructor: x
 =>
@@ -142,7 +142,7 @@ piko.yaml:1:15: missing grace period
       |               ^
   allowed: a duration, such as 100ms, 30s or 1m30s
 
-## server: a duration beyond all timers
+## server: a duration that exceeds the timer limit
 proxy: { timeout: 1000h }
 =>
 piko.yaml:1:19: proxy: timeout cannot exceed 596h
@@ -182,7 +182,7 @@ piko.yaml:1:24: upstream: bind addr is not an address
       |                        ^^^^^^^^
   allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
 
-## server: a port that does not exist
+## server: a port out of range
 admin: { bind_addr: ':70000' }
 =>
 piko.yaml:1:21: admin: bind addr is not an address
@@ -198,7 +198,7 @@ piko.yaml:1:21: proxy: bind addr is not an address
       |                     ^^^^^^^^^^^^^^^^^^^^^^^
   allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
 
-## server: a size that is none
+## server: an invalid size
 proxy: { http: { max_header_bytes: large } }
 =>
 piko.yaml:1:36: proxy: http: max header bytes is not a size in bytes
@@ -214,7 +214,7 @@ piko.yaml:1:36: proxy: http: max header bytes cannot be less than 1KiB
       |                                    ^^
   allowed: a size in bytes of at least 1KiB, such as 262144, 256KiB or 1MB
 
-## server: a packet that fits no datagram
+## server: a packet size too large for a datagram
 cluster: { gossip: { max_packet_size: 1MiB } }
 =>
 piko.yaml:1:39: cluster: gossip: max packet size cannot exceed 65000
@@ -222,7 +222,7 @@ piko.yaml:1:39: cluster: gossip: max packet size cannot exceed 65000
       |                                       ^^^^
   allowed: a size in bytes from 1200 to 65000, such as 262144, 256KiB or 1MB
 
-## server: a window below the protocol's
+## server: a window below the protocol minimum
 stream: { max_window_size: 64KiB }
 =>
 piko.yaml:1:28: stream: max window size cannot be less than 256KiB
@@ -238,7 +238,7 @@ piko.yaml:1:15: log: unsupported level: verbose
       |               ^^^^^^^
   allowed: debug, info, warn, error
 
-## server: a level that is nearly right
+## server: a mistyped level
 log: { level: wran }
 =>
 piko.yaml:1:15: log: unsupported level: wran
@@ -255,7 +255,7 @@ piko.yaml:1:15: log: missing level
       |               ^^
   allowed: debug, info, warn, error
 
-## server: a word for a switch
+## server: an invalid boolean
 proxy: { access_log: { disable: maybe } }
 =>
 piko.yaml:1:33: proxy: access_log: disable is not true or false
@@ -263,7 +263,7 @@ piko.yaml:1:33: proxy: access_log: disable is not true or false
       |                                 ^^^^^
   allowed: true or false
 
-## server: both lists
+## server: both an allow list and a block list
 proxy:
   access_log:
     request_headers: { allow_list: [a], block_list: [b] }
@@ -286,14 +286,14 @@ piko.yaml:1:20: upstream: tls: missing cert
     1 | upstream: { tls: { key: …
       |                    ^^^
 
-## server: authorities without a certificate
+## server: client CAs without a certificate
 admin: { tls: { client_cas: /ca.pem } }
 =>
 piko.yaml:1:17: admin: tls: missing cert
     1 | admin: { tls: { client_cas: …
       |                 ^^^^^^^^^^
 
-## server: a network that is none
+## server: an invalid CIDR range
 proxy: { trusted_proxies: [10.0.0.0/99] }
 =>
 piko.yaml:1:28: proxy: not an address or a network
@@ -301,13 +301,13 @@ piko.yaml:1:28: proxy: not an address or a network
       |                            ^^^^^^^^^^^
   allowed: a text
 
-## server: a secret twice
+## server: a secret set both inline and by file
 cluster: { secret: hunter2-and-twenty-five-bytes-more, secret_file: /run/secret }
 =>
 piko.yaml:1:69: cluster: secret and secret_file cannot both be set
     1 | cluster: { secret: ***
 
-## server: a secret's file that is not there
+## server: a missing secret file
 cluster: { secret_file: /nowhere/secret }
 =>
 piko.yaml:1:25: cluster: secret file cannot be read: there is no such file
@@ -378,7 +378,7 @@ piko.yaml:1:19: cluster: join must be a list of single values
   found: a list
   allowed: a host or host:port, as in piko.internal or 10.0.0.1:8003
 
-## server: a list at the top
+## server: a list as the root
 - proxy
 =>
 piko.yaml:1:1: the file must be made of keys and values
@@ -387,7 +387,7 @@ piko.yaml:1:1: the file must be made of keys and values
   found: a list
   allowed: the keys of the section
 
-## server: a text at the top
+## server: a string as the root
 proxy
 =>
 piko.yaml:1:1: the file must be made of keys and values
@@ -396,7 +396,7 @@ piko.yaml:1:1: the file must be made of keys and values
   found: a single value
   allowed: the keys of the section
 
-## server: nothing
+## server: an empty file
 =>
 piko.yaml: the file is empty
 
@@ -422,14 +422,14 @@ piko.yaml:2:1: a tab is used as indentation; YAML takes spaces only
     2 |  timeout: 1s
       | ^
 
-## server: a quote that nothing closes
+## server: an unclosed quote
 cluster: { node_id: "a }
 =>
 piko.yaml:1:21: the closing quote is missing
     1 | cluster: { node_id: "a }
       |                     ^
 
-## server: a bracket that nothing closes
+## server: an unclosed bracket
 cluster:
   join: [a, b
 =>
@@ -437,7 +437,7 @@ piko.yaml:2:9: the closing } or ] is missing
     2 |   join: [a, b
       |         ^
 
-## server: a colon that is missing
+## server: a missing colon
 proxy
   timeout: 1s
 =>
@@ -454,14 +454,14 @@ piko.yaml:3:1: this key is indented differently from its neighbours
     3 |   bind_addr: :8000
       | ^
 
-## server: an alias of nothing
+## server: an alias without an anchor
 proxy: *base
 =>
 piko.yaml:1:8: alias *base has no anchor &base before it
     1 | proxy: *base
       |        ^^^^^
 
-## server: an alias within itself
+## server: a recursive alias
 proxy: &p
   http: *p
 =>
@@ -489,7 +489,7 @@ piko.yaml:1:3: a key must be a name
     1 | ? [a, b]
       |   ^^^^^^
 
-## server: several mistakes at once
+## server: several errors at once
 proxy: { timeout: never, colour: blue }
 log: { level: loud }
 =>
@@ -527,7 +527,7 @@ piko.yaml:1:15: listener: orders: missing addr
     1 | listeners: [{ endpoint_id: …
       |               ^^^^^^^^^^^
 
-## agent: a listener with an address that is none
+## agent: a listener with an invalid address
 listeners: [{ endpoint_id: orders, addr: 'over there' }]
 =>
 piko.yaml:1:42: listener: orders: invalid addr
@@ -543,7 +543,7 @@ piko.yaml:1:57: listener: orders: missing timeout
       |                                                         ^
   allowed: a duration, such as 100ms, 30s or 1m30s
 
-## agent: a listener with a key of the connection
+## agent: a listener with a connection setting
 listeners: [{ endpoint_id: orders, addr: 3000, token: hunter2 }]
 =>
 piko.yaml:1:48: listener: orders: unknown key "token"
@@ -551,7 +551,7 @@ piko.yaml:1:48: listener: orders: unknown key "token"
       |                                                ^^^^^
   did you mean connect.token?
 
-## agent: one listener in the place of a list
+## agent: a single listener instead of a list
 listeners: { endpoint_id: orders, addr: 3000 }
 =>
 piko.yaml:1:12: listeners must be a list
@@ -586,14 +586,14 @@ piko.yaml:1:71: listener: a: http_client: max idle conns cannot be less than -1
       |                                                            ^^
   allowed: a whole number of at least -1
 
-## agent: a token twice
+## agent: a token set both inline and by file
 listeners: [{ endpoint_id: a, addr: 1 }]
 connect: { token: hunter2, token_file: /run/token }
 =>
 piko.yaml:2:40: connect: token and token_file cannot both be set
     2 | connect: { token: ***
 
-## agent: a setting of a server
+## agent: a server setting
 listeners: [{ endpoint_id: a, addr: 1 }]
 cluster: { join: [b] }
 =>
@@ -610,7 +610,7 @@ piko.yaml:1:37: upstream: rebalance: threshold cannot be negative
       |                                     ^^^^
   allowed: a number of at least 0
 
-## server: a shed rate above all
+## server: a shed rate above the maximum
 upstream: { rebalance: { shed_rate: 1.5 } }
 =>
 piko.yaml:1:37: upstream: rebalance: shed rate cannot exceed 1
@@ -618,7 +618,7 @@ piko.yaml:1:37: upstream: rebalance: shed rate cannot exceed 1
       |                                     ^^^
   allowed: a number from 0 to 1
 
-## server: gossip that never happens
+## server: a gossip interval of zero
 cluster: { gossip: { interval: 0 } }
 =>
 piko.yaml:1:32: cluster: gossip: interval cannot be less than 10ms
@@ -650,7 +650,7 @@ piko.yaml:2:3: upstream: a is defined twice
     2 |   tenants: …
       |   ^^^^^^^
 
-## server: a key set beside a key
+## server: a key set combined with another key
 proxy:
   auth:
     hmac_secret_key: hunter2
@@ -668,14 +668,14 @@ piko.yaml:1:36: admin: auth: jwks: unsupported scheme: ftp
       |                                    ^^^^^^^^^^^^^^^^^^^^
   allowed: a URL that begins with https:// or http:// or file://
 
-## server: an RSA key that is none
+## server: an invalid RSA key
 proxy: { auth: { rsa_public_key: hunter2 } }
 =>
 piko.yaml:1:18: proxy: auth: parse rsa public key: it is not a public key in PEM
     1 | proxy: { auth: { rsa_public_key: …
       |                  ^^^^^^^^^^^^^^
 
-## server: an ECDSA key that is none
+## server: an invalid ECDSA key
 upstream: { auth: { ecdsa_public_key: hunter2 } }
 =>
 piko.yaml:1:21: upstream: auth: parse ecdsa public key: it is not a public key in PEM
@@ -699,7 +699,7 @@ piko.yaml:1:17: proxy: tls: missing cert
     1 | proxy: { tls: { enabled: …
       |                 ^^^^^^^
 
-## server: a section in place of a switch
+## server: a section instead of a boolean
 proxy: { access_log: maybe }
 =>
 piko.yaml:1:22: proxy: access log must be a section
@@ -751,7 +751,7 @@ piko.yaml:1:11: ports[0]: missing endpoint id
     1 | ports: [{ addr: …
       |           ^^^^
 
-## forward: an address that is none
+## forward: an invalid address
 ports: [{ addr: a:b:c, endpoint_id: a }]
 =>
 piko.yaml:1:17: ports[0]: invalid addr
@@ -769,7 +769,7 @@ const cases = transcript
     return { program: program as keyof typeof COMMANDS, title, yaml, message }
   })
 
-test('broken files: all cases of the transcript are found', () => {
+test('broken files: every case in the transcript is found', () => {
   expect(cases.length).toBeGreaterThanOrEqual(60)
 })
 

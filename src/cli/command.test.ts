@@ -16,6 +16,6 @@ test.each([
   ['--proxy-url http://me:hunter2@proxy', 'piko agent http --proxy-url http://me:***@proxy'],
   ['--name a --token', undefined],
   ['--name hunter', undefined],
-])('%j is shown as %j', (line, shown) => {
+])('the arguments %j appear in the process title as %j', (line, shown) => {
   expect(maskedCommandLine(['agent', 'http'], line.split(' '), [root])).toBe(shown)
 })

@@ -7,47 +7,47 @@ import type { ConfigOf, Section } from '../config/schema/section.ts'
 import { MASK, maskUrls } from '../std/mask-url.ts'
 import { checkArguments } from './usage.ts'
 
-/** The parts of the process that a command may use. */
+/** The process facilities that a command may use. */
 export interface CommandContext {
   readonly env: Environment
-  /** Writes text for the user to standard output. */
+  /** Writes to standard output. */
   print(text: string): void
-  /** Writes text for the user to standard error. */
+  /** Writes to standard error. */
   warn(text: string): void
-  /** Resolves when nobody reads the text of `print` any more. */
+  /** Resolves when the reader closes standard output. */
   readonly outputClosed?: Promise<void>
-  /** Whether the text of `print` and of `warn` may have colours; without it neither has. */
+  /** Whether `print` and `warn` output may use colors. Defaults to no colors. */
   readonly colors?: { readonly print: boolean; readonly warn: boolean }
-  /** The width of the terminal that `print` writes to; undefined when it is none. */
+  /** The terminal width of standard output. Undefined if it is not a terminal. */
   readonly columns?: number | undefined
-  /** Changes the command line that tools such as ps show for the process. */
+  /** Sets the process title, which tools such as ps show as the command line. */
   rename?(title: string): void
 }
 
-/** One command of `piko`: its help and its execution. */
+/** A `piko` subcommand: its help text and how to run it. */
 export interface Command {
-  /** The words that call it: `['agent', 'http']`. */
+  /** The words that invoke the command, e.g. `['agent', 'http']`. */
   readonly words: readonly string[]
-  /** Alternative words for the command; the help of a group lists those that begin with it. */
+  /** Alternative invocations. A group's help also lists the aliases that belong to the group. */
   readonly aliases?: readonly (readonly string[])[]
-  /** The positional arguments: `<endpoint> <addr>`; optional ones are in brackets. */
+  /** The positional arguments, e.g. `<endpoint> <addr>`. Optional ones are in brackets. */
   readonly arguments: string
   readonly summary: string
   readonly description: string
   readonly examples: readonly string[]
-  /** The sections whose fields are the command's flags. */
+  /** The configuration sections that define the command's flags. */
   readonly sections: readonly Section[]
-  /** Runs until the command is done or a signal stops it; resolves with the exit code. */
+  /** Runs the command until it finishes or a signal stops it. Resolves with the exit code. */
   execute(argv: readonly string[], context: CommandContext): Promise<number>
 }
 
-/** The input of a command: its flags and files have been read. */
+/** The input to a command, after its flags and configuration files have been parsed. */
 export interface Invocation<Root extends Section, Own extends Section> {
   readonly config: ConfigOf<Root>
   readonly own: ConfigOf<Own>
   readonly positionals: readonly string[]
   readonly context: CommandContext
-  /** Reads the configuration again, for programs that reload it while they run. */
+  /** Reloads the configuration. Used by long-running programs. */
   readonly source: ConfigSource<Root>
 }
 
@@ -55,16 +55,16 @@ interface CommandOptions<Root extends Section, Own extends Section> extends Omit
   Command,
   'sections' | 'execute'
 > {
-  /** The settings that files and flags can set. */
+  /** Settings that can come from either configuration files or flags. */
   readonly root: Root
-  /** The settings that only flags can set. */
+  /** Settings that can only come from flags. */
   readonly own?: Own
   readonly run: (invocation: Invocation<Root, Own>) => Promise<number>
 }
 
 export const NO_FLAGS = section({})
 
-/** The input of a command without a configuration. */
+/** The input to a command that has no configuration file. */
 interface PlainInvocation<Own extends Section> {
   readonly own: ConfigOf<Own>
   readonly positionals: readonly string[]
@@ -76,7 +76,7 @@ interface PlainCommandOptions<Own extends Section> extends Omit<Command, 'sectio
   readonly run: (invocation: PlainInvocation<Own>) => Promise<number>
 }
 
-/** Defines a command without a configuration file: it has its own flags, but no `--config.path`. */
+/** Defines a command that takes flags but no configuration file, and so has no `--config.path`. */
 export function definePlainCommand<Own extends Section>(
   options: PlainCommandOptions<Own>,
 ): Command {
@@ -125,7 +125,10 @@ interface GivenLine {
   readonly context: CommandContext
 }
 
-/** Comes first of all: every user of the host can read the command line with its secrets. */
+/**
+ * Masks secrets in the process title. Call this first, because any user on the host can read the
+ * command line.
+ */
 export function hideSecrets(
   words: readonly string[],
   { argv, sections, context }: GivenLine,
@@ -135,8 +138,8 @@ export function hideSecrets(
 }
 
 /**
- * The command line with masked secrets (the values of secret flags, and secret parts of URLs),
- * because every user of the host can read it. Undefined when it contains no secret.
+ * Returns the command line with the values of secret flags and the secret parts of URLs masked, or
+ * undefined if it contains no secrets.
  */
 export function maskedCommandLine(
   words: readonly string[],

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { allCommands, commandsFor } from './commands.ts'
 import { findCommand, spellingsOf } from './find-command.ts'
 
-test('commandsFor: a line finds among its commands what it finds among all', async () => {
+test('loadMatchingCommands: lazy loading resolves a command line to the same command as loading everything', async () => {
   const all = await allCommands()
   const found = (commands, words) => {
     const called = findCommand(commands, words)

@@ -1,13 +1,15 @@
 import type { Command } from './command.ts'
 import { beginsWith } from './find-command.ts'
 
-/** A file of commands, after the words with which its commands and their aliases begin. */
+/**
+ * A lazily loaded module of commands, with the prefixes that its commands and aliases start with.
+ */
 type CommandFile = readonly [
   beginnings: readonly string[],
   load: () => Promise<{ readonly COMMANDS: readonly Command[] }>,
 ]
 
-/** In the order in which help shows the commands. */
+/** The command modules, in the order that help lists them. */
 const FILES: readonly CommandFile[] = [
   [['init'], () => import('./commands/init-command.ts')],
   [['server'], () => import('./commands/server-command.ts')],
@@ -39,12 +41,12 @@ const FILES: readonly CommandFile[] = [
   [['version'], () => import('./commands/version-command.ts')],
 ]
 
-/** Loads every command, for the overview of help, suggestions and completion. */
+/** Loads every command, for the help overview, suggestions and shell completion. */
 export async function allCommands(): Promise<readonly Command[]> {
   return commandsOf(FILES)
 }
 
-/** Loads only the commands that a line with these leading words can call. */
+/** Loads only the commands that could match these leading words. */
 export async function commandsFor(words: readonly string[]): Promise<readonly Command[]> {
   const isCalled = (beginning: string): boolean => beginsWith(words, beginning.split(' '))
   return commandsOf(FILES.filter(([beginnings]) => beginnings.some(isCalled)))

@@ -24,7 +24,7 @@ function fileOf(text: string): string {
   return join(folder, 'file')
 }
 
-/** The URL and the token of an agent, and then the warnings. */
+/** Returns an agent's URL and token, followed by any warnings. */
 function agent(env: Environment, argv: readonly string[] = [], yaml?: string): string[] {
   const warnings: string[] = []
   const { connect } = loadConfig(agentHttpConfig, {
@@ -36,7 +36,7 @@ function agent(env: Environment, argv: readonly string[] = [], yaml?: string): s
   return [connect.url, connect.token.reveal(), ...warnings]
 }
 
-test('agents, forwards and the doctor take PIKO_URL and PIKO_TOKEN, and no admin token', () => {
+test('agent, forward and doctor read PIKO_URL and PIKO_TOKEN, but not the admin token', () => {
   for (const root of [agentHttpConfig, forwardTcpConfig, doctorConfig]) {
     const { connect } = loadConfig(root, { env: { ...CONNECT, ...ADMIN } })
     expect([connect.url, connect.token.reveal()]).toEqual(Object.values(CONNECT))
@@ -45,7 +45,7 @@ test('agents, forwards and the doctor take PIKO_URL and PIKO_TOKEN, and no admin
   }
 })
 
-test('commands for the admin port take their own variables, and no token of agents', () => {
+test('admin commands read the admin variables, but not the agent token', () => {
   for (const root of [statusConfig, apiConfig, serverDoctorConfig]) {
     const { server, token } = loadConfig(root, { env: { ...CONNECT, ...ADMIN } })
     expect([server.url, token.reveal()]).toEqual(Object.values(ADMIN))
@@ -56,7 +56,7 @@ test('commands for the admin port take their own variables, and no token of agen
   }
 })
 
-test('exactly the commands that ask an admin port take PIKO_ADMIN_TOKEN', async () => {
+test('PIKO_ADMIN_TOKEN is read by all commands that call the admin port, and by no others', async () => {
   for (const { words, sections } of await allCommands()) {
     const leaves = sections.flatMap((root) => Array.from(leavesOf(root)))
     const asksAdmin = leaves.some(({ flag }) => flag === 'server.url') && words[0] !== 'health'
@@ -65,12 +65,12 @@ test('exactly the commands that ask an admin port take PIKO_ADMIN_TOKEN', async 
   }
 })
 
-test('the health check stays with the program on this machine', () => {
+test('the health command ignores the variables and checks the local program', () => {
   const { server, token } = loadConfig(healthConfig, { env: { ...CONNECT, ...ADMIN } })
   expect([server.url, token.isSet]).toEqual(['', false])
 })
 
-test('flags and files come before the variables', () => {
+test('flags and files take precedence over environment variables', () => {
   const { PIKO_URL: url } = CONNECT
   expect(agent(CONNECT, ['--connect.token=own'])).toEqual([url, 'own'])
   expect(agent(CONNECT, ['--connect.token='])).toEqual([url, ''])
@@ -79,7 +79,7 @@ test('flags and files come before the variables', () => {
   expect(agent(CONNECT, [], yaml)).toEqual(['http://other.test', 'own'])
 })
 
-test('the token goes only to the port of PIKO_URL, where that is set', () => {
+test("if PIKO_URL is set, the token is only sent to that URL's port", () => {
   for (const url of ['https://other.test:8001', 'https://piko.test', 'http://piko.test:8001']) {
     const argv = [`--connect.url=${url}`]
     expect(agent(CONNECT, argv)).toEqual([url, '', expect.stringContaining('PIKO_TOKEN is not')])
@@ -89,7 +89,7 @@ test('the token goes only to the port of PIKO_URL, where that is set', () => {
   expect(agent(CONNECT, [`--connect.url=${same}`])).toEqual([same, 'of-agents'])
 })
 
-test('PIKO_URL may be a WebSocket URL, and a mistake in it names the variable', () => {
+test('PIKO_URL may be a WebSocket URL, and an invalid value is reported with the variable name', () => {
   expect(agent({ PIKO_URL: 'wss://piko.test' })).toEqual(['https://piko.test', ''])
   expect(() => agent({ PIKO_URL: 'piko.test' })).toThrow(
     expect.objectContaining({ problems: [expect.objectContaining({ flag: 'PIKO_URL' })] }),

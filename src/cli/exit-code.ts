@@ -1,12 +1,12 @@
 import { ConfigError } from '../config/diagnostics/diagnostic.ts'
 import { UsageError } from './usage.ts'
 
-/** The exit codes of `piko`. Only this file maps errors to exit codes. */
+/** The exit codes of `piko`. This is the only file that maps errors to exit codes. */
 export const ExitCode = {
   ok: 0,
-  /** An error occurred while the command ran. */
+  /** The command failed at run time. */
   failure: 1,
-  /** The command line or the configuration is invalid: a retry cannot succeed. */
+  /** The command line or configuration is invalid, so retrying will not help. */
   usage: 2,
 } as const
 

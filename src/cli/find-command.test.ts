@@ -31,18 +31,18 @@ test.each([
   ['agent start', start, 2],
   ['status cluster nodes', nodes, 3],
   ['server status cluster nodes', nodes, 4],
-])('%s is a command', (line, found, wordCount) => {
+])('%s resolves to a command', (line, found, wordCount) => {
   expect(find(line)).toEqual({ kind: 'command', command: found, wordCount })
 })
 
 test.each(['', 'agent', 'status', 'status cluster', 'server status', 'server status cluster'])(
-  '"%s" stops short of several commands',
+  '"%s" resolves to a group of commands',
   (line) => {
     expect(find(line)).toMatchObject({ kind: 'group' })
   },
 )
 
-test('a group knows the command that its words call with flags behind them', () => {
+test('a group that is also an alias resolves to the aliased command', () => {
   expect(find('agent')).toEqual({ kind: 'group', command: http, wordCount: 1 })
   expect(find('status')).toEqual({ kind: 'group', command: undefined, wordCount: 1 })
 })
@@ -52,10 +52,10 @@ test.each([
   ['status nonsense', 1],
   ['server status nonsense', 2],
   ['status cluster nonsense', 2],
-])('%s is unknown, with the number of known words', (line, known) => {
+])('%s is unknown, and the number of matched words is reported', (line, known) => {
   expect(find(line)).toEqual({ kind: 'unknown', known })
 })
 
-test('a word that no command begins with is an argument', () => {
+test('a word that continues no command name is treated as an argument', () => {
   expect(find('server nonsense')).toMatchObject({ command: server, wordCount: 1 })
 })

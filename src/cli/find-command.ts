@@ -1,22 +1,23 @@
 import type { Command } from './command.ts'
 
-/** The meaning of the leading words of a command line. */
+/** The result of matching the leading words of a command line. */
 export type Called =
   | { readonly kind: 'command'; readonly command: Command; readonly wordCount: number }
   /**
-   * `piko agent`, `piko server status`: several commands begin with these words. `command` is set
-   * when the words are also an alias of one of them: `piko agent --endpoints a/3000`.
+   * The words are a prefix of several commands, as in `piko agent` or `piko server status`.
+   * `command` is set if the words are also an alias of one of them:
+   * `piko agent --endpoints a/3000`.
    */
   | { readonly kind: 'group'; readonly command: Command | undefined; readonly wordCount: number }
-  /** The first `known` words begin a command; the next one does not continue any. */
+  /** The first `matchedCount` words are a command prefix, but the next word matches no command. */
   | { readonly kind: 'unknown'; readonly known: number }
 
 /**
- * Finds the command with the longest spelling that `words` begin with.
+ * Finds the command whose name or alias is the longest prefix of `words`.
  *
- *     piko server                     a command, although other commands begin with the same word
- *     piko server status              a group: only longer commands begin with these words
- *     piko server status cluste       unknown, although `server` alone is a command
+ *     piko server                     a command, even though other commands start with `server`
+ *     piko server status              a group: only longer commands start with these words
+ *     piko server status cluste       unknown, even though `server` alone is a command
  *     piko agent my-endpoint 3000     a command with arguments
  */
 export function findCommand(commands: readonly Command[], words: readonly string[]): Called {
@@ -40,20 +41,19 @@ function stopsShort(words: readonly string[], spelling: readonly string[]): bool
   return words.length < spelling.length && beginsWith(spelling, words)
 }
 
-/** Words that call a command: `['status', 'cluster', 'nodes']`. */
+/** The words that invoke a command, e.g. `['status', 'cluster', 'nodes']`. */
 type Spelling = readonly string[]
 
-/** All spellings of a command; the first is the one that help shows. */
+/** Returns a command's primary name, which help shows, followed by its aliases. */
 export function spellingsOf({ words, aliases = [] }: Command): readonly Spelling[] {
   return [words, ...aliases]
 }
 
-/** Whether `words` begin with `prefix`. */
 export function beginsWith(words: readonly string[], prefix: readonly string[]): boolean {
   return prefix.length <= words.length && commonLength(words, prefix) === prefix.length
 }
 
-/** The number of equal words at the start of both lists. */
+/** Returns the length of the common prefix of two word lists. */
 function commonLength(a: readonly string[], b: readonly string[]): number {
   const end = a.findIndex((word, i) => word !== b[i])
   return end === -1 ? a.length : end

@@ -3,22 +3,23 @@ import { getHeapStatistics } from 'node:v8'
 
 const MIB = 1_048_576
 
-/** The flags of Node with which an operator sets the limit. */
+/** Matches the Node flags that set the heap limit explicitly. */
 const CHOSEN = /--(max[-_]old[-_]space[-_]size|max[-_]heap[-_]size)/
 
 export interface MemoryFacts {
-  /** The memory limit of the control group, v1 or v2; 0 without one. */
+  /** The cgroup (v1 or v2) memory limit, or 0 if there is none. */
   readonly constrainedBytes: number
-  /** The present limit of the heap. */
+  /** The current V8 heap limit. */
   readonly heapLimitBytes: number
-  /** Flags of Node, from the command line and NODE_OPTIONS. */
+  /** Node flags from the command line and NODE_OPTIONS. */
   readonly flags: string
 }
 
 /**
- * The heap limit in MiB for a container: half of its memory; the other half is for buffers, code
- * and stacks. Undefined when the present limit is suitable. Node also chooses half, but at least
- * 256 MiB: in a smaller container the process would be killed before it collects garbage.
+ * Computes the heap limit in MiB for a container: half of its memory, leaving the rest for buffers,
+ * code and stacks. Returns undefined if the current limit is suitable. Node also picks half, but
+ * never less than 256 MiB, so in a smaller container the process would be OOM-killed before it
+ * collects garbage.
  */
 export function wantedHeapMib(facts: MemoryFacts): number | undefined {
   const { constrainedBytes, heapLimitBytes, flags } = facts
@@ -28,8 +29,8 @@ export function wantedHeapMib(facts: MemoryFacts): number | undefined {
 }
 
 /**
- * The heap limit in MiB of each of `count` workers in a container, which share the half of its
- * memory; undefined when the present limit leaves enough.
+ * Computes the heap limit in MiB for each of `count` workers, which share half of the container's
+ * memory. Returns undefined if the current limit is already low enough.
  */
 export function workerHeapMib({
   constrainedBytes,
@@ -41,18 +42,18 @@ export function workerHeapMib({
   return Math.max(Math.floor(share / MIB), 16)
 }
 
-/** Replaces the program of this process; available since Node 22.15. */
+/** Replaces the current process image. Available since Node 22.15. */
 type Execve = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never
 
 /**
- * Restarts the program within the same process when the heap limit does not suit its container: V8
- * reads the limit only when it starts. Must be called before files or sockets are opened.
+ * Re-executes the process with a heap limit that fits its container, if needed. V8 only reads the
+ * limit at startup. Must be called before any files or sockets are opened.
  */
 export function fitHeapToContainer(): void {
   const { execve } = process as { execve?: Execve }
   const { env, execPath, execArgv, argv } = process
   const { NODE_OPTIONS = '' } = env
-  // The channel to a parent process would be lost.
+  // Re-executing would lose the IPC channel to the parent process.
   if (execve === undefined || process.connected) return
   const wanted = wantedHeapMib({
     constrainedBytes: process.constrainedMemory(),

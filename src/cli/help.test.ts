@@ -20,7 +20,7 @@ async function printed(
 }
 
 test.each(COMMANDS.map(({ words }) => words))(
-  'the help of %s %s fits on a screen',
+  'the help for %s %s fits on one screen',
   async (...words) => {
     const { code, stdout } = await printed([...words, '--help'])
     expect(code).toBe(0)
@@ -30,14 +30,14 @@ test.each(COMMANDS.map(({ words }) => words))(
 )
 
 test.each([[], ...COMMANDS.flatMap(({ words }) => [words, [...words, '--help-all']])])(
-  'piko help %s %s %s: lines fit on a terminal with 80 columns',
+  'piko help %s %s %s: lines fit in 80 columns',
   async (...words) => {
     const { stdout } = await printed(['help', ...words], { columns: 80 })
     expect(stdout.split('\n').filter((line) => line.length > 80)).toEqual([])
   },
 )
 
-test('an example that is too long for the terminal is split as a shell accepts it', async () => {
+test('a long example is wrapped with shell line continuations', async () => {
   const { stdout } = await printed(['agent', 'http', '--help'], { columns: 80 })
   expect(stdout).toContain(`
   piko agent http my-endpoint 10.0.0.7:8080 \\
@@ -45,7 +45,7 @@ test('an example that is too long for the terminal is split as a shell accepts i
 `)
 })
 
-test('piko help and piko version have the usual spellings', async () => {
+test('piko help and piko version accept the conventional flag forms', async () => {
   expect(await printed(['help', 'agent', 'http'])).toEqual(
     await printed(['agent', 'http', '--help']),
   )
@@ -55,7 +55,7 @@ test('piko help and piko version have the usual spellings', async () => {
   for (const flag of ['-v', '--version']) expect(await printed([flag])).toEqual(version)
 })
 
-test('the short help lists the groups of flags that --help-all explains', async () => {
+test('the short help lists the flag groups that --help-all documents', async () => {
   const { stdout: short } = await printed(['server', '--help'])
   expect(short).toContain('--proxy.bind-addr')
   expect(short).toContain('More flags (--help-all): ')
@@ -65,7 +65,7 @@ test('the short help lists the groups of flags that --help-all explains', async 
   expect(long).toContain('--proxy.http.idle-timeout <duration>')
 })
 
-test('the help of piko agent has its commands, its short forms and the common flags', async () => {
+test('the help for piko agent lists its subcommands, short forms and common flags', async () => {
   const { stdout } = await printed(['agent', '-h'])
   expect(stdout).toContain('  agent tcp ')
   expect(stdout).toContain('  piko agent [<endpoint> <addr>] [flags]\n  piko agent --endpoints my-')
@@ -73,7 +73,7 @@ test('the help of piko agent has its commands, its short forms and the common fl
   expect((await printed(['agent', '--help-all'])).stdout).toContain('--connect.tunnels')
 })
 
-test('help and problems have colours where they are wanted, and only there', async () => {
+test('help and configuration errors are colored only when colors are enabled', async () => {
   const colors = { print: true, warn: true }
   expect((await printed(['server', '--help'], { colors })).stdout).toContain('\u001b[1mUsage:')
   expect((await printed(['server', '--log.levl', 'x'], { colors })).stderr).toContain('\u001b[32m')
@@ -88,7 +88,7 @@ test.each([
   [['agent', 'http', '--endpoints', 'a/over there'], 'over there is not an address'],
   [['agent', 'http'], '<endpoint> is missing'],
   [['agent', 'orders'], '<addr> is missing'],
-])('piko %j is refused', async (argv, message) => {
+])('piko %j is rejected', async (argv, message) => {
   const { code, stderr } = await printed(argv)
   expect(code).toBe(2)
   expect(stderr).toContain(message)

@@ -5,17 +5,19 @@ import { beginsWith, isSame, spellingsOf } from './find-command.ts'
 import { usageOf } from './usage.ts'
 
 const INTRODUCTION =
-  'Services register endpoints over outbound connections. Clients send HTTP requests to any Piko ' +
-  'node and name the endpoint in the Host or in the header x-piko-endpoint.'
+  'Services register endpoints over outbound connections. Clients send HTTP requests to any ' +
+    'Piko node and select the endpoint with the Host or x-piko-endpoint header.'
 
-const FIRST_STEPS = `First steps, each in a terminal of its own:
+const FIRST_STEPS = `Quick start (run each in a separate terminal):
   piko server                        # start a node
   piko agent http my-endpoint 3000   # register the service at port 3000
   curl http://localhost:8000 -H 'x-piko-endpoint: my-endpoint'`
 
 const MORE = 'Use "piko help <command>" for the flags and examples of a command.'
 
-/** The output of `piko --help`; with `words`, that of a group such as `piko agent --help`. */
+/**
+ * Formats the output of `piko --help` or, given `words`, of a group such as `piko agent --help`.
+ */
 export function overview(
   commands: readonly Command[],
   words: readonly string[] = [],
@@ -23,7 +25,7 @@ export function overview(
 ): string {
   const short = commands.find(({ aliases = [] }) => aliases.some((alias) => isSame(alias, words)))
   const rows = commands.flatMap((command) => {
-    // The spelling that begins with the words of the user, which may be an alias.
+    // Show the name or alias that starts with the words the user typed.
     const spelling = spellingsOf(command).find((candidate) => beginsWith(candidate, words))
     return spelling === undefined ? [] : [[spelling.join(' '), command.summary] as const]
   })
@@ -44,7 +46,7 @@ export function overview(
   ].join('\n')
 }
 
-/** For a group whose words also call one of its commands: how to call it so, and its flags. */
+/** Formats the usage and flags for a group name that is also an alias of one of its commands. */
 function shortForms(command: Command, words: readonly string[], columns: number): string[] {
   const whole = ['piko', ...command.words].join(' ')
   const examples = command.examples.filter((example) => !example.startsWith(`${whole} `))
@@ -58,10 +60,12 @@ function shortForms(command: Command, words: readonly string[], columns: number)
   ]
 }
 
-/** The height of a terminal window in which the help of a command must fit. */
+/** The terminal height that a command's short help must fit in. */
 const SCREEN_LINES = 40
 
-/** The output of `piko server --help`: all flags if they fit on a screen, else the basic flags. */
+/**
+ * Formats a command's `--help`: all flags if they fit on one screen, otherwise only the basic ones.
+ */
 export function commandHelp(command: Command, columns = COLUMNS): string {
   const all = fullHelp(command, columns)
   if (all.split('\n').length <= SCREEN_LINES) return all
@@ -70,7 +74,7 @@ export function commandHelp(command: Command, columns = COLUMNS): string {
   )
 }
 
-/** The output of `piko server --help-all`. */
+/** Formats a command's `--help-all`. */
 export function fullHelp(command: Command, columns = COLUMNS): string {
   const flags = command.sections
     .map((section) => flagHelp(section, columns))
@@ -91,7 +95,7 @@ function introduction(command: Command, columns: number): string[] {
   ]
 }
 
-/** Splits a command line that is too long, so that a shell accepts it as it is printed. */
+/** Wraps a long example with line continuations, so that it can still be pasted into a shell. */
 function exampleLines(line: string, columns: number): string[] {
   if (line.length <= columns) return [line]
   const [, command = line, comment] = /^(.*?) +(# .*)$/.exec(line) ?? []

@@ -4,18 +4,23 @@ import { promisify } from 'node:util'
 import type { Logger } from '../log/logger.ts'
 import { describeError } from '../std/errors.ts'
 
-/** What `systemctl status` shows of a program that serves. `piko install` waits for it. */
+/**
+ * The status that `systemctl status` shows once the program is ready. `piko install` waits for it.
+ */
 export const READY_STATUS = 'ready'
 
 const LOOK_MS = 500
 const SEND_MS = 10_000
-/** Before version 246, systemd drops a message whose sender has ended before it is read. */
+/**
+ * How many times each status is sent. Before version 246, systemd drops a message if its sender
+ * exits before the message is read.
+ */
 const SENDS = 5
 
 /**
- * Tells systemd that the program has started, and from then on whether it serves. An agent has
- * started before it has a tunnel: the machine's boot must not wait for a node or for an approval.
- * Node has no Unix datagram sockets, so systemd-notify(1) sends the messages. Never rejects.
+ * Notifies systemd that the program has started, and then keeps its readiness status up to date. An
+ * agent reports startup before it has a tunnel, so that boot does not wait for a node or for
+ * approval. Uses systemd-notify(1) because Node has no Unix datagram sockets. Never rejects.
  */
 export async function notifySystemd(isReady: () => boolean, logger: Logger): Promise<void> {
   let told: string | undefined

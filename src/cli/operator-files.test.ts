@@ -12,7 +12,7 @@ import { serverConfig } from '../server/settings.ts'
 import { receivedSettings, sendableSettings } from '../workers/sent-settings.ts'
 import { run } from './run.ts'
 
-/** Files and variables as operators have them: each is read as it was meant, or refused by name. */
+/** Real-world files and variables: each is either read as intended or clearly rejected. */
 
 const folder = mkdtempSync(join(tmpdir(), 'piko-operator-'))
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -72,10 +72,10 @@ test.each([
   ['cluster:\n  previous_secrets:\n    - #hunter2\n', 'begins with #'],
   [connect('token: ${TOKEN}'), 'the variable TOKEN'],
   [listener('request_headers: { set: { Authorization: Bearer $KEY } }'), 'the variable KEY'],
-])('a secret that comes out empty is refused: %j', expectRefusal)
+])('a secret that resolves to an empty value is rejected: %j', expectRefusal)
 
 test.each([hmac('${KEY:}'), hmac('${KEY:-${EMPTY:}}'), hmac('""'), 'proxy:\n  timeout: $UNSET\n'])(
-  'a value may be empty where the file says so, or nothing depends on it: %j',
+  'an empty value is allowed if it is explicit or harmless: %j',
   async (yaml) => {
     expect(await check(yaml)).toMatchObject({ code: 0, stderr: '' })
   },
@@ -88,7 +88,7 @@ test.each([
   'admin.tls.client-cas',
   'cluster.secret',
   'config.path',
-])('an empty --%s is refused', async (flag) => {
+])('an empty --%s is rejected', async (flag) => {
   const { code, stderr } = await piko('server', `--${flag}`, '', '--workers=none')
   expect(stderr).toContain(`--${flag} is empty; give a value`)
   expect(code).toBe(2)
@@ -105,7 +105,7 @@ test.each([
   [connect('token_file: eyJhunter2.eyJhunter2.hunter2'), 'not its content'],
   [connect('tls: { key: "-----BEGIN PRIVATE KEY-----\\nhunter2" }'), 'not its content'],
   ['webhooks: [{ url: "https://host/?key=hunter2" }]', 'webhook: https://host/?***: missing'],
-])('an error shows no secret: %j', expectRefusal)
+])('errors do not reveal secrets: %j', expectRefusal)
 
 test.each([
   [hmac('$LINE'), 'ends with a line break', `${LONG}\n`],
@@ -114,7 +114,7 @@ test.each([
   [hmac(`${LONG}\u00a0`), 'ends with a blank', `${LONG}\u00a0`],
   [auth(`hmac_secret_key_file: ${file('blank', `\ufeff${LONG} \r\n`)}`), 'a blank', `${LONG} `],
   [auth(`hmac_secret_key_file: ${file('lines', `\n${LONG}\nb\n`)}`), 'a blank', `\n${LONG}\nb`],
-])('a shared secret keeps its bytes, with a warning: %j', async (yaml, said, bytes) => {
+])('a shared secret is used byte for byte, with a warning: %j', async (yaml, said, bytes) => {
   const { code, stderr } = await check(yaml)
   expect(stderr).toContain(said)
   expect(stderr).not.toContain('hunter2')
@@ -130,7 +130,7 @@ test.each([
   '“a.b.c”',
   'Bearer a.b.c',
   '"Authorization: bearer a.b.c"',
-])('the token %j is a.b.c: in a variable, a file and a worker', (text) => {
+])('the token %j is normalized to a.b.c in a variable, a file and a worker', (text) => {
   const config = file('piko.yaml', listener())
   const { connect: direct } = loadConfig(agentConfig, { file: config, env: { PIKO_TOKEN: text } })
   const argv = ['--connect.token-file', file('token', text)]
@@ -151,7 +151,7 @@ test.each([
   ['proxy.auth.hmac-secret-key', [LONG, `${LONG}2`], []],
   ['proxy.auth.ecdsa-public-key', [publicPem(), publicPem()], []],
   ['state-url', ['postgres://db/a', 'postgres://db/b'], []],
-])('a changed file of %s is a change, unless the node follows it', (flag, contents, changed) => {
+])('changing the file for %s counts as a configuration change, unless the node watches it', (flag, contents, changed) => {
   const [before, after] = contents.map((content) =>
     loadConfig(serverConfig, { argv: [`--${flag}-file`, file('changing', content)] }),
   )
@@ -159,7 +159,7 @@ test.each([
   expect(found.map(({ path }) => path.join('.'))).toEqual(changed)
 })
 
-test('a changed password of a URL is a change', () => {
+test('changing the password in a URL counts as a configuration change', () => {
   const [before, after] = ['a', 'b'].map((password) => {
     const yaml = connect(`proxy_url: http://me:${password}@proxy`)
     return loadConfig(agentConfig, { file: file('piko.yaml', yaml) })
@@ -192,12 +192,12 @@ test.each([
   [listener('tls: { root_cas: /no/a }'), 'listener: a: tls: root cas /no/a does not exist'],
   [listener('request_headers: { set_from_file: { A: /no/a } }'), '/no/a cannot be read'],
   [connect(`tls: { cert: ${pair.cert}, key: ${pair.cert} }`), 'is no PEM private key'],
-])('config check opens the files of %j, unless it skips them', async (yaml, said) => {
+])('config check opens the files referenced by %j, unless --skip-files is set', async (yaml, said) => {
   await expectRefusal(yaml, said)
   expect(await check(yaml, '--skip-files')).toMatchObject({ code: 0, stderr: '' })
 })
 
-test('config check reads a pipe, and tells its program', async () => {
+test('config check reads from a pipe and detects the program', async () => {
   const pipe = join(folder, 'pipe')
   execFileSync('mkfifo', [pipe])
   spawn('cp', [file('piped.yaml', listener()), pipe])
@@ -226,9 +226,9 @@ test.each([
   [listener().replace(': a', ': a${CR}'), 'endpoint id has control characters'],
   [listener().replace(': a', `: ${'e'.repeat(256)}`), 'longer than 255 bytes'],
   [connect('tenant_id: acme').replace(': a', `: ${'e'.repeat(251)}`), 'longer than 250 bytes'],
-])('a refusal names its cause and remedy: %j', expectRefusal)
+])('an error states the cause and the fix: %j', expectRefusal)
 
-test('odd spaces and quotes inside of quotes and blocks are text', async () => {
+test('unusual spaces and quotes are preserved in quoted and block scalars', async () => {
   const yaml = 'cluster:\n  node_id: "“a”\u00a0"\n  node_id_prefix: |-\n    \u00a0b # \u00a0\n'
   expect(await check(yaml)).toMatchObject({ code: 0 })
 })
@@ -242,7 +242,7 @@ const SAVED: readonly (readonly [string, (yaml: string) => string | Buffer])[] =
   ['blanks at the ends of lines', (yaml) => yaml.replaceAll('\n', ' \t\n')],
 ]
 
-test.each(SAVED)('files of a server and an agent with %s mean the same', async (_name, saved) => {
+test.each(SAVED)('server and agent files with %s parse to the same configuration', async (_name, saved) => {
   for (const yaml of [`# Zürich\n${hmac('$SET')}  timeout: 5s\n`, connect('name: "Zürich"')]) {
     const clean = await check(yaml)
     expect(clean.code).toBe(0)
@@ -250,7 +250,7 @@ test.each(SAVED)('files of a server and an agent with %s mean the same', async (
   }
 })
 
-test('an alias means the last anchor of its name before it, also inside of a merge', () => {
+test('a YAML alias resolves to the most recent anchor of that name, including inside a merge', () => {
   const yaml = `listeners:
   - &first { endpoint_id: &id a, addr: 1, hosts: [*id] }
   - { endpoint_id: &id b, addr: 2 }

@@ -16,56 +16,63 @@ import { fitHeapToContainer } from './heap-limit.ts'
 import type { StateDirLock } from './state-dir-lock.ts'
 import { type StopSignal, stopSignal } from './stop-signal.ts'
 
-/** A program that runs until `shutdown` is called: a server, an agent or a forward. */
+/** A long-running program (server, agent or forward) that runs until `shutdown` is called. */
 export interface Program<Config> {
   start(): Promise<unknown>
   /** Applies a changed configuration. */
   reload(config: Config, valueSources: ValueSources): void | Promise<void>
-  /** The program replaces its worker processes for settings that act at their start. */
+  /** Whether the program has worker processes, which it restarts to apply startup-only settings. */
   readonly hasWorkers?: boolean
-  /** Called after each attempt to apply a changed configuration file. */
+  /** Called after each reload attempt. */
   reloaded?(outcome: ReloadOutcome): void
   shutdown(): Promise<void>
-  /** False while a started program cannot serve, as an agent without a tunnel. */
+  /**
+   * False while the program is running but cannot serve traffic, e.g. an agent without a tunnel.
+   */
   readonly isReady?: boolean
-  /** Resolves with text for the user of a terminal when the program serves. */
+  /** Resolves with a summary to print on a terminal once the program is ready. */
   summary?(): Promise<string>
-  /** Resolves when an error makes it impossible for the program to continue. */
+  /** Resolves on a fatal error. */
   readonly failed?: Promise<Error>
-  /** Left out by a program that serves none. */
+  /** Undefined if the program exposes no metrics. */
   readonly metrics?: Metrics
 }
 
-/** A program and the source of its configuration. */
+/** How to create a program and load its configuration. */
 export interface ProgramOptions<Root extends Section, Config> {
   readonly config: ConfigOf<Root>
-  /** Loads the changed configuration at a reload. */
+  /** Loads the new configuration on reload. */
   readonly source: ConfigSource<Root>
   /** Converts the loaded settings into the program's configuration. */
   readonly read: (config: ConfigOf<Root>) => Config
-  /** What takes the place of the configuration in force after a refused reload, if anything. */
+  /**
+   * Called when a reload is rejected. May return a configuration to apply in place of the active
+   * one.
+   */
   readonly ifRefused?: (
     inForce: Config,
     problems: readonly ConfigDiagnostic[],
   ) => Config | undefined
-  /** Imports the code of the program, which help and a wrong command line do not need. */
+  /**
+   * Creates the program. Its code is imported lazily, so that help and usage errors do not load it.
+   */
   readonly create: (config: Config, logger: Logger) => Promise<Program<Config>>
   readonly context: CommandContext
 }
 
-/** The settings that every program has, and the directory that it alone may use. */
+/** The settings common to all programs, including the state directory that each must lock. */
 interface ProgramConfig {
   readonly log: LogConfig
   readonly stateDir?: string
 }
 
-/** Runs a program until a signal ends it or it fails; resolves with the exit code. */
+/** Runs a program until it is stopped by a signal or fails. Resolves with the exit code. */
 export async function runProgram<Root extends Section, Config extends ProgramConfig>(
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
   const signals = { stopping: stopSignal(), onHangUp: heldHangUps() }
-  // Signals that came while the program was loaded arrive in the next whole turn of the event loop.
-  // A restart for the heap would lose them.
+  // Signals received during module loading are delivered in the next full event-loop iteration.
+  // Wait for them here, because re-executing to change the heap limit would lose them.
   const early = await Promise.race([signals.stopping, nextTurn().then(async () => nextTurn())])
   if (early === undefined) fitHeapToContainer()
   const config = options.read(options.config)
@@ -77,7 +84,8 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
     lock = locked
     const program = await options.create(config, log.logger)
     const served = serve(program, log, options, { ...signals, lock })
-    // No graceful stop follows a lost lock: it would write into the directory of another process.
+    // Skip graceful shutdown if the lock is lost, since it would write to a directory that now
+    // belongs to another process.
     const end = await Promise.race([served, ...(lock ? [lock.lost] : [])])
     if (end instanceof Error) throw end
     return end
@@ -87,7 +95,10 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
   }
 }
 
-/** Keeps SIGHUP from ending the process. The listener also gets one that came before it. */
+/**
+ * Stops SIGHUP from terminating the process. Returns a function that registers a listener and
+ * replays any SIGHUP received before then.
+ */
 function heldHangUps(): (listener: () => void) => void {
   let hasCome = false
   process.on('SIGHUP', () => (hasCome = true))
@@ -97,13 +108,18 @@ function heldHangUps(): (listener: () => void) => void {
   }
 }
 
-/** No request is in flight yet, so the program ends at once. Joining a cluster can take long. */
+/**
+ * Handles a signal during startup. No requests are in flight yet, so exit immediately rather than
+ * wait for a possibly slow cluster join.
+ */
 function endEarly(signal: StopSignal, logger: Logger): number {
   logger.info('received signal during the start', { signal })
   return ExitCode.ok
 }
 
-/** Workers need no lock of their own: they never write to the directory. */
+/**
+ * Locks the state directory, if there is one. Workers need no lock because they never write to it.
+ */
 async function lockOf(config: ProgramConfig, logger: Logger): Promise<StateDirLock | undefined> {
   const { stateDir: folder = '' } = config
   if (folder === '') return undefined
@@ -114,7 +130,7 @@ async function lockOf(config: ProgramConfig, logger: Logger): Promise<StateDirLo
   return lock
 }
 
-/** What a program has from before it was created. */
+/** Signal handlers and the lock, which are set up before the program is created. */
 interface Held {
   readonly stopping: Promise<StopSignal>
   readonly onHangUp: (listener: () => void) => void
@@ -147,13 +163,13 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
 }
 
 const HINTS: Partial<Record<string, object>> = {
-  SIGINT: { hint: 'press Ctrl-C again to stop at once' },
+  SIGINT: { hint: 'press Ctrl-C again to stop immediately' },
 }
 
-/** The log gathers lines for a moment; those of the start belong above the summary. */
+/** The logger buffers briefly. Wait this long so that startup logs appear above the summary. */
 const LOG_DELAY_MS = 50
 
-/** Prints the summary on a terminal only: elsewhere the log has the same facts. */
+/** Prints the summary, but only on a terminal. The log contains the same information. */
 async function showSummary<Config>(
   program: Program<Config>,
   context: CommandContext,

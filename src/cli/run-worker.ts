@@ -4,16 +4,19 @@ import type { WorkerProgram } from '../workers/worker-process.ts'
 import { ExitCode } from './exit-code.ts'
 import { workerHeapMib } from './heap-limit.ts'
 
-/** The program whose worker this process is, in the environment of the worker. */
+/** Environment variable that marks a process as a worker and names its program. */
 const WORKER_VARIABLE = 'PIKO_WORKER'
 
-/** The kinds of workers; `server` and `agent` are also the commands that process lists show. */
+/** The worker types. `server` and `agent` are also the subcommands shown in process listings. */
 const WORKERS = {
   server: async () => (await import('../server/worker.ts')).Worker,
   agent: async () => (await import('../agent/agent-worker.ts')).AgentWorker,
 } as const
 
-/** How this program starts `count` workers. They get their settings from this process. */
+/**
+ * Returns the command and environment for spawning each of `count` workers. Workers receive their
+ * settings from this process.
+ */
 export function workerProgram(name: keyof typeof WORKERS, count: number): WorkerProgram {
   const { execPath, execArgv, argv, env } = process
   const heapMib = workerHeapMib({
@@ -30,11 +33,11 @@ export function workerProgram(name: keyof typeof WORKERS, count: number): Worker
   }
 }
 
-/** Runs a worker until the process that started it ends it, or is gone. */
+/** Runs a worker until the parent process stops it or exits. */
 export async function runWorker(): Promise<number> {
   const orphaned = new Promise<void>((resolve) => {
     process.once('disconnect', resolve)
-    // The other process ended while this one began.
+    // The parent exited while this worker was starting.
     if (!process.connected) resolve()
   })
   const name = process.env[WORKER_VARIABLE] === 'agent' ? 'agent' : 'server'

@@ -14,11 +14,11 @@ test.each([
   [{}, { FORCE_COLOR: '' }, true],
   [terminal, { FORCE_COLOR: '0' }, false],
   [{}, { FORCE_COLOR: '1', NO_COLOR: '1' }, true],
-])('colours at %j with %j: %j', (stream, env, wanted) => {
+])('color detection for the stream %j with the environment %j: %j', (stream, env, wanted) => {
   expect(wantsColor(stream, env)).toBe(wanted)
 })
 
-test('coloredProblems colours the place and the suggestion', () => {
+test('colorizeDiagnostics colors the error location and the suggestion', () => {
   const text = 'a.yaml:1:1: unknown key "x"\n    1 | x: …\n      | ^\n  did you mean y?'
   expect(coloredProblems(text)).toBe(
     '\u001b[1ma.yaml:1:1: unknown key "x"\u001b[22m\n    1 | x: …\n' +

@@ -10,7 +10,7 @@ import { UsageError } from './usage.ts'
 import { COLUMNS } from '../config/describe/wrap.ts'
 import { escapeControls } from '../std/terminal-text.ts'
 
-/** Runs `piko` with its arguments; resolves with the exit code. Never throws. */
+/** Runs `piko` with the given arguments and resolves with the exit code. Never throws. */
 export async function run(argv: readonly string[], context: CommandContext): Promise<number> {
   try {
     if (process.env['PIKO_WORKER'] === undefined) return await dispatch(argv, context)
@@ -26,7 +26,7 @@ async function dispatch(given: readonly string[], context: CommandContext): Prom
   const argv = withoutShorthand(given)
   const words = leadingWords(argv)
   let called = findCommand(await commandsFor(words), words)
-  // Only all commands together tell a group such as `piko` from a mistake.
+  // Telling a group such as `piko` from a typo requires loading all commands.
   if (called.kind === 'unknown') called = findCommand(await allCommands(), words)
   if (called.kind === 'unknown') throw unknownCommand(await allCommands(), words, called.known)
   const { command, wordCount } = called
@@ -41,7 +41,10 @@ async function dispatch(given: readonly string[], context: CommandContext): Prom
   return ExitCode.ok
 }
 
-/** Commands print what nodes, agents, tokens and files say. None of that may steer the terminal. */
+/**
+ * Escapes control characters in all output. Commands print untrusted data from nodes, agents,
+ * tokens and files, which must not be able to inject terminal escape sequences.
+ */
 function escaping(context: CommandContext): CommandContext {
   return {
     ...context,
@@ -50,21 +53,24 @@ function escaping(context: CommandContext): CommandContext {
   }
 }
 
-/** `piko help agent http` is `piko agent http --help`, and `piko --version` is `piko version`. */
+/**
+ * Rewrites `piko help agent http` to `piko agent http --help`, and `piko --version` to
+ * `piko version`.
+ */
 function withoutShorthand(argv: readonly string[]): readonly string[] {
   const [first = '', ...rest] = argv
   if (first === 'help') return [...rest, '--help']
   return first === '--version' || first === '-v' ? ['version', ...rest] : argv
 }
 
-/** Text is hard to read below the minimum and above the maximum. */
+/** Clamps the help width to a readable range. */
 function columnsOf({ columns = COLUMNS }: CommandContext): number {
   return Math.max(COLUMNS_MIN, Math.min(columns, COLUMNS))
 }
 
 const COLUMNS_MIN = 60
 
-/** `piko`, `piko --help`, `piko agent`. */
+/** Prints the help for a command group: `piko`, `piko --help`, `piko agent`. */
 async function explainGroup(
   argv: readonly string[],
   words: readonly string[],
@@ -104,13 +110,13 @@ function unknownCommand(
   words: readonly string[],
   known: number,
 ): UsageError {
-  // Aliases of one word, such as `agent`, are left out: they resemble too many mistyped words.
+  // Skip one-word aliases such as `agent`, which resemble too many typos.
   const names = commands
     .flatMap((command) =>
       spellingsOf(command).filter(({ length }) => length > 1 || command.words.length === 1),
     )
     .map((spelling) => spelling.join(' '))
-  // The longest beginning that resembles a command gives the best suggestion.
+  // The longest prefix that resembles a command gives the best suggestion.
   const suggestion = words
     .map((_word, index) => nearest(words.slice(0, words.length - index).join(' '), names))
     .find((name) => name !== undefined)
@@ -133,7 +139,7 @@ function painted(style: Style, text: string): string {
   return `\u001b[${on}m${text}\u001b[${off}m`
 }
 
-/** Colours the output of `formatDiagnostics`: the message is bold, the suggestion green. */
+/** Colors the output of `formatDiagnostics`: messages in bold, suggestions in green. */
 export function coloredProblems(text: string): string {
   return text
     .split('\n')
@@ -145,7 +151,7 @@ export function coloredProblems(text: string): string {
     .join('\n')
 }
 
-/** Colours the help of a command: headings are bold, flags cyan. */
+/** Colors help text: headings in bold, flags in cyan. */
 function coloredHelp(text: string): string {
   return text
     .split('\n')

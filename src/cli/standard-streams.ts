@@ -2,15 +2,18 @@ import type { Writable } from 'node:stream'
 import { describeError, errorCode } from '../std/errors.ts'
 import { ExitCode } from './exit-code.ts'
 
-/** The reader has closed its pipe or socket, as `head` does: it has all that it wants. */
+/**
+ * Error codes that mean the reader closed the pipe or socket, as `head` does. This is not a
+ * failure.
+ */
 const READER_GONE: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'EOF'])
 
 /**
- * Standard output and standard error of a command. Writes to a pipe are asynchronous, so the
- * process must wait for `finish` before it exits.
+ * Wraps a command's stdout and stderr. Writes to a pipe are asynchronous, so the process must await
+ * `finish` before exiting.
  */
 export class StandardStreams {
-  /** Resolves when standard output takes no more text. */
+  /** Resolves when stdout can no longer be written to. */
   readonly outputClosed: Promise<void>
   private readonly stdout: Writable
   private readonly stderr: Writable
@@ -21,7 +24,7 @@ export class StandardStreams {
   constructor({ stdout, stderr }: { readonly stdout: Writable; readonly stderr: Writable }) {
     this.stdout = stdout
     this.stderr = stderr
-    // A stream without a listener would end the process at its first error.
+    // Without an error listener, the first stream error would crash the process.
     this.outputClosed = new Promise((resolve) => {
       stdout.on('error', () => resolve())
     })
@@ -43,7 +46,10 @@ export class StandardStreams {
     })
   }
 
-  /** Resolves when all text is written, with the exit code: a failure if output was lost. */
+  /**
+   * Waits for all output to be flushed. Resolves with the exit code, which becomes a failure if
+   * output was lost.
+   */
   async finish(code: number): Promise<number> {
     await this.printed
     const { printError } = this

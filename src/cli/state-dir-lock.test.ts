@@ -15,7 +15,7 @@ function lockOf(folder, options = {}) {
   return Object.assign(lock, { logger })
 }
 
-test.each(['short', 'long'.repeat(60)])('StateDirLock: path %# has one owner', async (name) => {
+test.each(['short', 'long'.repeat(60)])('StateDirLock: only one process can lock path %#', async (name) => {
   const folder = join(stateFolder(), name)
   const first = lockOf(folder, { program: 'agent' })
   await first.acquire()
@@ -28,7 +28,7 @@ test.each(['short', 'long'.repeat(60)])('StateDirLock: path %# has one owner', a
   await lockOf(folder).acquire()
 })
 
-test('StateDirLock: processes that start together own the directory in turn', async () => {
+test('StateDirLock: processes that start at the same time acquire the lock one after another', async () => {
   const folder = stateFolder()
   const seen = []
   let owners = 0
@@ -43,7 +43,7 @@ test('StateDirLock: processes that start together own the directory in turn', as
   expect(seen).toEqual([1, 1, 1, 1, 1])
 })
 
-test('StateDirLock: a successor waits beyond its patience for an owner that stops', async () => {
+test('StateDirLock: a successor waits past its timeout for an owner that is shutting down', async () => {
   const folder = stateFolder()
   const [first, second] = [lockOf(folder), lockOf(folder)]
   await first.acquire()
@@ -55,14 +55,14 @@ test('StateDirLock: a successor waits beyond its patience for an owner that stop
   expect(readdirSync(folder)).toHaveLength(1)
 })
 
-test('StateDirLock: the socket of another boot gives way if its owner is gone', async () => {
+test('StateDirLock: a stale socket with a different boot id is taken over', async () => {
   const folder = stateFolder()
   writeFileSync(join(folder, OF_OTHER_HOST), '')
   await lockOf(folder, { watchMs: 1 }).acquire()
   expect(readdirSync(folder)).toEqual([expect.stringContaining(`.${process.pid}.`)])
 })
 
-test('StateDirLock: an owner on another host turns a process away by its socket', async () => {
+test("StateDirLock: an owner on another host keeps the lock by removing the contender's socket", async () => {
   const [here, there] = [stateFolder(), stateFolder()]
   await lockOf(there, { watchMs: 1 }).acquire()
   writeFileSync(join(there, OF_OTHER_HOST), '')
@@ -77,7 +77,7 @@ test('StateDirLock: an owner on another host turns a process away by its socket'
   expect(readdirSync(here)).toEqual([OF_OTHER_HOST])
 })
 
-test('StateDirLock: an owner claims a replaced directory, unless another has it', async () => {
+test('StateDirLock: the owner relocks a replaced directory, unless another process has locked it', async () => {
   const [folder, other] = [join(stateFolder(), 'state'), join(stateFolder(), 'state')]
   const first = lockOf(folder, { watchMs: 1 })
   await first.acquire()

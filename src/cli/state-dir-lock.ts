@@ -9,19 +9,26 @@ import { setTimeout as wait } from 'node:timers/promises'
 import type { Logger } from '../log/logger.ts'
 import { describeError, errorCode } from '../std/errors.ts'
 
-/** How long a process waits for an owner that is not stopping. */
+/** How long to wait for the lock if its owner is not shutting down. */
 const PATIENCE_MS = 5_000
-/** How often the owner looks at the directory. */
+/** How often the owner scans the directory. */
 const WATCH_MS = 1_000
-/** An owner on another host has to show itself within so many of its looks. */
+/** How many watch intervals to wait for a sign of life from an owner on another host. */
 const WATCHES_MAX = 3
 const RETRY_MS = 200
-/** An owner that takes longer to answer is busy or frozen, and still the owner. */
+/**
+ * Probe timeout. An owner that takes longer to reply is busy or frozen, but still holds the lock.
+ */
 const ANSWER_MS = 1_000
-/** The size of `sun_path` on macOS, less its final zero. Node cuts longer paths silently. */
+/**
+ * The size of `sun_path` on macOS, minus the terminating NUL. Node silently truncates longer paths.
+ */
 const SOCKET_PATH_MAX = 103
 
-/** `owner.<program>.<pid>.<host>.<boot>.<random>`; a frozen owner could not tell its name. */
+/**
+ * `owner.<program>.<pid>.<host>.<boot>.<random>`. The owner's identity is in the file name because
+ * a frozen owner cannot reply.
+ */
 const SOCKET_NAME = /^owner\.([a-z]+)\.(\d+)\.([\w-]*)\.([0-9a-f]{8})\.[0-9a-f]{8}$/
 
 export interface StateDirLockOptions {
@@ -33,12 +40,12 @@ export interface StateDirLockOptions {
 }
 
 interface Owner {
-  /** Who it is, for the operator. */
+  /** Describes the owner in messages. */
   readonly text: string
   readonly isStopping: boolean
 }
 
-/** Something has removed the socket of this process, but no other socket was seen. */
+/** Stands in for the owner when our socket was removed but no other socket was found. */
 const UNSEEN: Owner = { text: 'another program', isStopping: false }
 
 interface Claim {
@@ -47,35 +54,39 @@ interface Claim {
 }
 
 /**
- * Makes one process the owner of a `state_dir`. The owner listens on a Unix socket in the
- * directory, so the kernel knows whether it is alive: a connection succeeds while the process
- * exists, even if it is frozen or in another container, and is refused after `kill -9`, after a
- * reboot, and in a copy of the directory. No clock and no process id decides.
+ * An exclusive lock on a `state_dir`. The owner listens on a Unix socket in the directory, so the
+ * kernel tracks whether it is alive. Connecting succeeds as long as the process exists, even if it
+ * is frozen or in another container, and is refused after `kill -9`, after a reboot, or in a copy
+ * of the directory. The lock does not depend on clocks or process ids.
  *
- *     listen on a socket of its own ─▶ connect to each other socket ─┬─ all dead: remove them, own
- *        ▲                                                           │
- *        └────────────── wait ◀── close its own ◀────────────────────┴─ one is alive
+ *     listen on a new socket ─▶ probe every other socket ─┬─ all dead: remove them; lock acquired
+ *        ▲                                                │
+ *        └───────── wait ◀── close our socket ◀───────────┴─ one is alive
  *
- * Each process shows its socket before it looks for others, so of two that start together at least
- * one sees the other. Names are never used twice, so nobody removes a socket that has come to life.
+ * Each process creates its socket before scanning for others, so if two start together, at least
+ * one sees the other. Socket names are never reused, so a socket found dead cannot come back to
+ * life before it is removed.
  *
- * A socket of another host (NFS) refuses connections as a dead one does. Therefore the owner
- * removes all other sockets once a second, and a process that finds a socket from another boot
- * waits 3 s to see whether its own disappears. An owner on another host that is frozen for that
- * long loses the directory, and learns it from `lost` when it wakes.
+ * A socket created on another host (NFS) refuses connections just like a dead one. The owner
+ * therefore removes all other sockets once a second, and a process that finds a socket with a
+ * different boot id waits 3 s to see whether its own socket disappears. An owner on another host
+ * that is frozen for that long loses the lock, and finds out through `lost` when it resumes.
  *
- * Windows has no sockets in directories. There a named pipe stands for the directory's real path,
- * which protects it on one machine. Where no socket can be made, as in the read-only directory of
- * an agent, the process runs without owning the directory.
+ * Windows has no sockets in directories, so a named pipe derived from the directory's real path is
+ * used instead, which only protects it on a single machine. If no socket can be created, as in an
+ * agent's read-only directory, the process runs without the lock.
  */
 export class StateDirLock {
-  /** Resolves if another process has taken the directory. This one must then write no more. */
+  /**
+   * Resolves if another process takes over the directory. This process must then stop writing to
+   * it.
+   */
   readonly lost: Promise<Error>
   private readonly options: StateDirLockOptions
   private readonly folder: string
   private readonly boot = bootId()
   private claim: Claim | undefined
-  /** Why this process could not listen. */
+  /** The error from the last failed attempt to listen. */
   private obstacle: unknown
   private state: 'claiming' | 'running' | 'stopping' | 'released' = 'claiming'
   private lose: (error: Error) => void = () => {}
@@ -86,7 +97,10 @@ export class StateDirLock {
     this.lost = new Promise((settle) => (this.lose = settle))
   }
 
-  /** Waits 5 s for an owner to end, and as long as it says that it is stopping. Then it rejects. */
+  /**
+   * Acquires the lock. Waits up to 5 s for the current owner to exit, or for as long as the owner
+   * reports that it is shutting down, and then rejects.
+   */
   async acquire(): Promise<void> {
     const { logger, patienceMs = PATIENCE_MS } = this.options
     await mkdir(this.folder, { recursive: true, mode: 0o700 }).catch(() => {})
@@ -107,7 +121,7 @@ export class StateDirLock {
     if (process.platform !== 'win32') void this.watch()
   }
 
-  /** Lets a successor wait for this process. */
+  /** Reports this process as shutting down, so that a successor keeps waiting for the lock. */
   stopping(): void {
     this.state = 'stopping'
   }
@@ -117,7 +131,7 @@ export class StateDirLock {
     this.withdraw()
   }
 
-  /** Resolves with the other owner, if there is one. */
+  /** Tries to take the lock. Resolves with the current owner if another process holds it. */
   private async attempt(): Promise<Owner | undefined> {
     this.withdraw()
     this.claim = await this.listen().catch((error: unknown) => void (this.obstacle = error))
@@ -135,7 +149,8 @@ export class StateDirLock {
     const { claim } = this
     const others = (await this.sockets()).filter((name) => name !== claim?.name)
     let distant: string | undefined
-    // One that only tries, too, is named last: the operator needs to know the owner.
+    // A process that is only contending for the lock is reported last, since the operator needs to
+    // know the actual owner.
     let rival: Owner | undefined
     for (const name of others) {
       const answer = await this.ask(name)
@@ -147,18 +162,19 @@ export class StateDirLock {
     }
     if (rival !== undefined || claim === undefined) return rival
     if (distant !== undefined) await wait(WATCHES_MAX * (this.options.watchMs ?? WATCH_MS))
-    // Check before and after the removal: the first check spares a living owner's socket, and the
-    // second one notices a process that did the same at the same time.
+    // Check that our socket still exists both before and after the removal. The first check avoids
+    // removing a live owner's socket; the second detects a process doing the same thing
+    // concurrently.
     if ((await this.sockets()).includes(claim.name)) await this.remove(others)
     if ((await this.sockets()).includes(claim.name)) return undefined
     return distant === undefined ? UNSEEN : { text: ownerText(distant), isStopping: false }
   }
 
-  /** Turns other processes away, and claims the directory again if the socket was removed. */
+  /** Periodically removes other processes' sockets, and reacquires the lock if ours was removed. */
   private async watch(): Promise<void> {
     for (;;) {
       await wait(this.options.watchMs ?? WATCH_MS, undefined, { ref: false })
-      // A failure to look, such as a lack of descriptors, is no reason to give up the socket.
+      // A failed scan, e.g. from running out of file descriptors, is no reason to give up the lock.
       const names = await socketsIn(this.folder).catch(() => undefined)
       if (this.state === 'released') return
       if (names === undefined) continue
@@ -182,12 +198,13 @@ export class StateDirLock {
     }).unref()
     const { path, free } = socketAddress(this.folder, name)
     const close = () => {
-      // Closing removes the socket by its path, so the path must still lead there.
+      // Closing unlinks the socket by path, so close the server before freeing the path.
       server.close()
       free()
     }
     try {
-      // The mode of the directory keeps strangers out. Its next owner may be another user.
+      // The directory's permissions restrict access. The socket is world-writable because the next
+      // owner may run as a different user.
       await once(server.listen({ path, writableAll: true }), 'listening')
     } catch (error) {
       close()
@@ -208,7 +225,7 @@ export class StateDirLock {
       return state === 'claiming' || state === 'stopping' ? state : 'running'
     } catch (error) {
       const code = errorCode(error) ?? ''
-      // EAGAIN: the queue of a frozen owner is full.
+      // EAGAIN means that a frozen owner's accept backlog is full.
       if (['ABORT_ERR', 'EAGAIN', 'ECONNRESET'].includes(code)) return 'running'
       return ['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'].includes(code) ? 'dead' : 'unknown'
     } finally {
@@ -246,7 +263,10 @@ function ownerText(name: string): string {
   return `piko ${program} (process ${pid} on ${host})`
 }
 
-/** Is the same for all containers on one running kernel. Without Linux, it stands for the host. */
+/**
+ * Returns an id shared by all containers on the same running kernel. Outside Linux, it is derived
+ * from the host name.
+ */
 function bootId(): string {
   try {
     return hashOf(readFileSync('/proc/sys/kernel/random/boot_id', 'utf8')).slice(0, 8)
@@ -264,7 +284,10 @@ interface SocketAddress {
   readonly free: () => void
 }
 
-/** Returns a path that is short enough for a socket, and leads to `name` until `free` is called. */
+/**
+ * Returns a path to `name` that is short enough for a socket. It stays valid until `free` is
+ * called.
+ */
 function socketAddress(folder: string, name: string): SocketAddress {
   if (process.platform === 'win32') {
     const id = hashOf(realpathSync.native(folder).toLowerCase())
@@ -276,7 +299,7 @@ function socketAddress(folder: string, name: string): SocketAddress {
     const descriptor = openSync(folder, 'r')
     return { path: `/proc/self/fd/${descriptor}/${name}`, free: () => closeSync(descriptor) }
   }
-  // The TMPDIR of macOS is too long itself.
+  // Use /tmp, because TMPDIR on macOS is itself too long.
   const link = `/tmp/piko-${randomBytes(8).toString('hex')}`
   symlinkSync(folder, link)
   return { path: join(link, name), free: () => rmSync(link, { force: true }) }

@@ -1,11 +1,11 @@
-/** The exit codes that a shell reports for a process that a signal ended. */
+/** The exit codes that a shell reports for a process killed by each signal. */
 const EXIT_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const
 
 export type StopSignal = keyof typeof EXIT_CODES
 
 /**
- * Resolves at the first of `signals`: the program should shut down gracefully. A second signal ends
- * the process at once.
+ * Resolves on the first of `signals`, at which point the program should shut down gracefully. A
+ * second signal exits immediately.
  */
 export async function stopSignal(
   signals: readonly StopSignal[] = ['SIGINT', 'SIGTERM'],
@@ -17,7 +17,7 @@ export async function stopSignal(
         resolve(signal)
       })
     }
-    // The parent process, if it opened a channel, has ended: this process shuts down as well.
+    // If a parent process with an IPC channel exits, shut down too.
     process.once('disconnect', () => resolve('SIGHUP'))
   })
 }

@@ -38,7 +38,7 @@ function fileOf(text: string): string {
 
 const VALUES = ['${NAME}', '${NAME:default}', 'before-${NAME}-behind', '${A}${B}', '$AGENT_KEY']
 
-test.each(SECRETS)('$program: $setting refuses variables that were not replaced', (one) => {
+test.each(SECRETS)('$program: $setting rejects unexpanded variables', (one) => {
   const { root, path, flag } = one
   for (const value of VALUES) {
     const yaml = JSON.stringify(
@@ -50,14 +50,14 @@ test.each(SECRETS)('$program: $setting refuses variables that were not replaced'
   }
 })
 
-test('a secret in a separate file refuses unexpanded variables, too', () => {
+test('a secret read from a separate file also rejects unexpanded variables', () => {
   const argv = ['--connect.token-file', fileOf('${PIKO_TOKEN}\n')]
   expect(() => loadConfig(forwardConfig, { argv })).toThrow(
     'token file has ${PIKO_TOKEN}, but files of values are not expanded',
   )
 })
 
-test('a password in a URL refuses unexpanded variables, too', () => {
+test('a password in a URL also rejects unexpanded variables', () => {
   const proxyUrl = (password: string) => [`--connect.proxy-url=http://me:${password}@proxy:3128`]
   expect(() => loadConfig(agentConfig, { argv: proxyUrl('${PASS}') })).toThrow(
     'proxy url has ${PASS}, which was not replaced',
@@ -65,7 +65,7 @@ test('a password in a URL refuses unexpanded variables, too', () => {
   expect(() => loadConfig(agentConfig, { argv: proxyUrl('p$ss') })).not.toThrow(/replaced/)
 })
 
-test('expanded values and single dollars are accepted unchanged', () => {
+test('expanded values and lone dollar signs are accepted unchanged', () => {
   const file = fileOf('connect: { token: "${TOKEN}" }')
   const token = (sources: Parameters<typeof loadConfig>[1]) =>
     loadConfig(forwardTcpConfig, sources).connect.token.reveal()
@@ -96,7 +96,7 @@ const GUARDS: readonly { root: Section; path: readonly string[] }[] = [
   })),
 ]
 
-test.each(GUARDS)('$program: $setting is not lost with its variable', ({ root, path }) => {
+test.each(GUARDS)('$program: $setting is not silently dropped when its variable is unset', ({ root, path }) => {
   const load = (value: string) => () => {
     const settings = path.reduceRight<unknown>((inner, key) => ({ [key]: inner }), value)
     return loadConfig(root, { file: fileOf(JSON.stringify(settings)), expandEnv: true })
@@ -113,7 +113,7 @@ test('other settings keep their default for ${NAME:-}', () => {
   expect(proxy.timeoutMs).toBe(loadConfig(serverConfig, {}).proxy.timeoutMs)
 })
 
-test('a key that YAML reads as an anchor is refused, and not shown', () => {
+test('a key that YAML parses as an anchor is rejected without being printed', () => {
   const file = fileOf('proxy:\n  auth:\n    hmac_secret_key: &Xy9hunter2\n')
   expect(() => loadConfig(serverConfig, { file })).toThrow(
     'begins with & must be written in quotes',

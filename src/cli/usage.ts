@@ -1,6 +1,6 @@
 import { CodedError } from '../std/errors.ts'
 
-/** The command line is invalid; the message contains the correct usage. */
+/** An invalid command line. The message describes the correct usage. */
 export class UsageError extends CodedError<'usage'> {
   override readonly name = 'UsageError'
 
@@ -9,21 +9,21 @@ export class UsageError extends CodedError<'usage'> {
   }
 }
 
-/** The parts of a command that its usage shows. */
+/** The parts of a command that appear in its usage line. */
 export interface Usage {
   readonly words: readonly string[]
   readonly arguments: string
 }
 
-/** The usage of a command in help and errors: `piko agent tcp <endpoint> <addr> [flags]`. */
+/** Formats the usage line for help and errors: `piko agent tcp <endpoint> <addr> [flags]`. */
 export function usageOf({ words, arguments: expected }: Usage): string {
   return ['piko', ...words, expected, '[flags]'].filter((part) => part !== '').join(' ')
 }
 
 /**
- * Compares the given arguments with those that a command declares: `<endpoint> <addr>`,
- * `[server|agent] <file>`. Arguments inside one pair of brackets are given together or not at all.
- * Throws a UsageError that names the missing or unexpected argument.
+ * Checks the positional arguments against a command's declaration, such as `<endpoint> <addr>` or
+ * `[server|agent] <file>`. Arguments in the same brackets must be given together or not at all.
+ * Throws a UsageError naming the missing or unexpected argument.
  */
 export function checkArguments(command: Usage, given: readonly string[]): void {
   const groups = (command.arguments.match(/\[[^\]]*\]|\S+/g) ?? []).map((group) => ({
@@ -46,7 +46,7 @@ interface ArgumentGroup {
   readonly names: readonly string[]
 }
 
-/** The permitted numbers of arguments. */
+/** Returns the valid argument counts. */
 function countsOf(groups: readonly ArgumentGroup[]): ReadonlySet<number> {
   let counts = new Set([0])
   for (const { isOptional, names } of groups) {

@@ -9,7 +9,7 @@ import { ConfigError } from './diagnostics/diagnostic.ts'
 import { items, list, section } from './schema/section.ts'
 import { address, choice, secret, text, url } from './schema/text-fields.ts'
 
-/** Mistakes in a realistic configuration, each with the complete error message. */
+/** Errors in a realistic configuration, each with the complete error message. */
 
 const help = 'Explained elsewhere.'
 
@@ -71,7 +71,7 @@ const server = section({
 const folder = mkdtempSync(join(tmpdir(), 'piko-config-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
-/** The message about `yaml`, as a file called piko.yaml. */
+/** Returns the error message for `yaml`, loaded as a file named piko.yaml. */
 function messageAbout(yaml: string, env?: Record<string, string>): string {
   const file = join(folder, 'piko.yaml')
   writeFileSync(file, yaml)
@@ -130,7 +130,7 @@ piko.yaml:1:1: unknown key "max_connections"
       | ^^^^^^^^^^^^^^^
   did you mean upstream.max_connections?
 
-## a key like nothing known
+## an unknown key with no close match
 proxy:
   colour: blue
 =>
@@ -149,14 +149,14 @@ piko.yaml:3:5: proxy: auth: unknown key "hmac_secret_kye"
       |     ^^^^^^^^^^^^^^^
   did you mean hmac_secret_key?
 
-## a mistyped key behind a secret
+## a mistyped key after a secret
 tenants: [{id: a, token: hunter2, nme: b}]
 =>
 piko.yaml:1:35: tenants[0]: unknown key "nme"
     1 | tenants: [{id: a, token: ***
   allowed: id, token
 
-## a wrong value behind a secret
+## an invalid value after a secret
 tenants: [{token: hunter2, id: [b]}]
 =>
 piko.yaml:1:32: tenants[0]: id must be a single value
@@ -192,7 +192,7 @@ piko.yaml:3:5: tenants[0]: unknown key "tokn"
       |     ^^^^
   did you mean token?
 
-## an earlier name beside the present one
+## a legacy key together with the current one
 cluster:
   node_id: a
   id: b
@@ -201,7 +201,7 @@ piko.yaml:3:3: cluster: node_id and id are two names of one setting
     3 |   id: …
       |   ^^
 
-## a text for a section
+## a string for a section
 proxy: :8000
 =>
 piko.yaml:1:8: proxy must be a section
@@ -220,7 +220,7 @@ piko.yaml:2:3: proxy must be a section
   found: a list
   allowed: bind_addr, timeout, access_log, auth, tls
 
-## a text for a section with secrets
+## a string for a section with secrets
 proxy:
   auth: hunter2
 =>
@@ -294,7 +294,7 @@ piko.yaml:2:3: tenants must be a list
   found: a section
   allowed: items that begin with "- "
 
-## a text for an item
+## a string for an item
 tenants:
   - a
 =>
@@ -330,7 +330,7 @@ piko.yaml:2:12: proxy: timeout cannot be negative
       |            ^^^
   allowed: a duration, such as 100ms, 30s or 1m30s
 
-## a duration that no timer holds
+## a duration that exceeds the timer limit
 proxy:
   timeout: 1000h
 =>
@@ -477,7 +477,7 @@ piko.yaml:3:12: proxy: access_log: unsupported level: loud
       |            ^^^^
   allowed: debug, info, warn, error
 
-## a field that refuses a value
+## a value that fails a field check
 cluster:
   node_id: a/b
 =>
@@ -505,7 +505,7 @@ piko.yaml:3:5: proxy: access_log: request_headers: cannot define both allow list
     3 |     request_headers: …
       |     ^^^^^^^^^^^^^^^
 
-## a field that another one needs
+## a missing field that another field requires
 proxy:
   tls:
     cert: /etc/cert.pem
@@ -514,7 +514,7 @@ piko.yaml:2:3: proxy: tls: missing key
     2 |   tls: …
       |   ^^^
 
-## several mistakes at once
+## several errors at once
 grace_period: soon
 proxy:
   bind_adr: :8000
@@ -558,7 +558,7 @@ piko.yaml:3:5: proxy: auth must be a section
   found: a list
   allowed: hmac_secret_key
 
-## a proxy URL with a password in a broken place
+## a malformed proxy URL with a password
 connect:
   url: http://user:hunter2@:x
 =>
@@ -600,7 +600,7 @@ test.each(cases)('$title', ({ yaml, message }) => {
   expect(messageAbout(yaml)).toBe(message)
 })
 
-test('a variable that is not closed', () => {
+test('an unclosed variable reference is reported', () => {
   expect(messageAbout('proxy:\n  timeout: ${TIMEOUT\n', {})).toBe(
     [
       'piko.yaml:2:12: proxy: timeout has a ${ without a name or an end',
@@ -612,7 +612,7 @@ test('a variable that is not closed', () => {
   )
 })
 
-test('a variable with a bad value', () => {
+test('a variable with an invalid value is reported', () => {
   expect(messageAbout('proxy:\n  timeout: ${TIMEOUT}\n', { TIMEOUT: 'soon' })).toBe(
     [
       'piko.yaml:2:12: proxy: timeout is not a duration',
@@ -624,7 +624,7 @@ test('a variable with a bad value', () => {
   )
 })
 
-test('a value with escape codes cannot colour the terminal', () => {
+test('escape codes in a value cannot color the terminal', () => {
   expect(messageAbout('proxy:\n  timeout: \u001b[31mred\n')).toBe(
     [
       'piko.yaml:2:12: proxy: timeout is not a duration',
@@ -636,7 +636,7 @@ test('a value with escape codes cannot colour the terminal', () => {
   )
 })
 
-test('only the part of a long line around the mistake is shown', () => {
+test('only the part of a long line around the error is shown', () => {
   const names = 'abcdefgh, '.repeat(10)
   const yaml = `proxy: {access_log: {request_headers: {allow_list: [${names}]}}, timeout: x}\n`
   expect(messageAbout(yaml)).toBe(
@@ -649,7 +649,7 @@ test('only the part of a long line around the mistake is shown', () => {
   )
 })
 
-test('a mistake far behind a secret is shown with the beginning of its line', () => {
+test('an error far after a secret is shown with the start of its line', () => {
   const yaml = `tenants: [{id: a, token: ${'hunter2'.repeat(30)}, nme: b}]`
   expect(messageAbout(yaml)).toBe(
     [
@@ -660,6 +660,6 @@ test('a mistake far behind a secret is shown with the beginning of its line', ()
   )
 })
 
-test('no message shows a secret', () => {
+test('no error message reveals a secret', () => {
   expect(cases.filter(({ message }) => message.includes('hunter2'))).toEqual([])
 })

@@ -28,7 +28,7 @@ const server = section({
 const folder = mkdtempSync(join(tmpdir(), 'piko-yaml-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
-/** The message about `yaml`, as a file called piko.yaml. */
+/** Returns the error message for `yaml`, loaded as a file named piko.yaml. */
 function messageAbout(yaml: string | Uint8Array): string {
   const file = join(folder, 'piko.yaml')
   writeFileSync(file, yaml)
@@ -56,7 +56,7 @@ piko.yaml: the file is empty
 =>
 piko.yaml: the file is empty
 
-## a list at the top
+## a list as the root
 - proxy
 - upstream
 =>
@@ -66,7 +66,7 @@ piko.yaml:1:1: the file must be made of keys and values
   found: a list
   allowed: cluster, proxy, grace_period
 
-## a text at the top
+## a string as the root
 proxy
 =>
 piko.yaml:1:1: the file must be made of keys and values
@@ -201,7 +201,7 @@ piko.yaml:2:15: alias *loop contains itself
     2 |   access_log: *loop
       |               ^^^^^
 
-## a merge of something else
+## a merge of a non-mapping
 proxy:
   <<: 30s
 =>
@@ -222,7 +222,7 @@ piko.yaml:2:21: proxy: timeout is not a duration
       |                     ^^
   allowed: a duration, such as 100ms, 30s or 1m30s
 
-## a key that is no name
+## a key that is not a scalar name
 proxy:
   ? [a, b]
   : c
@@ -231,7 +231,7 @@ piko.yaml:2:5: a key must be a name
     2 |   ? [a, b]
       |     ^^^^^^
 
-## an item of a list in other columns
+## a misaligned list item
 cluster:
   join:
     - a
@@ -266,7 +266,7 @@ test.each(cases)('$title', ({ yaml, message }) => {
   expect(messageAbout(yaml)).toBe(message)
 })
 
-test('a tab as indentation', () => {
+test('a tab used for indentation is reported', () => {
   expect(messageAbout('proxy:\n\tbind_addr: :8000\n')).toBe(
     [
       'piko.yaml:2:1: a tab is used as indentation; YAML takes spaces only',
@@ -276,7 +276,7 @@ test('a tab as indentation', () => {
   )
 })
 
-test('a variable in a flow list', () => {
+test('an unquoted variable in a flow sequence is reported', () => {
   expect(messageAbout('cluster:\n  join: [${PEER}, b]\n')).toBe(
     [
       'piko.yaml:2:11: a ${VARIABLE} inside [ ] or { } must be written in quotes',
@@ -286,11 +286,11 @@ test('a variable in a flow list', () => {
   )
 })
 
-test.each(['[', '{a: ', '- ', '? '])('too deep nesting with %j', (opening) => {
+test.each(['[', '{a: ', '- ', '? '])('excessive nesting with %j is rejected', (opening) => {
   expect(messageAbout(opening.repeat(2_000))).toContain('nested more than 50 levels deep')
 })
 
-test('an alias bomb', () => {
+test('an alias bomb is rejected', () => {
   const levels = Array.from('bcdefgh').map((name, index) => {
     const aliases = Array<string>(10).fill(`*${'abcdefg'[index]}`)
     return `${name}: &${name} [${aliases.join(', ')}]`
@@ -300,23 +300,23 @@ test('an alias bomb', () => {
   )
 })
 
-test('an agent with 5,000 listeners loads: only aliases count as expansion', () => {
+test('an agent with 5,000 listeners loads, because only aliases count toward the expansion limit', () => {
   const listeners = Array.from({ length: 5_000 }, (_, i) => `  - {endpoint_id: e${i}, addr: 3000}`)
   expect(parseYaml(`listeners:\n${listeners.join('\n')}\n`).problems).toEqual([])
 })
 
-test('bytes that are not UTF-8, or not text', () => {
+test('invalid UTF-8 and binary content are rejected', () => {
   expect(messageAbout(Uint8Array.of(0x61, 0x3a, 0x20, 0xff))).toBe(
     'piko.yaml: the file is not UTF-8 text; save it as UTF-8',
   )
   expect(messageAbout('a: b\0c')).toBe('piko.yaml: the file is not a text file; save it as UTF-8')
 })
 
-test('a file of more than a megabyte', () => {
+test('a file larger than a megabyte is rejected', () => {
   expect(messageAbout('# x\n'.repeat(300_000))).toBe('piko.yaml: the file is larger than 1 MiB')
 })
 
-test('a missing file, or a directory', () => {
+test('a missing file or a directory is reported', () => {
   const messageOf = (file: string) => {
     try {
       return loadConfig(server, { file })
@@ -330,6 +330,6 @@ test('a missing file, or a directory', () => {
   expect(messageOf(folder)).toBe(`${folder}: the file cannot be read: it is a directory`)
 })
 
-test('no message shows a secret', () => {
+test('no error message reveals a secret', () => {
   expect(cases.filter(({ message }) => message.includes('hunter2'))).toEqual([])
 })

@@ -8,9 +8,9 @@ const headerFilter = (which: string) =>
     {
       allowList: list({
         ifEmpty: 'harmless',
-        help: `Log these ${which} headers; * logs all. Without a list none are logged.`,
+        help: `Log these ${which} headers; * logs all. If neither list is set, none are logged.`,
       }),
-      blockList: list({ ifEmpty: 'harmless', help: `Log all ${which} headers but these.` }),
+      blockList: list({ ifEmpty: 'harmless', help: `Log all ${which} headers except these.` }),
     },
     {
       *check({ allowList, blockList }) {
@@ -21,30 +21,30 @@ const headerFilter = (which: string) =>
     },
   )
 
-/** The logging of TCP connections. */
+/** Settings for logging TCP connections. */
 export const connectionLogSection = section(
   {
     level: choice(LOG_LEVELS, {
       default: 'info',
-      help: 'Level of the lines that connections log when they open and close.',
+      help: 'Log level for connection open and close messages.',
     }),
-    disable: flag({ help: 'Log connections at debug only.' }),
+    disable: flag({ help: 'Only log connections at debug level.' }),
   },
   { off: 'disable' },
 )
 
-/** The access log; used by every program that carries requests. */
+/** Access log settings, shared by every program that proxies requests. */
 export const accessLogSection = section(
   {
     level: choice(LOG_LEVELS, {
       default: 'info',
-      help: 'Level of access log lines; server errors are at least warnings.',
+      help: 'Log level for access logs. Server errors are logged at warn or above.',
     }),
-    disable: flag({ help: 'Log no requests.' }),
+    disable: flag({ help: 'Disable the access log.' }),
     maxLineBytes: bytes({
       default: '16KiB',
       min: 1_024,
-      help: 'Longest line; a longer one is written without its headers.',
+      help: 'Maximum line length. Longer lines are written without their headers.',
     }),
     requestHeaders: headerFilter('request'),
     responseHeaders: headerFilter('response'),

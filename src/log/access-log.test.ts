@@ -36,7 +36,7 @@ function logged(record: Partial<AccessRecord>, options: Partial<AccessLogOptions
   return { level: entry?.level, request: entry?.fields['request'] as Record<string, unknown> }
 }
 
-test('without a list a line is compact: it has no header fields', () => {
+test('without an allow or block list, no headers are logged', () => {
   const { request } = logged(
     {
       endpointId: 'orders',
@@ -72,7 +72,7 @@ test('without a list a line is compact: it has no header fields', () => {
   })
 })
 
-test('with all header fields a line has every key of the Go Piko', () => {
+test('with all headers enabled, a line has every key that the Go Piko logs', () => {
   expect(logged({})).toEqual({
     level: 'info',
     request: {
@@ -99,14 +99,14 @@ test.each(['authorization', 'Cookie', 'Proxy-Authorization', 'SET-COOKIE', 'x-pi
   },
 )
 
-test('an allow list logs only its fields, a block list all but its fields', () => {
+test('an allow list logs only the listed headers, and a block list logs all others', () => {
   const allow = logged({}, { requestHeaders: { allowList: ['ACCEPT'], blockList: [] } })
   expect(Object.keys(allow.request['request_headers'] as object)).toEqual(['Accept'])
   const block = logged({}, { requestHeaders: { allowList: [], blockList: ['accept'] } })
   expect(Object.keys(block.request['request_headers'] as object)).toEqual(['Cookie'])
 })
 
-test('a server error is at least a warning', () => {
+test('a server error is logged at warn level or above', () => {
   expect(logged({ status: 502 }).level).toBe('warn')
   expect(logged({ status: 502 }, { level: 'error' }).level).toBe('error')
   expect(logged({ status: 404 }).level).toBe('info')
@@ -117,7 +117,7 @@ test('a disabled log writes nothing', () => {
   expect(log.isEnabled(200)).toBe(false)
 })
 
-test('each line is valid JSON with the fields’ values, for any characters in them', () => {
+test('every line is valid JSON and preserves header values, whatever characters they contain', () => {
   const text = fc.string({ unit: 'binary', maxLength: 20 })
   const name = fc.stringMatching(/^[a-z][a-z-]{0,8}$/)
   fc.assert(
@@ -137,7 +137,7 @@ test('each line is valid JSON with the fields’ values, for any characters in t
   )
 })
 
-test('a line that is too long keeps method, host and path, and says that it was cut', () => {
+test('an oversized line keeps the method, host and path, and is marked as cut', () => {
   const requestFields = ['X-Long', '\u0000'.repeat(20_000)]
   const logger = new RecordingLogger()
   const log = new AccessLog(logger, { ...OPTIONS, maxLineBytes: 1_024 })
@@ -148,7 +148,7 @@ test('a line that is too long keeps method, host and path, and says that it was 
   expect(JSON.stringify(fields).length).toBeLessThan(1_024)
 })
 
-test('credentials under any name, and the queries of URLs, are not logged', () => {
+test('credentials in any header and query strings in URLs are not logged', () => {
   const fields = [
     ['X-Api-Key', 'k3y', 'x-vault-token', 't0ken', 'Private-Token', 't0ken'],
     ['X-Auth-Token', 't0ken', 'X-Client-Secret', 's3cret', 'Sec-WebSocket-Key', 'public'],
@@ -164,13 +164,13 @@ test('credentials under any name, and the queries of URLs, are not logged', () =
   })
 })
 
-test('cached names do not keep their heads in memory', () => {
+test('cached header names do not keep the request head in memory', () => {
   const log = new AccessLog(new RecordingLogger(), { ...OPTIONS, level: 'debug' })
   const HEADS = 100
   const HEAD_BYTES = 512 * 1024
   const fromBytes = usedBytes()
   for (let i = 0; i < HEADS; i++) {
-    // A new text each time, as from a parser; a slice refers to the whole text.
+    // Use a new string each time, as a parser would. A slice retains the whole string.
     const name = `x-name-that-is-long-enough-${i}`
     const head = Buffer.alloc(HEAD_BYTES, `${name}: `).toString('latin1')
     log.write({ ...RECORD, requestFields: [head.slice(0, name.length), 'value'] })

@@ -6,33 +6,33 @@ import type { Logger, LogLevel } from './logger.ts'
 import { plainText } from './text-line.ts'
 import { escapeControls } from '../std/terminal-text.ts'
 
-/** The values of a finished request that are logged. Optional ones are logged if they are known. */
+/** The logged details of a finished request. Optional properties are only logged if set. */
 export interface AccessRecord {
   readonly endpointId?: string | undefined
   readonly tenantId?: string | undefined
   readonly clientAddress?: string | undefined
-  /** The name of who sent the request. */
+  /** The authenticated caller's name. */
   readonly caller?: string | undefined
   readonly method: string
   readonly host: string
-  /** May have a query, which is not logged because it may hold secrets. */
+  /** The request target. Its query is not logged, because it may contain secrets. */
   readonly target: string
-  /** `HTTP/1.1` */
+  /** For example, `HTTP/1.1`. */
   readonly proto: string
   readonly status: number
   readonly durationMs: number
-  /** Bytes of the request, head and body. */
+  /** The request size, including head and body. */
   readonly requestBytes: number
-  /** Bytes of the response's body. */
+  /** The response body size. */
   readonly responseBytes: number
-  /** The upstream that got the request last. */
+  /** The last upstream that the request was sent to. */
   readonly upstream?: string | undefined
-  /** How many upstreams the request was sent to; logged when more than one. */
+  /** The number of upstreams tried. Only logged if greater than one. */
   readonly attempts?: number
-  /** Why there is no upstream response, or only a part of one. */
+  /** Why the upstream response is missing or incomplete. */
   readonly reason?: string | undefined
   readonly requestId?: string | undefined
-  /** Whether the id came with the request; logged if so. */
+  /** Whether the client supplied the request id. Only logged if true. */
   readonly isClientsId?: boolean | undefined
   readonly traceId?: string | undefined
   readonly requestFields: Readonly<Fields>
@@ -41,18 +41,21 @@ export interface AccessRecord {
 
 export interface AccessLogOptions {
   readonly disable: boolean
-  /** The level of ordinary requests; server errors are logged at least as warnings. */
+  /** The level for ordinary requests. Server errors are logged at `warn` or above. */
   readonly level: LogLevel
-  /** A longer line keeps method, host, path and status only, and says that it was cut. */
+  /**
+   * Longer lines are logged without headers, with method, host and path truncated, and marked
+   * `cut`.
+   */
   readonly maxLineBytes: number
   readonly requestHeaders: HeaderFilter
   readonly responseHeaders: HeaderFilter
 }
 
-/** The length to which texts in a line that is too long are cut. */
+/** The length that strings are truncated to in an oversized line. */
 const CUT_CHARACTERS = 64
 
-/** The length to which the names of callers and of calls of MCP are cut. */
+/** The length that caller names and MCP call names are truncated to. */
 const NAME_CHARACTERS_MAX = 256
 
 const KEYS = {
@@ -82,7 +85,7 @@ const KEYS = {
   cut: Buffer.from(',"cut":true'),
 } as const
 
-/** Writes one compact line per request; its keys are those of the Go Piko, and more. */
+/** Writes one compact line per request. Its keys are a superset of the Go Piko's. */
 export class AccessLog {
   private readonly logger: Logger
   private level: LogLevel
@@ -101,7 +104,7 @@ export class AccessLog {
     this.responseFields = new FieldSelection(options.responseHeaders)
   }
 
-  /** Changes the options for requests that end from now on. */
+  /** Changes the options for requests that finish from now on. */
   configure(options: AccessLogOptions): void {
     this.level = options.level
     this.disabled = options.disable
@@ -110,12 +113,15 @@ export class AccessLog {
     this.responseFields = new FieldSelection(options.responseHeaders)
   }
 
-  /** Whether a request with this status is logged: call it before building a record. */
+  /** Whether a request with this status would be logged. Check this before building a record. */
   isEnabled(status: number): boolean {
     return !this.disabled && this.logger.isEnabled(this.levelOf(status))
   }
 
-  /** Encoded by hand: with a general serializer the line would cost more than the proxying. */
+  /**
+   * Logs a request. The JSON is encoded by hand, because a general-purpose serializer would cost
+   * more than proxying the request.
+   */
   write(record: AccessRecord): void {
     const { json } = this
     if (this.logger.isText) return this.writeText(record)
@@ -127,7 +133,7 @@ export class AccessLog {
     this.logger.writeEncoded(this.levelOf(record.status), 'request', json.bytes)
   }
 
-  /** Text for people: method, host, path and outcome, without header fields. */
+  /** Writes the human-readable format: method, host, path and outcome, without headers. */
   private writeText(record: AccessRecord): void {
     const { endpointId, clientAddress, method, host, target, status, attempts = 1 } = record
     const { reason, durationMs } = record
@@ -202,7 +208,7 @@ export class AccessLog {
     }
   }
 
-  /** A key with its value; nothing without a value. */
+  /** Appends a key and its string value, unless the value is undefined. */
   private text(key: Uint8Array, value: string | undefined): void {
     if (value === undefined) return
     this.json.raw(key)
@@ -230,7 +236,7 @@ function callText({ caller, requestFields }: AccessRecord): string {
   return text
 }
 
-/** The record without what makes its line too long. */
+/** Shrinks an oversized record by dropping its headers and truncating long strings. */
 function withoutFields(record: AccessRecord): AccessRecord {
   const { method, host, target } = record
   return {

@@ -1,4 +1,7 @@
-/** A copy of a text that is kept: a slice of a head would keep the whole head in memory. */
+/**
+ * Copies a string for long-term storage. A V8 slice of a request head would keep the whole head in
+ * memory.
+ */
 export function detached(text: string): string {
   return Buffer.from(text).toString()
 }

@@ -1,20 +1,20 @@
 import { formatDuration } from '../std/duration.ts'
 import type { Logger } from './logger.ts'
 
-/** The interval of the lines. */
+/** How often progress is logged. */
 const INTERVAL_MS = 5_000
 
-/** The things that a program waits for while it stops, with their numbers: `{ requests: 3 }`. */
+/** Counts of what a program is waiting for during shutdown, e.g. `{ requests: 3 }`. */
 export type Pending = Readonly<Record<string, number>>
 
 /**
- * Logs what a program that stops still waits for, and for how long at most, so that an operator can
- * tell a slow shutdown from one that hangs.
+ * Periodically logs what a graceful shutdown is still waiting for and how much time is left, so
+ * that an operator can tell a slow shutdown from a hung one.
  */
 export class DrainProgress {
   private readonly timer: NodeJS.Timeout
 
-  /** `deadlineMs` is in the time of `performance.now()`. */
+  /** `deadlineMs` is on the `performance.now()` clock. */
   constructor(logger: Logger, deadlineMs: number, pending: () => Pending) {
     const log = (): void => {
       const counts = pending()

@@ -17,11 +17,11 @@ test('lines arrive complete and in order, and close waits for them', async () =>
   closeSync(fd)
 })
 
-test('closing a writer without waiting lines resolves at once', async () => {
+test('closing a writer with no buffered lines resolves immediately', async () => {
   await expect(new FdWriter(2).close()).resolves.toBeUndefined()
 })
 
-test('lines beyond the bound are lost and counted while the descriptor is busy', async () => {
+test('lines beyond the buffer limit are dropped and counted while the descriptor is busy', async () => {
   const fd = openSync('/dev/null', 'w')
   const writer = new FdWriter(fd)
   const line = 'x'.repeat(1_048_576)
@@ -36,7 +36,7 @@ test('lines beyond the bound are lost and counted while the descriptor is busy',
   closeSync(fd)
 })
 
-test('close waits while a slow reader reads, and not for one that has stopped', async () => {
+test('close waits for a slow reader, but not for a stalled one', async () => {
   const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'pipe')
   execFileSync('mkfifo', [path])
   const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
@@ -67,7 +67,7 @@ test('close waits while a slow reader reads, and not for one that has stopped', 
   expect(closed).toHaveBeenCalled()
 })
 
-test('lines that come during a write are gathered, too', async () => {
+test('lines that arrive during a write are also batched', async () => {
   const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'log')
   const fd = openSync(path, 'w')
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })

@@ -2,44 +2,46 @@ import { write, writeSync } from 'node:fs'
 import { errorCode } from '../std/errors.ts'
 
 /**
- * Lines are gathered for this time, or up to this many bytes: a write costs as much as a request.
+ * Lines are batched for this long, or up to this many bytes, because a write costs as much as
+ * proxying a request.
  */
 const GATHER_MS = 20
 const GATHER_BYTES = 65_536
-/** The most bytes that wait for a slow reader; further lines are lost. */
+/** Maximum bytes buffered for a slow reader. Further lines are dropped. */
 const WAITING_MAX_BYTES = 8_388_608
 const RETRY_MS = 20
-/** At the end, a reader that takes nothing for this long must not delay the exit any further. */
+/** On close, give up on a reader that has made no progress for this long. */
 const STALLED_MS = 10_000
 
 /**
- * Writes lines to a file descriptor in the thread pool, one write at a time, so that a reader that
- * does not read never blocks the program:
+ * Writes lines to a file descriptor from the thread pool, one write at a time, so that a stalled
+ * reader never blocks the program:
  *
- *     write() → [ line line line ][ line line … ]    a moment later a chunk leaves in one write
- *                  chunks, in order of time         → [ chunk ] → descriptor
+ *     write() → [ line line line ][ line line … ]    after a short delay, one write per chunk
+ *                  chunks, oldest first             → [ chunk ] → descriptor
  *                                                      in flight
  *
- * Lines that cannot be written are lost and counted; a closed pipe or a full disk does not end the
- * program. At the exit of the process the waiting lines are written.
+ * Lines that cannot be written are dropped and counted, so a closed pipe or full disk does not
+ * crash the program. Buffered lines are flushed when the process exits.
  */
 export class FdWriter {
-  /** Lines lost since the start. */
+  /** The total number of dropped lines. */
   lost = 0
-  /** Called with the number of newly lost lines, as soon as a write succeeds again. */
+  /** Called with the number of newly dropped lines once a write succeeds again. */
   onSpace: ((lines: number) => void) | undefined
   private reportedLost = 0
   private readonly fd: number
-  /** Only the last chunk has room. */
+  /** Buffered chunks, oldest first. Only the last one is appended to. */
   private readonly chunks: Chunk[] = []
   /**
-   * A written chunk for reuse: allocating each one anew would cause full collections of the heap.
+   * A written chunk kept for reuse. Allocating a new one each time would trigger full garbage
+   * collections.
    */
   private spare: Chunk | undefined
   private waitingBytes = 0
   private inFlight = false
   private gathering: NodeJS.Timeout | undefined
-  /** Runs while `close` waits; each write that succeeds starts it again. */
+  /** The stall timeout while `close` is waiting. Every successful write resets it. */
   private stalled: NodeJS.Timeout | undefined
   private onIdle: (() => void) | undefined
 
@@ -48,7 +50,7 @@ export class FdWriter {
     process.once('exit', this.onExit)
   }
 
-  /** Writes a line, including its line end. Bytes are copied. */
+  /** Buffers a line, which must include its line ending. Bytes are copied. */
   write(line: string | Uint8Array): void {
     const byteLength = typeof line === 'string' ? Buffer.byteLength(line) : line.length
     if (this.waitingBytes + byteLength > WAITING_MAX_BYTES) {
@@ -60,7 +62,7 @@ export class FdWriter {
     if (!this.inFlight) this.gather()
   }
 
-  /** Resolves when all lines are written, or when the reader has stopped reading. */
+  /** Resolves once all lines are written, or the reader has stalled. */
   close(): Promise<void> {
     process.off('exit', this.onExit)
     if (!this.inFlight) this.next()
@@ -79,7 +81,7 @@ export class FdWriter {
     try {
       for (const { bytes } of this.chunks) writeSync(this.fd, bytes)
     } catch {
-      // The process ends; the failure cannot be reported anywhere.
+      // The process is exiting, so there is nowhere to report the failure.
     }
   }
 
@@ -116,7 +118,7 @@ export class FdWriter {
     this.send(chunk, bytes)
   }
 
-  /** `rest`: the part of the chunk that is not written yet. */
+  /** Writes `rest`, the part of the chunk that has not been written yet. */
   private send(chunk: Chunk, rest: Uint8Array): void {
     write(this.fd, rest, 0, rest.length, null, (error, written) => {
       if (error === null) this.stalled?.refresh()
@@ -142,14 +144,15 @@ export class FdWriter {
   }
 
   /**
-   * The descriptor is in non-blocking mode and its pipe is full; there is no event when it drains.
+   * Retries after a delay. The descriptor is non-blocking and its pipe is full, and there is no
+   * drain event to wait for.
    */
   private retry(chunk: Chunk, rest: Uint8Array): void {
     setTimeout(() => this.send(chunk, rest), RETRY_MS)
   }
 }
 
-/** Lines that are written together. */
+/** A batch of lines written in a single call. */
 class Chunk {
   lineCount = 0
   private readonly buffer: Buffer

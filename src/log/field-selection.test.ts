@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { FieldSelection } from './field-selection.ts'
 import { JsonBytes } from './json-bytes.ts'
 
-/** The value that is shown of a field whose value is `value`. */
+/** Returns what is logged for a header with this value. */
 function shown(name: string, value: string): string | undefined {
   const json = new JsonBytes()
   new FieldSelection({ allowList: ['*'], blockList: [] }).write([name, value], json)
@@ -24,7 +24,7 @@ test.each([
   'X-Amzn-Oidc-Data',
   'Ocp-Apim-Subscription-Key',
   'X-Functions-Key',
-])('FieldSelection: hides the value of %s', (name) => {
+])('FieldSelection: redacts the value of %s', (name) => {
   expect(shown(name, 's3cret')).toBe('[redacted]')
 })
 
@@ -36,19 +36,19 @@ test.each([
   'WWW-Authenticate',
   'X-Auth-Request-User',
   'X-Author',
-])('FieldSelection: shows the value of %s', (name) => {
+])('FieldSelection: logs the value of %s', (name) => {
   expect(shown(name, 'value')).toBe('value')
 })
 
 test.each(['Referer', 'Location', 'X-Forwarded-Uri', 'X-Original-URL', 'X-Envoy-Original-Path'])(
-  'FieldSelection: shows %s without its query',
+  'FieldSelection: logs %s without its query',
   (name) => {
     expect(shown(name, '/a?token=s3cret')).toBe('/a')
   },
 )
 
 test.each(['https://me:s3@cret@host/a', 'https://host/a#access_token=s3cret'])(
-  'FieldSelection: shows %s without its secret',
+  'FieldSelection: logs %s without its secret',
   (url) => {
     expect(shown('Location', url)).toBe('https://host/a')
   },

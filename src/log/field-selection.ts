@@ -3,8 +3,8 @@ import { detached } from './detached.ts'
 import { JsonBytes } from './json-bytes.ts'
 
 /**
- * Which header fields are logged: those of the allow list (`*`: all), or all but those of the block
- * list; without a list none.
+ * Selects the headers to log: those in the allow list (`*` for all), or all except those in the
+ * block list. If both are empty, none are logged.
  */
 export interface HeaderFilter {
   readonly allowList: readonly string[]
@@ -12,8 +12,9 @@ export interface HeaderFilter {
 }
 
 /**
- * Fields that carry credentials, by words in their names: their presence is logged, their values
- * never. `Authorization`, `Set-Cookie`, `X-Api-Key`, `X-Vault-Token`, `Mcp-Session-Id`, …
+ * Matches headers that carry credentials, by words in their names: `Authorization`, `Set-Cookie`,
+ * `X-Api-Key`, `X-Vault-Token`, `Mcp-Session-Id` and so on. Their presence is logged, but never
+ * their values.
  */
 const REDACTED = new RegExp(
   '(^|-)(' +
@@ -22,13 +23,13 @@ const REDACTED = new RegExp(
     ')($|-)',
 )
 
-/** Fields that hold URLs: their queries may hold credentials, as in the target. */
+/** Headers that contain URLs. Like the request target, their queries may contain credentials. */
 const URLS: ReadonlySet<string> = new Set([
   'referer',
   'location',
   'content-location',
   'refresh',
-  // The target as the client had it, from proxies in front.
+  // The original request target, as passed on by proxies in front of Piko.
   'x-forwarded-uri',
   'x-original-uri',
   'x-original-url',
@@ -36,18 +37,18 @@ const URLS: ReadonlySet<string> = new Set([
   'x-envoy-original-path',
 ])
 
-/** How fields of one name are logged. */
+/** How a header is logged. */
 interface Logged {
-  /** `"Content-Type":[` */
+  /** The pre-encoded JSON before the values, e.g. `"Content-Type":[`. */
   readonly opening: Uint8Array
   readonly kind: 'plain' | 'redacted' | 'url'
 }
 
-/** The decision about one name. */
+/** The cached logging decision for one header name. */
 interface Decision {
-  /** As written in the request. */
+  /** The name as spelled in the request. */
   readonly name: string
-  /** Undefined: not logged. */
+  /** Undefined if the header is not logged. */
   readonly logged: Logged | undefined
 }
 
@@ -57,21 +58,24 @@ const BRACKET_CLOSE = Buffer.from(']')
 const COMMA = Buffer.from(',')
 const REDACTION = Buffer.from('"[redacted]"')
 
-/** The most names that are cached; real traffic has far fewer. */
+/** Maximum number of cached header names. Real traffic has far fewer. */
 const NAMES_MAX = 1_000
 
-/** Decides how each field is logged, and caches the decision by name. */
+/** Decides whether and how each header is logged, caching the decision by name. */
 export class FieldSelection {
   private readonly allowed: ReadonlySet<string>
   private readonly blocked: ReadonlySet<string>
   private readonly byName = new Map<string, Decision>()
   private readonly byLowerName = new Map<string, Logged>()
-  /** The decisions for the fields being written; consecutive requests often have the same names. */
+  /**
+   * The decisions for the most recent headers, by position. Consecutive requests often have the
+   * same headers.
+   */
   private readonly decisions: Decision[] = []
-  /** For `read`. */
+  /** Scratch buffer for `read`. */
   private json: JsonBytes | undefined
 
-  /** Whether any field can be logged. */
+  /** Whether any header can be logged. */
   readonly isUsed: boolean
 
   constructor({ allowList, blockList }: HeaderFilter) {
@@ -80,7 +84,10 @@ export class FieldSelection {
     this.blocked = new Set(blockList.map((name) => name.toLowerCase()))
   }
 
-  /** Writes `{"Content-Type":["text/plain"]}`: each name once, regardless of case. */
+  /**
+   * Writes the selected headers as JSON, e.g. `{"Content-Type":["text/plain"]}`. Values are grouped
+   * by case-insensitive name.
+   */
   write(fields: Readonly<Fields>, json: JsonBytes): void {
     this.decideAll(fields)
     json.raw(BRACE_OPEN)
@@ -97,7 +104,7 @@ export class FieldSelection {
     json.raw(BRACE_CLOSE)
   }
 
-  /** The selected fields as an object: each name once, regardless of case. */
+  /** Returns the selected headers as an object, grouped by case-insensitive name. */
   read(fields: Readonly<Fields>): Readonly<Record<string, readonly string[]>> {
     this.json ??= new JsonBytes()
     this.json.clear()
@@ -120,7 +127,7 @@ export class FieldSelection {
     return false
   }
 
-  /** Writes the values of all fields that have the same name as the one at `first`, in order. */
+  /** Writes, in order, the values of all headers with the same name as the one at index `first`. */
   private writeValues(
     fields: Readonly<Fields>,
     first: number,
@@ -146,7 +153,9 @@ export class FieldSelection {
     return decision
   }
 
-  /** Returns the same object for a name in any case, so that names compare by identity. */
+  /**
+   * Returns the same object for every casing of a name, so that names can be compared by identity.
+   */
   private loggedAs(lowerName: string): Logged {
     let logged = this.byLowerName.get(lowerName)
     if (logged === undefined) {
@@ -163,17 +172,20 @@ function kindOf(lowerName: string): Logged['kind'] {
   return URLS.has(lowerName) ? 'url' : 'plain'
 }
 
-/** `content-type` → `Content-Type`: the form that log queries for the Go Piko expect. */
+/**
+ * Canonicalizes a header name (`content-type` → `Content-Type`), as log queries written for the Go
+ * Piko expect.
+ */
 function canonicalName(lowerName: string): string {
   return lowerName.replace(/(^|-)[a-z]/g, (start) => start.toUpperCase())
 }
 
-/** A URL in a field, without its name and password, and the fragment that OAuth puts tokens in. */
+/** Strips a URL's userinfo, query and fragment. OAuth can put tokens in the fragment. */
 function withoutSecrets(url: string): string {
   return url.replace(/[?#].*/s, '').replace(/(?<=\/\/)[^/]*@/, '')
 }
 
-/** The path of a URL or a target: queries may hold secrets. */
+/** Strips the query, which may contain secrets, from a URL or request target. */
 export function withoutQuery(target: string): string {
   const query = target.indexOf('?')
   return query === -1 ? target : target.slice(0, query)

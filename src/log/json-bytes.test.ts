@@ -4,7 +4,7 @@ import { JsonBytes } from './json-bytes.ts'
 
 const text = (json: JsonBytes): string => Buffer.from(json.bytes).toString()
 
-test('any string parses back', () => {
+test('any string survives a JSON round trip', () => {
   const json = new JsonBytes()
   fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 50 }), (value) => {
@@ -26,7 +26,7 @@ test('an integer is written in decimal', () => {
   )
 })
 
-test('pieces are appended, and the buffer grows for a long text', () => {
+test('pieces are appended, and the buffer grows to fit long input', () => {
   const json = new JsonBytes()
   json.raw(Buffer.from('{"a":'))
   json.string('x'.repeat(100_000))

@@ -1,6 +1,6 @@
 import { escapeControls } from '../std/terminal-text.ts'
 
-/** The initial capacity; lines of ordinary requests are shorter. */
+/** The initial capacity, enough for an ordinary access log line. */
 const BYTES_MIN = 4_096
 
 const BYTES_KEPT_MAX = 65_536
@@ -10,20 +10,20 @@ const SHORT_BYTES = 64
 const QUOTE = 0x22
 const DIGIT_0 = 0x30
 
-/** Whether each ASCII character needs no escape in a JSON string (RFC 8259 §7). */
+/** Lookup table of the ASCII characters that need no escaping in a JSON string (RFC 8259 §7). */
 const STANDS_FOR_ITSELF = Uint8Array.from({ length: 128 }, (_, code) =>
   code >= 0x20 && code !== QUOTE && code !== 0x5c && code !== 0x7f ? 1 : 0,
 )
 
 /**
- * Builds JSON piece by piece as bytes in a buffer that is reused: for the access log, where strings
- * would cost more than the request.
+ * Builds JSON directly as bytes in a reusable buffer. Used for the access log, where building
+ * strings would cost more than proxying the request.
  */
 export class JsonBytes {
   private buffer = Buffer.allocUnsafeSlow(BYTES_MIN)
   private length = 0
 
-  /** The bytes written so far. Valid until the next call of any method. */
+  /** The bytes written so far. Only valid until the next method call. */
   get bytes(): Uint8Array {
     return this.buffer.subarray(0, this.length)
   }
@@ -32,13 +32,13 @@ export class JsonBytes {
     return this.length
   }
 
-  /** Starts a new text. A buffer that grew large for a rare long text is dropped. */
+  /** Resets the buffer. Releases it if an unusually long line made it grow. */
   clear(): void {
     this.length = 0
     if (this.buffer.length > BYTES_KEPT_MAX) this.buffer = Buffer.allocUnsafeSlow(BYTES_MIN)
   }
 
-  /** Appends encoded JSON. */
+  /** Appends pre-encoded JSON. */
   raw(piece: Uint8Array): void {
     this.makeRoom(piece.length)
     const { buffer } = this
@@ -49,7 +49,7 @@ export class JsonBytes {
     this.length += piece.length
   }
 
-  /** Appends a string with quotes. */
+  /** Appends a quoted, escaped JSON string. */
   string(text: string): void {
     this.makeRoom(text.length + 2)
     const { buffer } = this

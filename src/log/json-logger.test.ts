@@ -42,7 +42,7 @@ test('messages below the level are not written', () => {
   expect(logger.isEnabled('warn')).toBe(true)
 })
 
-test('a listed subsystem and the ones below it write everything, similar names do not', () => {
+test('a listed subsystem and its children log at every level, but similarly named ones do not', () => {
   const { logger, messages } = logged({ level: 'error', subsystems: ['proxy'] })
   logger.child('proxy').debug('itself')
   logger.child('proxy').child('access').debug('below')
@@ -52,7 +52,7 @@ test('a listed subsystem and the ones below it write everything, similar names d
   expect(messages()).toEqual(['itself', 'below', 'further below'])
 })
 
-test('a change of levels applies to existing loggers', () => {
+test('a level change applies to existing loggers', () => {
   const log = logged()
   const { logger, messages } = log
   const gossip = logger.child('gossip')
@@ -63,7 +63,7 @@ test('a change of levels applies to existing loggers', () => {
   expect(messages()).toEqual(['after'])
 })
 
-test('an error is written as its text with causes and its code', () => {
+test('an error is logged as its message, causes and code', () => {
   const { logger, entries } = logged()
   const cause = Object.assign(new Error('connect refused'), { code: 'ECONNREFUSED' })
   const error = new CodedError('dial', 'cannot reach node', { cause })
@@ -84,7 +84,7 @@ test('secrets are masked, circular values and reserved names are handled', () =>
   expect(entries()).toMatchObject([{ level: 'info', msg: 'a', token: '***', level_: 'high' }])
 })
 
-test('a destination that throws or fails does not end the program', async () => {
+test('a destination that throws or fails does not crash the program', async () => {
   const config = { level: 'info', format: 'json', subsystems: [] } as const
   const throwing = openLog(config, {
     write: () => {
@@ -98,7 +98,7 @@ test('a destination that throws or fails does not end the program', async () => 
   await expect(throwing.close()).resolves.toBeUndefined()
 })
 
-test('a full disk loses messages only', async () => {
+test('a full disk only loses messages', async () => {
   const fd = openSync('/dev/full', 'w')
   const writer = new FdWriter(fd)
   const log = openLog({ level: 'info', format: 'json', subsystems: [] }, writer)
@@ -119,7 +119,7 @@ function parsedFromPino(fields: LogFields): unknown {
   return JSON.parse(line)
 }
 
-test('jsonMembers: a reader gets the same values as from pino', () => {
+test("serializeFields: output parses to the same values as pino's", () => {
   const value = fc.oneof(fc.anything({ withDate: true }), fc.bigInt())
   fc.assert(
     fc.property(value, value, (a, b) => {
@@ -129,7 +129,7 @@ test('jsonMembers: a reader gets the same values as from pino', () => {
   )
 })
 
-test('jsonMembers: only a value inside itself is circular, not one that appears twice', () => {
+test('serializeFields: a repeated reference is not treated as circular', () => {
   const twice = { size: 1n }
   const circle: Record<string, unknown> = { first: twice, second: [twice] }
   circle['inner'] = { circle }
@@ -139,7 +139,7 @@ test('jsonMembers: only a value inside itself is circular, not one that appears 
   expect(parsed({ circle })).toEqual(parsedFromPino({ circle }))
 })
 
-test('jsonMembers: a value that throws costs no other field', () => {
+test('serializeFields: a value that throws does not affect other fields', () => {
   const broken = {
     toJSON: () => {
       throw new Error('broken')

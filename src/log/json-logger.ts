@@ -7,27 +7,27 @@ import type { LogConfig } from './settings.ts'
 import { wantsColor } from './terminal.ts'
 import { TextLines } from './text-line.ts'
 
-/** Receives one line at a time. Bytes are valid until the call returns. */
+/** Receives log output one line at a time. Byte arrays are only valid until the call returns. */
 export interface LogDestination {
-  /** Whether the destination is a terminal: the format `auto` is then text. */
+  /** Whether the destination is a terminal, in which case the `auto` format means text. */
   readonly isTerminal?: boolean
   /** Whether text may have colors. */
   readonly hasColors?: boolean
   write(line: string | Uint8Array): unknown
-  /** Lines that could not be written, since the start. */
+  /** The total number of lines that could not be written. */
   readonly lostLines?: number
-  /** Registers a callback for the number of lost lines, called when lines can be written again. */
+  /** Registers a callback that receives the number of lost lines once writing succeeds again. */
   onLost?(report: (lines: number) => void): void
   on?(event: 'error', listener: () => void): unknown
   close?(): Promise<void> | void
 }
 
-/** A program's log: its root logger, and the controls that belong to the program alone. */
+/** A program's root logger, plus the controls that only the program itself should use. */
 export interface ProgramLog {
   readonly logger: Logger
-  /** Changes level and format of all loggers, including existing ones. */
+  /** Changes the level and format of all loggers, including existing ones. */
   configure(config: LogConfig): void
-  /** Resolves when all messages are written; await it before the process ends. */
+  /** Flushes all messages. Await it before the process exits. */
   close(): Promise<void>
 }
 
@@ -41,12 +41,13 @@ const LINE_END = Buffer.from('}\n')
 const TEXT_END = Buffer.from('\n')
 
 /**
- * Opens the log of a program. Each message is a line: text for people (`text-line.ts`), or JSON
- * with its keys in this order:
+ * Opens a program's log. Each message is one line of either human-readable text (`text-line.ts`) or
+ * JSON, with keys in this order:
  *
  *     {"level":"info","ts":"2025-03-01T09:30:00.000Z","subsystem":"proxy","msg":"started",…fields}
  *
- * A destination that fails (a closed pipe, a full disk) loses messages and never ends the program.
+ * If the destination fails (a closed pipe, a full disk), messages are lost but the program keeps
+ * running.
  */
 export function openLog(
   config: LogConfig,
@@ -55,7 +56,7 @@ export function openLog(
   const levels = new LogLevels(config)
   const clock = new LineClock()
   const write = (line: string | Uint8Array): void => writeSafely(destination, line)
-  // A stream without this listener would end the process at its first error.
+  // Without an error listener, the first stream error would crash the process.
   destination.on?.('error', () => {})
   const text = new TextLines(destination.hasColors === true)
   const lostLines = (): number => destination.lostLines ?? 0
@@ -104,15 +105,15 @@ function writeSafely(destination: LogDestination, line: string | Uint8Array): vo
   try {
     destination.write(line)
   } catch {
-    // The failure cannot be reported anywhere else.
+    // There is nowhere else to report the failure.
   }
 }
 
-/** The parts that all loggers of a program share. */
+/** State shared by all of a program's loggers. */
 interface LogParts {
   readonly write: (line: string | Uint8Array) => void
   readonly lostLines: () => number
-  /** The buffer for lines that are written as bytes. */
+  /** The reusable buffer for pre-encoded lines. */
   readonly line: JsonBytes
   readonly clock: LineClock
   readonly levels: LogLevels
@@ -120,7 +121,7 @@ interface LogParts {
   readonly isText: boolean
 }
 
-/** The time of a line; lines of the same millisecond share the text. */
+/** Formats timestamps, reusing the string for lines logged in the same millisecond. */
 class LineClock {
   private lastMs = 0
   private lastText = ''
@@ -139,13 +140,13 @@ class ProgramLogger implements Logger {
   private readonly parts: LogParts
   private readonly subsystem: string
   private readonly fields: LogFields
-  /** The part of this logger's JSON lines between time and message. */
+  /** The part of this logger's JSON lines between the timestamp and the message. */
   private readonly prefixText: string
   private readonly prefix: Uint8Array
-  /** The logger's subsystem and fields, as text lines show them. */
+  /** The logger's subsystem and fields, preformatted for text lines. */
   private readonly texts: { readonly subsystem: string; readonly fields: string }
   private threshold = 0
-  /** The version of the levels that `threshold` was read from. */
+  /** The LogLevels version that `threshold` was computed from. */
   private version = -1
 
   constructor(parts: LogParts, subsystem: string, fields: LogFields) {
@@ -236,14 +237,16 @@ class ProgramLogger implements Logger {
     write(`${this.textOf(level, message)}${text.fields(shown)}\n`)
   }
 
-  /** A text line without the fields of the message. */
+  /** Formats a text line up to, but not including, the message's own fields. */
   private textOf(level: LogLevel, message: string): string {
     const { text, clock } = this.parts
     return text.head(level, clock.text(), this.texts.subsystem, message) + this.texts.fields
   }
 }
 
-/** Keys of every line; a field of the same name must not write one a second time. */
+/**
+ * Keys present in every line. A field with one of these names is renamed to avoid a duplicate key.
+ */
 const TAKEN = new Set(['level', 'ts', 'subsystem', 'msg'])
 
 function readable(fields: LogFields): LogFields {
@@ -266,11 +269,9 @@ function explained(error: Error): LogFields {
   return { error: describeError(error), ...(code === undefined ? {} : { code }) }
 }
 
-/** The level filter: one level for all subsystems, and all messages of the listed ones. */
+/** The level filter: a global minimum level, plus subsystems that log everything. */
 class LogLevels {
-  /**
-   * Grows with each change, so that loggers can validate their cached threshold by a comparison.
-   */
+  /** Incremented on every change, so that loggers can cheaply check their cached threshold. */
   version = 0
   private config: LogConfig
 
@@ -283,7 +284,7 @@ class LogLevels {
     this.version += 1
   }
 
-  /** The rank of the lowest level that `subsystem` writes. */
+  /** Returns the rank of the lowest level enabled for `subsystem`. */
   thresholdOf(subsystem: string): number {
     const listed = this.config.subsystems.some(
       (name) => subsystem === name || subsystem.startsWith(`${name}.`),
@@ -292,14 +293,15 @@ class LogLevels {
   }
 }
 
-/** `debug` is 0, `error` the highest. */
+/** Returns a level's numeric rank, from 0 for `debug` up to `error`. */
 function rankOf(level: LogLevel): number {
   return LOG_LEVELS.indexOf(level)
 }
 
 /**
- * Fields as members of a JSON object, each after a comma: `,"a":1,"b":"c"`. It never throws, so
- * that no value costs a line of the log. Values that JSON omits, such as `undefined`, are omitted.
+ * Serializes fields as JSON object properties, each preceded by a comma: `,"a":1,"b":"c"`. Never
+ * throws, so a bad value cannot lose the log line. Values that JSON omits, such as `undefined`, are
+ * skipped.
  */
 export function jsonMembers(fields: LogFields): string {
   let members = ''
@@ -319,9 +321,9 @@ function jsonOf(value: unknown): string | undefined {
   }
 }
 
-/** For values that `JSON.stringify` refuses: those that contain themselves or a `bigint`. */
+/** Serializes values that `JSON.stringify` rejects because they contain a cycle or a `bigint`. */
 function lenientJsonOf(value: unknown): string {
-  /** The objects from `value` down to the one that is being written. */
+  /** The chain of objects from `value` down to the one being serialized. */
   const path: unknown[] = []
   try {
     return JSON.stringify(value, function (this: unknown, _key, member: unknown) {

@@ -1,14 +1,14 @@
-/** In rising order; a level shows itself and all above it. */
+/** In increasing severity. Each level also enables all higher ones. */
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const
 
 export type LogLevel = (typeof LOG_LEVELS)[number]
 
-/** The fields of a message. An `Error` is written as its text and its code. */
+/** A message's structured fields. An `Error` is logged as its message and code. */
 export type LogFields = Readonly<Record<string, unknown>>
 
 /**
- * The log of a part of the program. Each part has a subsystem, a dotted name such as
- * `proxy.access`, whose messages can be enabled separately.
+ * A logger for one subsystem. A subsystem has a dotted name such as `proxy.access`, and its
+ * messages can be enabled separately.
  */
 export interface Logger {
   debug(message: string, fields?: LogFields): void
@@ -16,22 +16,22 @@ export interface Logger {
   warn(message: string, fields?: LogFields): void
   error(message: string, fields?: LogFields): void
   /**
-   * Writes a message with encoded fields: the inside of a JSON object (`"a":1,"b":2`), or text
-   * (`a=1 b=2`) if `isText`. The bytes are copied. For messages of every request; use the methods
-   * above for others.
+   * Logs a message with pre-encoded fields: the inside of a JSON object (`"a":1,"b":2`), or text
+   * (`a=1 b=2`) if `isText`. The bytes are copied. Intended for per-request messages; use the
+   * methods above for everything else.
    */
   writeEncoded(level: LogLevel, message: string, fields: Uint8Array): void
-  /** Writes whole lines that another process of the program has formatted. */
+  /** Writes complete lines that another process of this program has already formatted. */
   writeLines(lines: Uint8Array): void
   /**
-   * A logger for a subsystem below this one: `access` below `proxy` is `proxy.access`; undefined
-   * keeps the subsystem. It writes `fields` with every message.
+   * Returns a child logger that adds `fields` to every message. The child `access` of `proxy` has
+   * the subsystem `proxy.access`; passing undefined keeps the current subsystem.
    */
   child(subsystem: string | undefined, fields?: LogFields): Logger
-  /** Whether messages of this level are written: check it before gathering costly fields. */
+  /** Whether this level is enabled. Check it before computing expensive fields. */
   isEnabled(level: LogLevel): boolean
-  /** Lines of the whole program that could not be written; undefined where unknown. */
+  /** The number of lines the whole program failed to write, if known. */
   readonly lostLines?: number
-  /** Whether lines are text for people, and not JSON. */
+  /** Whether the output is human-readable text rather than JSON. */
   readonly isText: boolean
 }

@@ -12,13 +12,13 @@ export const logSection = section(
     format: choice(['auto', 'text', 'json'], {
       basic: true,
       default: 'auto',
-      help: 'Format of the lines: text for people, JSON for programs; auto is text on a terminal.',
+      help: 'Log format. With auto, logs are human-readable text on a terminal and JSON otherwise.',
     }),
     subsystems: list({
       ifEmpty: 'harmless',
       help:
-        'Log all messages of these subsystems, at any level: a name such as proxy.access, ' +
-        'or a parent such as proxy for all below it.',
+        'Log all messages from these subsystems, regardless of level. Use a name such as ' +
+          'proxy.access, or a parent such as proxy to include its children.',
     }),
   },
   { help: 'Structured logs on stderr, one line per message.', reload: true },

@@ -1,4 +1,4 @@
-/** Whether output to a stream may have colors: https://no-color.org and FORCE_COLOR. */
+/** Whether to color output to a stream. Honors NO_COLOR (https://no-color.org) and FORCE_COLOR. */
 export function wantsColor(
   { isTTY = false }: { readonly isTTY?: boolean | undefined },
   { FORCE_COLOR, NO_COLOR, TERM }: Readonly<Record<string, string | undefined>>,

@@ -31,13 +31,13 @@ test.each([
   ['auto', false, 'json'],
   ['json', true, 'json'],
   ['text', false, 'text'],
-] as const)('format %s, on a terminal: %s, is %s', (format, isTerminal, expected) => {
+] as const)('format %s with terminal %s produces %s', (format, isTerminal, expected) => {
   const { logger, lines } = logged(format, { isTerminal })
   logger.info('started')
   expect(lines[0]?.startsWith('{') === true ? 'json' : 'text').toBe(expected)
 })
 
-test('text: a change of format applies to existing loggers', () => {
+test('text: a format change applies to existing loggers', () => {
   const { config, logger, lines, ...log } = logged('json')
   const child = logger.child('proxy', { node: 'n1' })
   child.info('before')
@@ -47,7 +47,7 @@ test('text: a change of format applies to existing loggers', () => {
   expect(lines[1]?.slice(25)).toBe('INFO  proxy after node=n1\n')
 })
 
-test('text: colors are used only where wanted', () => {
+test('text: colors are only used when enabled', () => {
   const plain = logged('text')
   plain.logger.error('failed', { a: 1 })
   expect(plain.lines[0]).not.toContain('\u001b')
@@ -68,7 +68,7 @@ test('text: errors, secrets, lists and circular values are shown as in JSON', ()
   )
 })
 
-test('text: any message stays on one line and moves no cursor', () => {
+test('text: any message stays on one line and cannot move the cursor', () => {
   const text = fc.string({ unit: 'binary', maxLength: 20 })
   fc.assert(
     fc.property(text, text, text, (message, key, value) => {
@@ -102,7 +102,7 @@ test('text: any message stays on one line and moves no cursor', () => {
   )
 })
 
-test('text: a request is logged in one short line, without header fields', () => {
+test('text: a request is logged on one short line, without headers', () => {
   const { logger, texts } = logged('text')
   const options = { disable: false, level: 'info', maxLineBytes: 16_384 } as const
   new AccessLog(logger.child('proxy.access'), {
@@ -130,7 +130,7 @@ test('text: a request is logged in one short line, without header fields', () =>
   )
 })
 
-test('text: a request that no upstream got has no number of attempts', () => {
+test('text: a request that reached no upstream has no attempts field', () => {
   const { logger, texts } = logged('text')
   const options = { disable: false, level: 'info', maxLineBytes: 16_384 } as const
   new AccessLog(logger, { ...options, requestHeaders: ALL, responseHeaders: ALL }).write({

@@ -1,27 +1,29 @@
 import type { LogFields, LogLevel } from './logger.ts'
 import { escapeControls } from '../std/terminal-text.ts'
 
-/** A value that needs no quotes: printable ASCII but space, `"`, `=`, `\`, `{` and `}`. */
+/**
+ * Matches a value that needs no quotes: printable ASCII except space, `"`, `=`, `\`, `{` and `}`.
+ */
 const BARE = /^[!#-<>-[\]-z|~]+$/
 const PRINTABLE = /^[ -~]*$/
 
-/** The most field names that are cached; the program itself has far fewer. */
+/** Maximum number of cached field names. The program itself uses far fewer. */
 const NAMES_MAX = 1_000
 
-/** SGR codes for the parts of a line. */
+/** ANSI SGR codes for the parts of a line. */
 const DIM = 2
 const LEVEL_COLORS: Readonly<Record<LogLevel, number>> = { debug: 2, info: 32, warn: 33, error: 31 }
 
 /**
- * Writes lines for people:
+ * Formats human-readable log lines:
  *
  *     2026-11-30T19:04:03.123Z INFO  proxy node started node-id=n1 proxy-port=8000
  */
 export class TextLines {
   private readonly colors: boolean
-  /** `INFO `, in its color. */
+  /** The padded, colored label of each level, e.g. `INFO `. */
   private readonly levels: Readonly<Record<LogLevel, string>>
-  /** `node-id` → ` node-id=`, in its color. */
+  /** Caches the colored prefix of each field: `node-id` → ` node-id=`. */
   private readonly names = new Map<string, string>()
 
   constructor(colors: boolean) {
@@ -36,18 +38,18 @@ export class TextLines {
     }
   }
 
-  /** A logger's subsystem as its lines show it, with a trailing space. */
+  /** Formats a logger's subsystem, with a trailing space. */
   subsystem(name: string): string {
     return name === '' ? '' : `${this.painted(DIM, plainText(name))} `
   }
 
-  /** The line up to its fields. `subsystem` is the result of the method of that name. */
+  /** Formats a line up to its fields. `subsystem` must come from the `subsystem` method. */
   head(level: LogLevel, time: string, subsystem: string, message: string): string {
     const text = PRINTABLE.test(message) ? message : plainText(message)
     return `${this.painted(DIM, time)} ${this.levels[level]} ${subsystem}${text}`
   }
 
-  /** ` node-id=n1 reason="nothing listens there"` */
+  /** Formats fields, e.g. ` node-id=n1 reason="nothing listens there"`. */
   fields(fields: LogFields): string {
     let text = ''
     for (const name of Object.keys(fields)) {
@@ -70,7 +72,9 @@ export class TextLines {
   }
 }
 
-/** A text that is safe on a terminal: bare if possible, else in quotes as in JSON. */
+/**
+ * Makes a string safe for a terminal: unquoted if possible, otherwise quoted and escaped as JSON.
+ */
 export function plainText(text: string): string {
   return BARE.test(text) ? text : escapeControls(JSON.stringify(text))
 }
@@ -81,7 +85,7 @@ function shown(value: unknown): string {
   try {
     return escapeControls(JSON.stringify(value) ?? String(value))
   } catch {
-    // The value refers to itself.
+    // The value contains a cycle.
     return '[circular]'
   }
 }

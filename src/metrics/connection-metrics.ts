@@ -2,13 +2,13 @@ import type { Counter } from './counter.ts'
 import type { Family } from './family.ts'
 import type { Metrics } from './metrics.ts'
 
-/** The byte counts of an open TCP connection. Both only grow. */
+/** The byte counters of an open TCP connection. Both are monotonic. */
 export interface CountedConnection {
   readonly fromClientBytes: number
   readonly toClientBytes: number
 }
 
-/** A metric value that is read from its owner when Prometheus scrapes. */
+/** A metric value computed by a callback at scrape time. */
 class Reading {
   read: () => number = () => 0
 
@@ -25,41 +25,45 @@ interface Families {
 }
 
 /**
- * The metrics of the TCP connections that a program carries. Bytes are counted while they flow, not
- * at the end: a connection may live for days. The proxy has one scope, the agent one per endpoint.
+ * Metrics for the TCP connections that a program proxies. Bytes are counted as they flow rather
+ * than on close, since a connection may last for days. The proxy has one scope; the agent has one
+ * per endpoint.
  */
 export class ConnectionMetrics {
   private readonly families: Families
   private readonly scopes = new Map<string, ConnectionCounters>()
 
-  /** `prefix` is `piko_proxy` or `piko_agent`; `scopeNames` are the labels of a scope. */
+  /**
+   * `prefix` is `piko_proxy` or `piko_agent`. `scopeNames` are the label names that identify a
+   * scope.
+   */
   constructor(metrics: Metrics, prefix: string, scopeNames: readonly string[] = []) {
     const readings = { labelNames: scopeNames, make: () => new Reading() }
     this.families = {
       inFlight: metrics.gaugeFamily(
         `${prefix}_tcp_connections_in_flight`,
-        'TCP connections that are open.',
+        'Open TCP connections.',
         readings,
       ),
       total: metrics.counterFamily(
         `${prefix}_tcp_connections_total`,
-        'TCP connections that were opened.',
+        'Total TCP connections opened.',
         scopeNames,
       ),
       received: metrics.counterFamilyOf(
         `${prefix}_tcp_received_bytes_total`,
-        'Bytes that clients sent on TCP connections.',
+        'Bytes received from clients on TCP connections.',
         readings,
       ),
       sent: metrics.counterFamilyOf(
         `${prefix}_tcp_sent_bytes_total`,
-        'Bytes that were sent to clients on TCP connections.',
+        'Bytes sent to clients on TCP connections.',
         readings,
       ),
     }
   }
 
-  /** The counters of the scope with these label values. */
+  /** Returns the counters for the scope with these label values. */
   scope(...labels: readonly string[]): ConnectionCounters {
     const key = labels.join('\n')
     const known = this.scopes.get(key)
@@ -104,7 +108,7 @@ export class ConnectionCounters {
     this.open.add(connection)
   }
 
-  /** The connection has closed: its byte counts are final. */
+  /** Records a closed connection, whose byte counts are now final. */
   closed(connection: CountedConnection): void {
     if (!this.open.delete(connection)) return
     this.ended.fromClientBytes += connection.fromClientBytes

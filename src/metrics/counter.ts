@@ -1,4 +1,4 @@
-/** A number that only grows. It is a plain field, so that counting costs one addition. */
+/** A monotonic counter. The value is a plain field, so an increment is a single addition. */
 export class Counter {
   value = 0
 

@@ -1,5 +1,5 @@
 /**
- * The members of a metric, one per combination of label values; each is created at its first use.
+ * A metric with labels. It has one member per combination of label values, created on first use.
  */
 export class Family<Member> {
   readonly labelNames: readonly string[]
@@ -11,7 +11,7 @@ export class Family<Member> {
     this.make = make
   }
 
-  /** The member with these label values, in the order of the names. */
+  /** Returns the member with these label values, given in the order of `labelNames`. */
   with(...labels: readonly string[]): Member {
     const key = keyOf(labels)
     let entry = this.members.get(key)
@@ -22,7 +22,7 @@ export class Family<Member> {
     return entry.member
   }
 
-  /** Forgets the member with these label values: it is not scraped any more. */
+  /** Removes the member with these label values, so that it is no longer exported. */
   remove(...labels: readonly string[]): void {
     this.members.delete(keyOf(labels))
   }

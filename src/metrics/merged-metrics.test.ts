@@ -16,7 +16,7 @@ async function textOf(main: Metrics): Promise<string[]> {
   return (await main.exposition()).text.split('\n').filter((line) => /^[a-z]/.test(line))
 }
 
-test('MergedMetrics: counts are summed, and what is equal is shown once', async () => {
+test('MergedMetrics: counters are summed, and identical values are reported once', async () => {
   const others = new Map<string, MetricValues>([
     ['w1', await processOf(2, 0.05).values()],
     ['w2', await processOf(3, 0.5).values()],
@@ -34,7 +34,7 @@ test('MergedMetrics: counts are summed, and what is equal is shown once', async 
   ])
 })
 
-test('MergedMetrics: what a process has counted remains when it has ended', async () => {
+test("MergedMetrics: a process's counts are kept after it exits", async () => {
   const others = new Map([['w1', await processOf(2, 0.05).values()]])
   const merged = new MergedMetrics(async () => new Map(others))
   const main = processOf(1, 0.05).withProcesses(merged)
@@ -46,7 +46,7 @@ test('MergedMetrics: what a process has counted remains when it has ended', asyn
   expect(lines).toContain('open 1')
 })
 
-test('MergedMetrics: a process that does not respond counts as before', async () => {
+test('MergedMetrics: a process that does not respond keeps its previous values', async () => {
   const others = new Map([['w1', await processOf(2, 0.05).values()]])
   const main = processOf(1, 0.05).withProcesses(new MergedMetrics(async () => new Map(others)))
   const before = await textOf(main)
@@ -54,7 +54,7 @@ test('MergedMetrics: a process that does not respond counts as before', async ()
   expect(await textOf(main)).toEqual(before)
 })
 
-test('MergedMetrics: limits and shares are those of the fullest process', async () => {
+test('MergedMetrics: limits and utilization come from the most loaded process', async () => {
   const load = { main: 1, worker: 9 }
   const loaded = (name: keyof typeof load) => {
     const metrics = new Metrics()
@@ -71,7 +71,7 @@ test('MergedMetrics: limits and shares are those of the fullest process', async 
   expect(await values()).toEqual([10, 20, 13])
 })
 
-test('MergedMetrics: the exemplars of other processes are shown', async () => {
+test('MergedMetrics: exemplars from other processes are included', async () => {
   const worker = new Metrics()
   const options = { labelNames: [], bounds: [0.1, 1] }
   worker.histogramFamily('seconds', 'Durations.', options).with().observe(0.05, 'abc')

@@ -7,20 +7,20 @@ interface Sample {
   readonly exemplar?: { readonly timestamp: number } | undefined
 }
 
-/** The metrics of one process, as they travel to another one. */
+/** A snapshot of one process's metrics, in the form sent between processes. */
 export type MetricValues = readonly {
   readonly name: string
   readonly help: string
   readonly type: string
-  /** How values with equal labels become one: `sum`, `first`, `max`, … */
+  /** How to merge samples with the same labels: `sum`, `first`, `max` and so on. */
   readonly aggregator: string
   readonly values: readonly Sample[]
 }[]
 
-/** The kinds whose values only grow: what a process counted remains when it has ended. */
+/** Cumulative metric types, whose values must be kept after a process exits. */
 const COUNTED: ReadonlySet<string> = new Set(['counter', 'histogram'])
 
-/** Limits of each process, and what is held against them: the fullest process is shown. */
+/** Per-process limits and the usage they apply to. The maximum across processes is reported. */
 const PER_PROCESS: ReadonlySet<string> = new Set([
   'nodejs_heap_size_used_bytes',
   'piko_heap_limit_bytes',
@@ -28,28 +28,37 @@ const PER_PROCESS: ReadonlySet<string> = new Set([
   'process_max_fds',
 ])
 
-/** Its rate is a share of one process, so it grows as that of the busiest one does. */
+/**
+ * The rate of this metric is the utilization of a single process, so it advances with the busiest
+ * one.
+ */
 const BUSY_SECONDS = 'piko_event_loop_busy_seconds_total'
 
-/** The metrics of a program with several processes as one: counters never fall. */
+/** Merges the metrics of a program's processes into one set, in which counters never decrease. */
 export class MergedMetrics {
   private readonly read: () => Promise<ReadonlyMap<string, MetricValues>>
-  /** What each process reported last. */
+  /** Each process's latest snapshot. */
   private readonly last = new Map<string, MetricValues>()
-  /** For each read in flight, the processes that have ended since it began. */
+  /** For each read in flight, the processes that have exited since it started. */
   private readonly reads = new Set<Set<string>>()
-  /** What ended processes have counted. */
+  /** The accumulated totals of processes that have exited. */
   private ended: MetricValues = []
-  /** The busy seconds of each process at the last scrape; '' is this one. */
+  /** Each process's busy seconds at the last scrape. The key '' is this process. */
   private readonly busyOf = new Map<string, number>()
   private busySeconds = 0
 
-  /** `read` asks the other processes, each by its id. One that is missing counts as before. */
+  /**
+   * `read` fetches the other processes' snapshots by id. A process missing from the result keeps
+   * its previous values.
+   */
   constructor(read: () => Promise<ReadonlyMap<string, MetricValues>>) {
     this.read = read
   }
 
-  /** All metrics. Where `own` has a metric as well, it decides how values are merged. */
+  /**
+   * Returns a registry of the merged metrics. For metrics that `localValues` also has, its
+   * aggregator is used.
+   */
   async registry(own: MetricValues): Promise<Registry> {
     await this.update()
     this.addBusiest([['', own], ...this.last])
@@ -57,13 +66,16 @@ export class MergedMetrics {
     const registry = new Registry()
     for (const metric of merged([own, ...this.last.values(), this.ended])) {
       const shown = metric.name === BUSY_SECONDS ? { ...metric, values: busy } : metric
-      // The registry uses `name` and `get` only, but its type demands the library's classes.
+      // The registry only uses `name` and `get`, but its type requires the library's metric
+      // classes.
       registry.registerMetric({ ...shown, get: () => shown } as unknown as Metric)
     }
     return registry
   }
 
-  /** Reads what all processes have counted, before one of them ends in order. */
+  /**
+   * Fetches a new snapshot from every process. Also call this before a process exits gracefully.
+   */
   async update(): Promise<void> {
     const ended = new Set<string>()
     this.reads.add(ended)
@@ -71,7 +83,7 @@ export class MergedMetrics {
     for (const [id, values] of all) if (!ended.has(id)) this.last.set(id, values)
   }
 
-  /** A process has ended: what it reported last still counts. */
+  /** Records that a process has exited. Its last reported counts remain in the totals. */
   processEnded(id: string): void {
     const counted = this.last.get(id)?.filter(({ type }) => COUNTED.has(type)) ?? []
     this.ended = merged([this.ended, counted])
@@ -93,7 +105,7 @@ export class MergedMetrics {
 }
 
 export async function valuesOf(registry: Registry): Promise<MetricValues> {
-  // The library declares the type as a number, and writes it as text.
+  // The library declares `type` as a number, but it is a string at run time.
   return (await registry.getMetricsAsJSON()) as unknown as MetricValues
 }
 
@@ -110,7 +122,7 @@ function merged(processes: readonly MetricValues[]): MetricValues {
   })
 }
 
-/** It has the newest exemplar of any process. */
+/** Merges the samples of one series, keeping the newest exemplar from any process. */
 function mergedSample(samples: readonly [Sample, ...Sample[]], aggregator: string): Sample {
   const [exemplar] = samples
     .flatMap((sample) => sample.exemplar ?? [])
@@ -123,7 +135,8 @@ function mergedSample(samples: readonly [Sample, ...Sample[]], aggregator: strin
     min: Math.min(...values),
     max: Math.max(...values),
   }
-  // `first`, and `omit`: prom-client marks the start of the process so, and this one's is meant.
+  // For `first` and `omit`, use the first sample. prom-client marks the process start time `omit`,
+  // and the local process's value is the one we want.
   return { ...samples[0], value: results[aggregator] ?? samples[0].value, exemplar }
 }
 

@@ -3,10 +3,13 @@ import { LocalServer } from '../net/edge/local-server.ts'
 import { localReply } from '../net/http/local-reply.ts'
 import type { Metrics } from './metrics.ts'
 
-/** How long a head, and a body, may take to arrive. */
+/** Timeout for receiving a request's head, and again for its body. */
 const REQUEST_MS = 60_000
 
-/** The metrics port of the agent: Prometheus metrics, health checks, and a page on other paths. */
+/**
+ * Creates the agent's metrics server, which serves Prometheus metrics, health checks and, on other
+ * paths, the web UI.
+ */
 export function metricsServer(
   metrics: Metrics,
   isReady: () => boolean,
@@ -19,7 +22,7 @@ export function metricsServer(
   return new LocalServer({ name: 'metrics', timeoutMs: REQUEST_MS, handler: { respond } })
 }
 
-/** The response to a scrape or a health check; undefined for other paths. */
+/** Responds to a scrape or health check. Returns undefined for any other path. */
 export async function probeReply(
   { headers }: LocalRequest,
   path: string,

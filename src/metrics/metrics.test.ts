@@ -39,7 +39,7 @@ test('label values are escaped', async () => {
   expect(await metrics.text()).toContain('node_id="a\\"b\\\\c"')
 })
 
-test('a process tells how busy its event loop is, and the limit of its heap', async () => {
+test('process metrics include event loop utilization and the heap limit', async () => {
   const lines = (await new Metrics().withProcessMetrics().text()).split('\n')
   const valueOf = (name: string) =>
     Number(lines.find((line) => line.startsWith(`${name} `))?.split(' ')[1])
@@ -47,7 +47,7 @@ test('a process tells how busy its event loop is, and the limit of its heap', as
   expect(valueOf('piko_heap_limit_bytes')).toBeGreaterThan(valueOf('nodejs_heap_size_used_bytes'))
 })
 
-test('programs in one process share the observers of the process', () => {
+test('programs in the same process share the process metric collectors', () => {
   new Metrics().withProcessMetrics()
   const observe = vi.spyOn(PerformanceObserver.prototype, 'observe')
   onTestFinished(() => observe.mockRestore())
@@ -55,7 +55,7 @@ test('programs in one process share the observers of the process', () => {
   expect(observe).not.toHaveBeenCalled()
 })
 
-test('a scraper that accepts OpenMetrics gets a trace with each latency', async () => {
+test('a scraper that accepts OpenMetrics gets trace exemplars on latency buckets', async () => {
   const metrics = new Metrics().withProcessMetrics()
   metrics.counter('piko_things_total', 'Things.').inc(3)
   const latency = metrics.histogramFamily('piko_seconds', 'Latency.', {

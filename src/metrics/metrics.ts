@@ -19,20 +19,20 @@ interface MetricAbout {
   readonly name: string
   readonly help: string
   readonly type: string
-  /** How the values of several processes are merged. */
+  /** How to merge values across processes. */
   readonly aggregator?: string
 }
 
-/** The metrics as a scrape gets them. */
+/** The body and content type of a scrape response. */
 export interface Exposition {
   readonly contentType: string
   readonly text: string
 }
 
-/** The outcome of the last reload of the configuration. */
+/** The outcome of the last configuration reload. */
 export interface ReloadState {
   readonly isLastSuccessful: boolean
-  /** Unix time. */
+  /** Unix time in ms. */
   readonly lastSuccessMs: number
 }
 
@@ -40,73 +40,76 @@ export interface ReloadState {
 export type GaugeReading = number | readonly Sample[]
 
 /**
- * The metrics of one program. Counting touches plain numbers only; names, labels and text are put
- * together when Prometheus scrapes.
+ * A program's metrics registry. Recording only updates plain numbers; names, labels and text are
+ * assembled at scrape time.
  */
 export class Metrics {
   private readonly registry = new Registry()
   private hasExemplars = false
   private processes: MergedMetrics | undefined
 
-  /** Adds the metrics of the process: build, memory, CPU, event loop, garbage collection. */
+  /** Adds process metrics: build info, memory, CPU, event loop and garbage collection. */
   withProcessMetrics(): this {
     for (const metric of processCollectors()) this.registry.registerMetric(metric)
     const { version, commit = '' } = buildInfo()
     const labels = { version, commit, node_version: process.version }
     this.gauge(
       'piko_build_info',
-      'Always 1; the labels give the version of Piko, its commit and the version of Node.js.',
+      'Always 1; the labels give the Piko version, the commit and the Node.js version.',
       () => [{ labels, value: 1 }],
       'first',
     )
     this.counterOf(
       'piko_event_loop_busy_seconds_total',
-      'Time that the event loop spent on work; its rate is 1 when the process is saturated.',
+      'Time the event loop spent busy; its rate is 1 when the process is saturated.',
       () => performance.eventLoopUtilization().active / 1_000,
     )
     this.gauge(
       'piko_heap_limit_bytes',
-      'Size of the heap at which the process runs out of memory and exits.',
+      'Heap size at which the process runs out of memory and exits.',
       () => getHeapStatistics().heap_size_limit,
     )
     return this
   }
 
   /**
-   * Scrapers that accept the OpenMetrics format get it from now on, with the trace of a request in
-   * the buckets of latencies.
+   * Serves the OpenMetrics format to scrapers that accept it, with trace exemplars on latency
+   * buckets.
    */
   withExemplars(): this {
     this.hasExemplars = true
     return this
   }
 
-  /** Each exposition has the metrics of the program's other processes, too. */
+  /** Includes the metrics of the program's other processes in every scrape. */
   withProcesses(processes: MergedMetrics): this {
     this.processes = processes
     return this
   }
 
-  /** Adds the count of lost log lines: a full disk must not go unnoticed. */
+  /** Adds a counter of lost log lines, so that a full disk does not go unnoticed. */
   withLog(log: { readonly lostLines?: number }): this {
     this.counterOf(
       'piko_log_lines_lost_total',
-      'Log lines that could not be written: the disk is full, or the reader does not read.',
+      'Log lines that could not be written because the disk is full or the reader has stalled.',
       () => log.lostLines ?? 0,
     )
     return this
   }
 
-  /** Adds whether the configuration file that was read last is in force, and since when. */
+  /**
+   * Adds gauges for whether the last configuration reload succeeded, and the time of the last
+   * success.
+   */
   withReload(reload: ReloadState): this {
     this.gauge(
       'piko_config_last_reload_successful',
-      'Whether the configuration that was read last is in force: 1, else 0.',
+      'Whether the last configuration reload succeeded (1) or failed (0).',
       () => Number(reload.isLastSuccessful),
     )
     this.gauge(
       'piko_config_last_reload_success_timestamp_seconds',
-      'Unix time at which the configuration in force was read.',
+      'Unix time at which the active configuration was loaded.',
       () => reload.lastSuccessMs / 1_000,
     )
     return this
@@ -118,7 +121,7 @@ export class Metrics {
     return counter
   }
 
-  /** A counter whose value `read` gives at scrape time. */
+  /** Registers a counter whose value comes from `read` at scrape time. */
   counterOf(name: string, help: string, read: () => number): void {
     this.register({ name, help, type: 'counter' }, () => [{ labels: {}, value: read() }])
   }
@@ -127,7 +130,7 @@ export class Metrics {
     return this.counterFamilyOf(name, help, { labelNames, make: () => new Counter() })
   }
 
-  /** Counters whose members bring their own `value`. */
+  /** Registers a labeled counter whose members supply their own `value`. */
   counterFamilyOf<Member extends { readonly value: number }>(
     name: string,
     help: string,
@@ -148,7 +151,7 @@ export class Metrics {
     return family
   }
 
-  /** Gauges whose members bring their own `value`. */
+  /** Registers a labeled gauge whose members supply their own `value`. */
   gaugeFamily<Member extends { readonly value: number }>(
     name: string,
     help: string,
@@ -157,7 +160,10 @@ export class Metrics {
     return this.valueFamily(name, help, 'gauge', new Family(labelNames, make))
   }
 
-  /** `merge`: the value for a program with several processes. */
+  /**
+   * Registers a gauge that is read at scrape time. `merge` selects how to combine values across
+   * processes.
+   */
   gauge(
     name: string,
     help: string,
@@ -171,7 +177,7 @@ export class Metrics {
     this.register({ name, help, type: 'gauge', aggregator: merge }, readSamples)
   }
 
-  /** All metrics in the format that a scraper asks for with its `Accept`. */
+  /** Renders all metrics in the format requested by the scraper's `Accept` header. */
   async exposition(accept = ''): Promise<Exposition> {
     const registry = (await this.processes?.registry(await this.values())) ?? this.registry
     if (this.hasExemplars && accept.includes('application/openmetrics-text')) {
@@ -180,12 +186,12 @@ export class Metrics {
     return { contentType: registry.contentType, text: await registry.metrics() }
   }
 
-  /** The metrics of this process, for another one that merges them. */
+  /** Returns a snapshot of this process's metrics, for another process to merge. */
   async values(): Promise<MetricValues> {
     return valuesOf(this.registry)
   }
 
-  /** All metrics in Prometheus' text format. */
+  /** Renders all metrics in the Prometheus text format. */
   async text(): Promise<string> {
     return this.registry.metrics()
   }
@@ -208,22 +214,22 @@ export class Metrics {
   ): void {
     const about = { name, help, type, aggregator }
     const metric = { ...about, get: () => ({ ...about, values: read() }) }
-    // The registry uses `name` and `get` only, but its type demands the library's classes.
+    // The registry only uses `name` and `get`, but its type requires the library's metric classes.
     this.registry.registerMetric(metric as unknown as Metric)
   }
 }
 
 /**
- * The library's metrics of this process. They start a timer of 10 ms and an observer of the garbage
- * collector, and nothing can stop those. So all nodes and agents in one process share one set,
- * which lives in the library's own registry.
+ * Returns the library's default process metrics. They start a 10 ms timer and a garbage collection
+ * observer that cannot be stopped, so all nodes and agents in one process share a single set, kept
+ * in the library's global registry.
  */
 function processCollectors(): Metric[] {
   if (register.getMetricsAsArray().length === 0) collectDefaultMetrics()
   return register.getMetricsAsArray() as unknown as Metric[]
 }
 
-/** The cumulative series that Prometheus expects of a histogram. */
+/** Converts a histogram to the cumulative series that Prometheus expects. */
 function samples(
   name: string,
   labels: Readonly<Record<string, string>>,
@@ -243,7 +249,7 @@ function samples(
   ]
 }
 
-/** In the form that prom-client writes. */
+/** Converts an exemplar to prom-client's format. */
 function exemplarOf(exemplar: Exemplar | undefined): object | undefined {
   if (exemplar === undefined) return undefined
   const { traceId, value, timestampSeconds } = exemplar

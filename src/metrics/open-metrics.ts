@@ -1,14 +1,14 @@
 import { type Metric, Registry } from 'prom-client'
 
-/** Which requests a bucket of a histogram holds, by the last one that was recorded. */
+/** An OpenMetrics exemplar: a recently traced request that fell into a histogram bucket. */
 export interface Exemplar {
   readonly traceId: string
   readonly value: number
-  /** Unix time. */
+  /** Unix time in seconds. */
   readonly timestampSeconds: number
 }
 
-/** The part of prom-client's registered metrics that a scrape reads. */
+/** The part of a prom-client metric that a scrape uses. */
 interface RegisteredMetric {
   get(): Promise<ReadMetric> | ReadMetric
 }
@@ -26,8 +26,9 @@ const TOTAL = /_total$/
 export const OPEN_METRICS_TYPE = Registry.OPENMETRICS_CONTENT_TYPE
 
 /**
- * The metrics of `registry` in the OpenMetrics format, which has exemplars. The library renames
- * counters when it writes this format: it is given copies, so that the text format keeps its names.
+ * Renders `registry` in the OpenMetrics format, which supports exemplars. The library renames
+ * counters in place when writing this format, so it is given copies to preserve the names in the
+ * text format.
  */
 export async function openMetricsText(registry: Registry): Promise<string> {
   const copies = new Registry<typeof OPEN_METRICS_TYPE>()

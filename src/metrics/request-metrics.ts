@@ -4,22 +4,22 @@ import type { Family } from './family.ts'
 import { type Histogram, LATENCY_BUCKETS, SIZE_BUCKETS } from './histogram.ts'
 import type { Metrics } from './metrics.ts'
 
-/** The values of a finished request that are counted. */
+/** The measurements of a finished request. */
 export interface CountedRequest {
   readonly method: string
   readonly status: number
   readonly durationMs: number
-  /** Bytes of the request's head and body. */
+  /** The request size, including head and body. */
   readonly requestBytes: number
-  /** Bytes of the response's body. */
+  /** The response body size. */
   readonly responseBytes: number
-  /** Of a request that is recorded. */
+  /** Set if the request was traced. */
   readonly traceId?: string | undefined
 }
 
 const KNOWN_METHODS: ReadonlySet<string> = new Set(METHODS)
 
-/** The label of all unknown methods: each made-up method would otherwise add time series. */
+/** The label for all unknown methods. Otherwise every made-up method would add new time series. */
 const OTHER_METHOD = 'other'
 
 interface Families {
@@ -30,30 +30,33 @@ interface Families {
   readonly responseSize: Family<Histogram>
 }
 
-/** The counters of requests with the same method and status. */
+/** The metrics for one combination of method and status. */
 interface Outcome {
   readonly requests: Counter
   readonly latency: Histogram
 }
 
-/** The number of requests of one scope that are in flight. */
+/** The number of in-flight requests in one scope. */
 class InFlight {
   value = 0
 }
 
 /**
- * The five metrics of the requests that a program carries; names and buckets are those of the
- * Go Piko. The proxy has one scope, the agent one per endpoint.
+ * The five metrics for the requests that a program proxies. Names and buckets match the Go Piko's.
+ * The proxy has one scope; the agent has one per endpoint.
  */
 export class RequestMetrics {
   private readonly families: Families
 
-  /** `prefix` is `piko_proxy` or `piko_agent`; `scopeNames` are the labels of a scope. */
+  /**
+   * `prefix` is `piko_proxy` or `piko_agent`. `scopeNames` are the label names that identify a
+   * scope.
+   */
   constructor(metrics: Metrics, prefix: string, scopeNames: readonly string[] = []) {
     const byStatus = [...scopeNames, 'status', 'method']
     const sizes = { labelNames: scopeNames, bounds: SIZE_BUCKETS }
     this.families = {
-      inFlight: metrics.gaugeFamily(`${prefix}_requests_in_flight`, 'Requests currently handled.', {
+      inFlight: metrics.gaugeFamily(`${prefix}_requests_in_flight`, 'Requests currently in flight.', {
         labelNames: scopeNames,
         make: () => new InFlight(),
       }),
@@ -76,7 +79,7 @@ export class RequestMetrics {
     }
   }
 
-  /** The counters of the scope with these label values. */
+  /** Returns the counters for the scope with these label values. */
   scope(...labels: readonly string[]): RequestCounters {
     return new RequestCounters(this.families, labels)
   }
@@ -86,7 +89,7 @@ export class RequestMetrics {
 export class RequestCounters {
   private readonly families: Families
   private readonly labels: readonly string[]
-  /** By method, then status: a lookup creates no string. */
+  /** Nested by method and then status, so that a lookup allocates no key string. */
   private readonly outcomes = new Map<string, Map<number, Outcome>>()
   private readonly inFlight: InFlight
   private readonly requestSize: Histogram
@@ -104,7 +107,7 @@ export class RequestCounters {
     this.inFlight.value += 1
   }
 
-  /** Reverts `started` for something that turned out not to be a request. */
+  /** Undoes `started` for something that turned out not to be a request. */
   withdrawn(): void {
     this.inFlight.value -= 1
   }
@@ -118,7 +121,7 @@ export class RequestCounters {
     this.responseSize.observe(request.responseBytes)
   }
 
-  /** The latency of all requests, by method and status. */
+  /** Yields the latency histogram of every method and status. */
   *latencies(): Generator<Histogram> {
     for (const byStatus of this.outcomes.values()) {
       for (const { latency } of byStatus.values()) yield latency

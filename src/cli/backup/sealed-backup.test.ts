@@ -20,7 +20,7 @@ function flipped(file: Buffer, at: number): Buffer {
   return copy
 }
 
-test('sealBackup: only the passphrase opens the file, and no two files are alike', async () => {
+test('sealBackup: only the right passphrase decrypts the file, and no two files are identical', async () => {
   expect(await openBackup(FILE, PASSPHRASE.normalize('NFD'))).toEqual(RECORDS)
   expect(await codeOf(FILE, 'another passphrase')).toBe('passphrase')
   expect(FILE.includes('the-secret')).toBe(false)
@@ -41,7 +41,7 @@ test('openBackup: a file of format 1 stays readable', async () => {
   ])
 })
 
-test('openBackup: every changed byte and every cut is noticed', async () => {
+test('openBackup: any modified byte or truncation is detected', async () => {
   for (let at = 0; at < FILE.length; at++) {
     const codes = at < 'piko backup 1\n'.length ? ['foreign', 'format'] : ['damaged']
     expect(codes).toContain(await codeOf(flipped(FILE, at)))
@@ -49,13 +49,13 @@ test('openBackup: every changed byte and every cut is noticed', async () => {
   }
 })
 
-test('openBackup: a change with a fitting checksum is refused, too', async () => {
+test('openBackup: a modification with a matching checksum is also rejected', async () => {
   const changed = flipped(FILE, 50).subarray(0, -32)
   const checksum = createHash('sha256').update(changed).digest()
   expect(await codeOf(Buffer.concat([changed, checksum]))).toBe('passphrase')
 })
 
-test('openBackup: a later format is named', async () => {
+test('openBackup: a newer format version is reported in the error', async () => {
   await expect(openBackup(Buffer.from('piko backup 2\n'), PASSPHRASE)).rejects.toThrow(
     'has format 2',
   )

@@ -2,13 +2,14 @@ import { createCipheriv, createDecipheriv, createHash, randomBytes, scrypt } fro
 import { CodedError } from '../../std/errors.ts'
 
 /**
- * The file of a backup, which is sealed as a whole:
+ * The backup file format. The file is encrypted and authenticated as a whole:
  *
- *     "piko backup 1\n" │ salt 16 │ nonce 12 │ records, a line of JSON each │ tag 16 │ SHA-256 32
- *     └─────────── authenticated ───────────┘└───────── AES-256-GCM ────────┘
+ *     "piko backup 1\n" │ salt 16 │ nonce 12 │ records, one JSON line each │ tag 16 │ SHA-256 32
+ *     └─────────── authenticated ───────────┘└──────── AES-256-GCM ────────┘
  *
- * The key is scrypt of the passphrase. The tag protects the content; the checksum of all bytes
- * before it only tells a damaged file from a wrong passphrase.
+ * The key is derived from the passphrase with scrypt. The tag protects the content. The trailing
+ * checksum, over all preceding bytes, only serves to distinguish a corrupt file from a wrong
+ * passphrase.
  */
 const FORMAT = 1
 const FIRST_LINE = Buffer.from(`piko backup ${FORMAT}\n`)
@@ -16,19 +17,23 @@ const NONCE_AT = FIRST_LINE.length + 16
 const HEAD_BYTES = NONCE_AT + 12
 const TAG_BYTES = 16
 const CHECKSUM_BYTES = 32
-/** Part of the format. It takes 32 MiB, so that it fits in a small container. */
+/**
+ * The scrypt parameters are part of the format. They use 32 MiB, which fits in a small container.
+ */
 const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 }
 
-/** How much of a file is decrypted at a time. */
+/** The chunk size for decryption. */
 const PIECE_BYTES = 64 * 1024
 const NEWLINE = 0x0a
 
-/** A file cannot be opened; the message follows its name. */
+/** A backup file cannot be decrypted. The message is meant to follow the file name. */
 export class BackupError extends CodedError<'foreign' | 'format' | 'damaged' | 'passphrase'> {
   override readonly name = 'BackupError'
 }
 
-/** Yields the bytes of the file, page by page: it holds no more than one page of records. */
+/**
+ * Encrypts the records and yields the file's bytes, holding at most one page of records in memory.
+ */
 export async function* sealedBackup(
   pages: AsyncIterable<readonly object[]> | Iterable<readonly object[]>,
   passphrase: string,
@@ -51,15 +56,15 @@ export async function* sealedBackup(
 
 export interface OpenedBackup {
   readonly count: number
-  /** Each record is decrypted and parsed when it is read. They can be read once. */
+  /** Records are decrypted and parsed lazily, and can be iterated only once. */
   readonly records: Iterable<object>
 }
 
-/** Rejects with a BackupError unless the whole file is genuine. */
+/** Decrypts a backup. Rejects with a BackupError unless the whole file is authentic. */
 export async function openedBackup(file: Buffer, passphrase: string): Promise<OpenedBackup> {
   const sealed = checked(file)
   const key = await keyOf(passphrase, sealed)
-  // The tag comes last, so a first pass goes to the end before anything is parsed.
+  // The authentication tag comes last, so verify the whole file in a first pass before parsing.
   let count = 0
   for (const lines = linesOf(sealed, key); lines.next().done !== true;) count += 1
   function* records(): Generator<object> {
@@ -68,10 +73,10 @@ export async function openedBackup(file: Buffer, passphrase: string): Promise<Op
   return { count, records: records() }
 }
 
-/** The file without its checksum. */
+/** Verifies the format and checksum, and returns the file without the checksum. */
 function checked(file: Buffer): Buffer {
   const format = /^piko backup (\d+)\n/.exec(file.toString('latin1', 0, 32))?.[1]
-  if (format === undefined) throw new BackupError('foreign', 'it is not a backup of Piko')
+  if (format === undefined) throw new BackupError('foreign', 'it is not a Piko backup')
   if (format !== String(FORMAT)) {
     throw new BackupError('format', `it has format ${format}; use the release that wrote it`)
   }
@@ -82,7 +87,7 @@ function checked(file: Buffer): Buffer {
   throw new BackupError('damaged', 'the file is damaged or incomplete')
 }
 
-/** Yields the decrypted lines. Throws after the last one if the key is wrong. */
+/** Yields the decrypted lines. Throws after the last line if the key is wrong. */
 function* linesOf(sealed: Buffer, key: Buffer): Generator<Buffer> {
   const head = sealed.subarray(0, HEAD_BYTES)
   const body = sealed.subarray(HEAD_BYTES, -TAG_BYTES)
@@ -107,7 +112,7 @@ function* linesOf(sealed: Buffer, key: Buffer): Generator<Buffer> {
 
 async function keyOf(passphrase: string, head: Buffer): Promise<Buffer> {
   const salt = head.subarray(FIRST_LINE.length, NONCE_AT)
-  // Systems differ in how they write letters with accents.
+  // Normalize, because systems encode accented letters differently.
   const text = passphrase.normalize('NFC')
   return new Promise((resolve, reject) => {
     scrypt(text, salt, 32, SCRYPT, (error, key) => (error === null ? resolve(key) : reject(error)))

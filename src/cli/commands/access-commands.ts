@@ -16,9 +16,9 @@ const list = listCommand({
   word: 'access',
   path: 'access/rules',
   list: 'rules',
-  summary: 'Show the rules of access',
+  summary: 'List access rules',
   description:
-    'Shows the rules in the order in which they are tried. Those of the file have no name.',
+    'Lists the rules in evaluation order. Rules from the configuration file have no name.',
   examples: ['piko status access --output table'],
   own: section({}),
   headings: ['RULE', 'NAME', 'ENDPOINT', 'TENANT', 'PATH', 'ADMITS'],
@@ -35,10 +35,10 @@ const list = listCommand({
 const setRule = adminCommand({
   word: 'set-rule',
   arguments: '<name>',
-  summary: 'Make or replace a rule of access',
+  summary: 'Create or replace an access rule',
   description:
-    'Within 2 s all nodes apply the rule. The rules of the configuration are tried first, then ' +
-    'these in the order of their names. Without --allow the rule admits nobody.',
+    'All nodes apply the rule within 2 s. Rules from the configuration are evaluated first, ' +
+      'then these rules in name order. Without --allow, the rule denies everyone.',
   examples: [
     'piko admin set-rule www --endpoint www --allow public --rate 100/s',
     "piko admin set-rule grafana --endpoint grafana --allow login --claims 'groups: ops'",
@@ -55,8 +55,8 @@ const setRule = adminCommand({
 const deleteRule = adminCommand({
   word: 'delete-rule',
   arguments: '<name>',
-  summary: 'Delete a rule of access',
-  description: 'Later rules then decide over its endpoints, or proxy.auth.',
+  summary: 'Delete an access rule',
+  description: 'Requests to its endpoints then fall through to later rules, or to proxy.auth.',
   examples: ['piko admin delete-rule www'],
   own: section({}),
   call: ({ positionals: [name = ''] }) => ({
@@ -69,24 +69,24 @@ const deleteRule = adminCommand({
 const explain = defineCommand({
   words: ['access', 'explain'],
   arguments: '<url>',
-  summary: 'Show which rule of access applies to a URL, and why',
+  summary: 'Show which access rule applies to a URL, and why',
   description:
-    'Asks a node who may send a request to the URL. It sends no request to the endpoint. For a ' +
-    'TCP connection, the path is /_piko/v1/tcp/<endpoint>.',
+    'Asks a node who is allowed to access the URL, without sending a request to the ' +
+      'endpoint. For a TCP connection, use the path /_piko/v1/tcp/<endpoint>.',
   examples: [
     'piko access explain https://grafana.piko.example.com/api/health',
     'piko access explain /api/health --endpoint grafana',
   ],
   root: apiConfig,
   own: section({
-    endpoint: text({ ifEmpty: 'harmless', help: 'Endpoint of a request with x-piko-endpoint.' }),
+    endpoint: text({ ifEmpty: 'harmless', help: 'Endpoint, as if the request had sent it in x-piko-endpoint.' }),
     tenant: text({
       ifEmpty: 'harmless',
-      help: 'Tenant of the request, unless its host names one.',
+      help: 'Tenant of the request, if its host does not determine one.',
     }),
   }),
   async run({ config, own, positionals: [written = ''], context }) {
-    // Rules do not look at the query, and the token of a link is a secret.
+    // Strip the share link token: it is a secret, and rules ignore the query anyway.
     const url = written.replace(new RegExp(`[?&]${LINK_PARAMETER}=.*`), '')
     const query = { url, ...own }
     const call = { what: `explain ${url}`, method: 'GET', path: 'access/explain', query } as const

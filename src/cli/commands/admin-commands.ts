@@ -10,7 +10,7 @@ import { renderResult, writeWarnings } from '../status/status-output.ts'
 import { UsageError } from '../usage.ts'
 
 interface AdminCommandOptions<Own extends Section> {
-  /** The word after `piko admin`, or two with a blank between them. */
+  /** The subcommand after `piko admin`: one word, or two separated by a space. */
   readonly word: string
   readonly arguments: string
   readonly summary: string
@@ -20,7 +20,7 @@ interface AdminCommandOptions<Own extends Section> {
   readonly call: (invocation: Invocation<typeof apiConfig, Own>) => ApiCall
 }
 
-/** Defines a command that changes something by one call of the API, and prints its response. */
+/** Defines a command that makes one mutating admin API call and prints the response. */
 export function adminCommand<Own extends Section>(options: AdminCommandOptions<Own>): Command {
   const { word, call, ...texts } = options
   return defineCommand({
@@ -42,11 +42,11 @@ const tenant = text({ ifEmpty: 'refused', help: 'Tenant of the endpoint.' })
 const drain = adminCommand({
   word: 'drain',
   arguments: '<node|local>',
-  summary: 'Take a node out of traffic, before maintenance',
+  summary: 'Drain a node before maintenance',
   description:
-    'The node reports that it is not ready, so that load balancers choose other nodes, and its ' +
-    'tunnels move to other nodes. It goes on serving clients, and no request fails. "local" is ' +
-    'the node that is asked.',
+    'The node reports itself as not ready, so load balancers route around it, and its ' +
+      'tunnels move to other nodes. It keeps serving clients, so no requests fail. "local" ' +
+      'means the node that receives this command.',
   examples: ['piko admin drain n2'],
   own: NO_FLAGS,
   call: ({ positionals: [id] }) => nodeCall('POST', 'drain', id),
@@ -55,8 +55,8 @@ const drain = adminCommand({
 const undrain = adminCommand({
   word: 'undrain',
   arguments: '<node|local>',
-  summary: 'Take a drained node back into traffic',
-  description: 'The node is ready again and accepts tunnels. A restart has the same effect.',
+  summary: 'Return a drained node to service',
+  description: 'The node becomes ready again and accepts tunnels. A restart has the same effect.',
   examples: ['piko admin undrain n2'],
   own: NO_FLAGS,
   call: ({ positionals: [id] }) => nodeCall('DELETE', 'drain', id),
@@ -65,10 +65,10 @@ const undrain = adminCommand({
 const rebalance = adminCommand({
   word: 'rebalance',
   arguments: '<node|local>',
-  summary: 'Move the tunnels that a node has above the average',
+  summary: "Move a node's above-average tunnels to other nodes",
   description:
-    'Asks agents to move tunnels to nodes with fewer of them. No request fails. Nodes do this by ' +
-    'themselves, gradually, where upstream.rebalance is set.',
+    'Asks agents to move tunnels to nodes that have fewer. No requests fail. If ' +
+      'upstream.rebalance is set, nodes do this automatically and gradually.',
   examples: ['piko admin rebalance n1'],
   own: NO_FLAGS,
   call: ({ positionals: [id] }) => nodeCall('POST', 'rebalance', id),
@@ -77,11 +77,11 @@ const rebalance = adminCommand({
 const disconnect = adminCommand({
   word: 'disconnect',
   arguments: '<tunnel>',
-  summary: 'Ask an agent to give up a tunnel',
+  summary: 'Ask an agent to close a tunnel',
   description:
-    'The agent opens its next tunnel first, to another node where there is one; no request ' +
-    'fails. "piko status tunnels" shows the ids. To keep an agent away, revoke its token or ' +
-    'block its endpoint.',
+    'The agent opens a replacement tunnel first, to another node if possible, so no requests ' +
+      'fail. "piko status tunnels" lists the ids. To stop an agent from reconnecting, revoke ' +
+      'its token or block its endpoint.',
   examples: ['piko admin disconnect n1.4fe2a0c1'],
   own: NO_FLAGS,
   call: ({ positionals: [id = ''] }) => ({
@@ -94,17 +94,17 @@ const disconnect = adminCommand({
 const block = adminCommand({
   word: 'block',
   arguments: '<endpoint>',
-  summary: 'Take an endpoint out of service for a while',
+  summary: 'Temporarily block an endpoint',
   description:
-    'Within 2 s all nodes end the tunnels of the endpoint, refuse its agents, which go on ' +
-    'trying, and respond 403 to its clients.',
+    "Within 2 s, all nodes close the endpoint's tunnels, reject its agents (which keep " +
+      'retrying), and respond to its clients with 403.',
   examples: [
     'piko admin block orders --for 2h --reason abuse',
     'piko admin block orders --tenant acme',
   ],
   own: section({
     forMs: duration({ default: '1h', max: '8784h', help: 'How long the block lasts.' }),
-    reason: text({ ifEmpty: 'harmless', help: 'Reason, for other operators.' }),
+    reason: text({ ifEmpty: 'harmless', help: 'Reason for the block, shown to other operators.' }),
     tenant,
   }),
   call: ({ positionals: [id = ''], own }) => ({
@@ -118,8 +118,8 @@ const block = adminCommand({
 const unblock = adminCommand({
   word: 'unblock',
   arguments: '<endpoint>',
-  summary: 'Serve a blocked endpoint again',
-  description: 'Its agents are back within 10 s.',
+  summary: 'Unblock an endpoint',
+  description: "The endpoint's agents reconnect within 10 s.",
   examples: ['piko admin unblock orders'],
   own: section({ tenant }),
   call: ({ positionals: [id = ''], own }) => ({
@@ -132,11 +132,11 @@ const unblock = adminCommand({
 const capture = adminCommand({
   word: 'capture',
   arguments: '<endpoint>',
-  summary: 'Record all requests of an endpoint for a while',
+  summary: 'Temporarily record all requests to an endpoint',
   description:
-    'All nodes record the requests with their headers, without credentials, and with the ' +
-    'beginning of bodies where admin.inspector.bodies is set. "piko status capture" shows them, ' +
-    'until an hour after the end.',
+    'All nodes record the requests and their headers, excluding credentials, plus the start ' +
+      'of each body if admin.inspector.bodies is set. View them with "piko status capture" ' +
+      'until an hour after the capture ends.',
   examples: ['piko admin capture orders --for 5m'],
   own: section({
     forMs: duration({ default: '1m', max: '5m', help: 'How long to record.' }),
@@ -153,8 +153,8 @@ const capture = adminCommand({
 const stopCapture = adminCommand({
   word: 'stop-capture',
   arguments: '<endpoint>',
-  summary: 'End a capture before its time',
-  description: 'What was recorded stays for an hour.',
+  summary: 'Stop a capture early',
+  description: 'The recorded requests are kept for an hour.',
   examples: ['piko admin stop-capture orders'],
   own: section({ tenant }),
   call: ({ positionals: [id = ''], own }) => ({
@@ -167,8 +167,8 @@ const stopCapture = adminCommand({
 const deleteCapture = adminCommand({
   word: 'delete-capture',
   arguments: '<endpoint>',
-  summary: 'Delete a capture with its requests',
-  description: 'A capture that is running ends.',
+  summary: 'Delete a capture and its recorded requests',
+  description: 'A running capture is stopped first.',
   examples: ['piko admin delete-capture orders'],
   own: section({ tenant }),
   call: ({ positionals: [id = ''], own }) => ({
@@ -183,21 +183,21 @@ const revoke = adminCommand({
   arguments: '',
   summary: 'Revoke a token, or all tokens of a subject',
   description:
-    'Within 2 s all nodes refuse the tokens at every port, and end the tunnels, connections and ' +
-    'streamed responses that were opened with them; the command prints how many. --sub also ' +
-    'takes the address or name of a user, and ends logins. Tokens of the subject that are ' +
-    'issued later are valid.',
+    'Within 2 s, all nodes reject the tokens on every port and close the tunnels, ' +
+      'connections and streaming responses opened with them; the command prints how many. ' +
+      "--sub also accepts a user's email address or name, and ends their login sessions. " +
+      'Tokens issued to the subject later remain valid.',
   examples: [
     'piko admin revoke --sub device-17',
     'piko admin revoke --jti 5f3a --expires-at 2027-01-31T00:00:00Z',
   ],
   own: section({
-    jti: text({ ifEmpty: 'harmless', help: 'Id of the token, its claim jti.' }),
-    sub: text({ ifEmpty: 'harmless', help: 'Subject of the tokens, their claim sub.' }),
-    tenant: text({ ifEmpty: 'refused', help: 'Revoke only tokens of this tenant.' }),
+    jti: text({ ifEmpty: 'harmless', help: 'Token id (the jti claim).' }),
+    sub: text({ ifEmpty: 'harmless', help: 'Token subject (the sub claim).' }),
+    tenant: text({ ifEmpty: 'refused', help: "Only revoke this tenant's tokens." }),
     expiresAt: text({
       ifEmpty: 'refused',
-      help: 'When the last of the tokens expires (RFC 3339): the revocation is forgotten then.',
+      help: 'When the last affected token expires (RFC 3339). The revocation is deleted at that time.',
     }),
   }),
   call({ own: { jti, sub, tenant: tenantId, expiresAt } }) {
@@ -216,21 +216,21 @@ const revoke = adminCommand({
 const unrevoke = adminCommand({
   word: 'unrevoke',
   arguments: '<revocation>',
-  summary: 'Take back a revocation',
+  summary: 'Undo a revocation',
   description:
-    'The tokens are valid again until they expire. "piko admin revoke" prints the id of the ' +
-    'revocation.',
+    'The tokens become valid again until they expire. "piko admin revoke" prints the ' +
+      'revocation id.',
   examples: ['piko admin unrevoke sub:device-17'],
   own: NO_FLAGS,
   call: ({ positionals: [id = ''] }) => ({
-    what: `take back revocation ${JSON.stringify(id)}`,
+    what: `undo revocation ${JSON.stringify(id)}`,
     method: 'DELETE',
     path: `tokens/revocations/${encodeURIComponent(id)}`,
   }),
 })
 
 function nodeCall(method: 'POST' | 'DELETE', action: 'drain' | 'rebalance', id = ''): ApiCall {
-  const verb = method === 'DELETE' ? 'undo the drain of' : action
+  const verb = method === 'DELETE' ? 'undrain' : action
   const path = `nodes/${encodeURIComponent(id)}/${action}`
   return { what: `${verb} node ${JSON.stringify(id)}`, method, path }
 }

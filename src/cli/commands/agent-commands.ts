@@ -39,10 +39,10 @@ import { checkArguments, UsageError, usageOf } from '../usage.ts'
 const agentStartCommand = defineCommand({
   words: ['agent', 'start'],
   arguments: '',
-  summary: 'Register the listeners of a configuration file',
+  summary: 'Register the listeners in a configuration file',
   description:
-    'Registers every listener of the file and forwards its requests to the service behind it. ' +
-    'The agent connects to Piko, so the services need no public port.',
+    'Registers every listener in the file and forwards its requests to its service. The ' +
+      'agent connects out to Piko, so the services need no public port.',
   examples: ['piko agent start --config.path agent.yaml'],
   root: agentConfig,
   async run({ config, source, context }) {
@@ -52,7 +52,11 @@ const agentStartCommand = defineCommand({
   },
 })
 
-/** A file without listeners is refused, but whoever has struck the last network wants it closed. */
+/**
+ * A file with no listeners is rejected on reload, but an operator who removed the last network
+ * still expects it to be closed. In that case, returns the configuration with empty network
+ * allowlists.
+ */
 function closeNetworks(
   config: AgentConfig,
   problems: readonly ConfigDiagnostic[],
@@ -66,7 +70,7 @@ function closeNetworks(
 
 const agentHttpCommand = defineCommand({
   words: ['agent', 'http'],
-  // The first documents call it without `http`.
+  // The earliest documentation invokes this command without `http`.
   aliases: [['agent']],
   arguments: '[<endpoint> <addr>]',
   summary: 'Register one endpoint for an HTTP service',
@@ -83,7 +87,7 @@ const agentHttpCommand = defineCommand({
     endpoints: list({
       ifEmpty: 'harmless',
       basic: true,
-      help: 'Endpoints with the addresses of their services, such as my-endpoint/localhost:4000.',
+      help: 'Endpoints and their service addresses, such as my-endpoint/localhost:4000.',
     }),
   }),
   async run({ config, own, positionals, source, context }) {
@@ -93,7 +97,7 @@ const agentHttpCommand = defineCommand({
   },
 })
 
-/** Reads the services from the arguments and from `--endpoints`. Throws a UsageError. */
+/** Parses the services from the positional arguments and `--endpoints`. Throws a UsageError. */
 function servicesOf(positionals: readonly string[], endpoints: readonly string[]): Service[] {
   const [endpointId, addr] = positionals
   const services = endpoints.map((written) => {
@@ -137,13 +141,13 @@ const agentTcpCommand = defineCommand({
 const agentTlsCommand = defineCommand({
   words: ['agent', 'tls'],
   arguments: '<endpoint> <addr>',
-  summary: 'Register one endpoint for a service with a certificate',
+  summary: 'Register one endpoint for a TLS passthrough service',
   description:
     'Registers the endpoint and forwards TLS connections to the service at <addr>: ' +
-    `${TCP_SERVICE_ADDRESS_FORMS}. The service has the certificate, so Piko cannot read the ` +
-    'traffic. Clients connect to the proxy port by the host name of the endpoint; the nodes need ' +
-    '--proxy.tls.passthrough. Use a certificate with only the names of this service: with a ' +
-    'wildcard, browsers reuse its HTTP/2 connections and send it requests for other endpoints.',
+      `${TCP_SERVICE_ADDRESS_FORMS}. The service terminates TLS, so Piko cannot read the ` +
+      "traffic. Clients connect to the proxy port using the endpoint's host name; nodes need " +
+      '--proxy.tls.passthrough. Use a certificate that covers only this service: with a ' +
+      'wildcard, browsers reuse its HTTP/2 connections for requests to other endpoints.',
   examples: [
     'piko agent tls my-shop 8443',
     'piko agent tls my-shop 10.0.0.7:443 --hosts shop.customer.com',
@@ -155,11 +159,11 @@ const agentTlsCommand = defineCommand({
 const agentNetworkCommand = defineCommand({
   words: ['agent', 'network'],
   arguments: '<endpoint>',
-  summary: 'Register one endpoint for the hosts of a network',
+  summary: 'Register one endpoint for the hosts in a network',
   description:
-    'Registers the endpoint and carries each of its connections to the target that it names, if ' +
-    '--allow has it. Nothing from Piko widens that list. Clients name a target with piko ' +
-    'forward, or with the SDK.',
+    'Registers the endpoint and forwards each connection to the target it requests, if ' +
+      '--allow permits it. The server cannot extend that allowlist. Clients choose a target ' +
+      'with piko forward or the SDK.',
   examples: ["piko agent network site-a --allow 10.0.0.0/24:5432 --allow '*.corp.example:443'"],
   root: agentNetworkConfig,
   async run({ config, positionals, source, context }) {
@@ -172,10 +176,10 @@ const agentNetworkCommand = defineCommand({
 const enrollCommand = defineCommand({
   words: ['enroll'],
   arguments: '',
-  summary: 'Enroll this machine, and print a token',
+  summary: 'Enroll this machine and print a token',
   description:
-    'For agents other than "piko agent", which does this by itself. The first call needs a join ' +
-    'key. Each call prints a fresh token for the upstream port.',
+    'For agents other than "piko agent", which enrolls automatically. The first run needs a ' +
+      'join key. Each run prints a new token for the upstream port.',
   examples: [
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17',
@@ -209,7 +213,7 @@ function checkTcpAddress(addr: string): void {
   throw new UsageError(`${addr} is not an address; use ${TCP_SERVICE_ADDRESS_FORMS}`)
 }
 
-/** Throws the UsageError that `piko agent <kind>` has for these arguments. */
+/** Validates the arguments as `piko agent <kind>` would. Throws a UsageError. */
 export function checkAgentArguments(kind: string, positionals: readonly string[]): void {
   checkArguments(COMMANDS.find(({ words }) => words[1] === kind) as Command, positionals)
   if (kind === 'http') servicesOf(positionals, [])

@@ -21,24 +21,27 @@ import { UsageError } from '../usage.ts'
 
 const PASSPHRASE_VARIABLE = 'PIKO_BACKUP_PASSPHRASE'
 const PASSPHRASE_CHARACTERS_MIN = 12
-/** Below the limit of the API for a body, 512 KiB. */
+/** Stays below the API's request body limit of 512 KiB. */
 const BATCH_BYTES_MAX = 500 * 1024
-/** A node serves no traffic while it takes a batch. */
+/** Keeps batches short, because a node serves no traffic while it imports one. */
 const BATCH_RECORDS_MAX = 1_000
 
-/** No flag takes the passphrase itself: other users of the host can read a command line. */
+/**
+ * There is no flag for the passphrase itself, because other users on the host can read the command
+ * line.
+ */
 const passphraseFile = path({
   ifEmpty: 'harmless',
-  help: `File that holds the passphrase; without it, the variable ${PASSPHRASE_VARIABLE}.`,
+  help: `File containing the passphrase. If unset, the ${PASSPHRASE_VARIABLE} variable is used.`,
 })
 
 const exportCommand = defineCommand({
   words: ['admin', 'export'],
   arguments: '<file>',
-  summary: 'Make a backup of tenants, revocations and other shared records',
+  summary: 'Back up tenants, revocations and other shared records',
   description:
-    'Writes the records that are in force to a new file, which only you can read, and seals it ' +
-    'with a passphrase. It needs a token that may write, since records contain keys.',
+    'Writes all active records to a new file that only you can read, encrypted with a ' +
+      'passphrase. Requires a token with write access, since records contain keys.',
   examples: ['piko admin export piko.backup --passphrase-file passphrase.txt'],
   root: apiConfig,
   own: section({ passphraseFile }),
@@ -47,7 +50,7 @@ const exportCommand = defineCommand({
     if (passphrase.length < PASSPHRASE_CHARACTERS_MIN) {
       throw new UsageError(`the passphrase needs at least ${PASSPHRASE_CHARACTERS_MIN} characters`)
     }
-    if (existsSync(file)) throw new UsageError(`${file} exists, and is not replaced`)
+    if (existsSync(file)) throw new UsageError(`${file} already exists and will not be overwritten`)
     const written = { file, records: 0 }
     const pages = exportPages(config, (count) => (written.records += count))
     await writeWhole(file, sealedBackup(pages, passphrase))
@@ -61,14 +64,14 @@ const importCommand = defineCommand({
   arguments: '<file>',
   summary: 'Restore a backup of the shared records',
   description:
-    'Checks the whole file, then adds its records to the cluster. A record that was changed ' +
-    'since the backup, or deleted within the last 30 days, stays so. Nothing is deleted, and an ' +
-    'import can be repeated.',
+    'Verifies the whole file, then adds its records to the cluster. Records that were ' +
+      'changed since the backup, or deleted in the last 30 days, are skipped. Nothing is ' +
+      'deleted, and it is safe to repeat an import.',
   examples: ['piko admin import piko.backup --passphrase-file passphrase.txt'],
   root: apiConfig,
   own: section({
     passphraseFile,
-    overwrite: flag({ help: 'Also restore the records that were changed or deleted since.' }),
+    overwrite: flag({ help: 'Also restore records that were changed or deleted since the backup.' }),
   }),
   async run({ config, own, positionals: [file = ''], context }) {
     const backup = await readBackup(file, readPassphrase(own.passphraseFile, context))
@@ -78,19 +81,22 @@ const importCommand = defineCommand({
     if (total.restored > 0) context.warn(mayReturnWarning(own.overwrite))
     if (total.changed_since + total.deleted_since > 0) {
       context.warn(
-        'piko: warning: records that were changed or deleted since the backup stay so; ' +
+        'piko: warning: records that were changed or deleted since the backup were skipped; ' +
           '--overwrite restores them\n',
       )
     }
     for (const kind of kinds) {
-      context.warn(`piko: warning: the node keeps records of kind ${kind}, but does not know it\n`)
+      context.warn(`piko: warning: the node stored records of kind ${kind}, but does not recognize that ` +
+        'kind\n')
     }
     for (const warning of writeWarnings(total)) context.warn(warning)
     return ExitCode.ok
   },
 })
 
-/** A backup has no deletions, so no node can tell which of the restored records were removed. */
+/**
+ * A backup contains no tombstones, so nodes cannot tell which restored records had been deleted.
+ */
 function mayReturnWarning(overwrites: boolean): string {
   return (
     'piko: warning: devices, join keys, tenants, rules and shares that were removed or revoked ' +
@@ -118,7 +124,7 @@ async function* exportPages(
   let cursor: string | undefined
   do {
     let page = await read({ cursor })
-    // Only a node that asks for the key gets it: older ones refuse the member.
+    // Only send the key if the node asks for it, because older nodes reject the unknown property.
     if (page.withheld !== undefined) page = await read({ cursor, seal_key: key })
     const unsealed = page.sealed === undefined ? [] : openRecords(page.sealed, key)
     const records = unsealed.concat(page.records)
@@ -128,7 +134,10 @@ async function* exportPages(
   } while (cursor !== undefined)
 }
 
-/** The file gets its name when it is whole, so that no part of it is taken for a backup. */
+/**
+ * Writes to a temporary file and then renames it, so that a partial file is never mistaken for a
+ * backup.
+ */
 async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
   const partial = `${file}.${randomBytes(4).toString('hex')}.partial`
   const handle = await open(partial, 'wx', 0o600)
@@ -136,7 +145,8 @@ async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise
     await writeFile(handle, content)
     await handle.sync()
     await handle.close()
-    // A rename alone would replace a file that has appeared meanwhile.
+    // Create the target exclusively first. A plain rename would overwrite a file created in the
+    // meantime.
     await writeFile(file, '', { flag: 'wx', mode: 0o600 })
     await rename(partial, file)
   } finally {
@@ -167,7 +177,10 @@ async function importRecords(config: ApiConfig, backup: OpenedBackup, overwrite:
   return results
 }
 
-/** At least one batch, so that the node responds to an empty backup, too. */
+/**
+ * Splits the records into batches. Always yields at least one, so that an empty backup also gets a
+ * response from the node.
+ */
 function* batchesOf(records: Iterable<object>): Generator<object[]> {
   let batch: object[] = []
   let byteLength = 0

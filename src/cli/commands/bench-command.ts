@@ -10,7 +10,7 @@ import { stopSignal } from '../stop-signal.ts'
 const benchHttpCommand = defineCommand({
   words: ['bench', 'http'],
   arguments: '',
-  summary: 'Measure a Piko server under HTTP load',
+  summary: 'Benchmark a Piko server with HTTP load',
   description:
     'Connects test upstreams to the server, sends requests to them through the server, and ' +
     'reports throughput, latency and errors. Works with any Piko server. After Ctrl-C it ' +

@@ -8,10 +8,10 @@ import { adminCommand } from './admin-commands.ts'
 const renew = adminCommand({
   word: 'certificate renew',
   arguments: '<name>',
-  summary: 'Order an automatic certificate now, with a new key',
+  summary: 'Renew an automatic certificate now, with a new key',
   description:
-    'It ends any wait after a failure, and warns of limits of the authority that the order may ' +
-    'hit. "piko status certificates" shows the names, and how the order goes.',
+    'Skips any failure backoff, and warns about CA rate limits that the order may hit. "piko ' +
+      'status certificates" shows the names and the progress of the order.',
   examples: [
     'piko admin certificate renew piko.example.com',
     "piko admin certificate renew '*.piko.example.com'",
@@ -23,14 +23,14 @@ const renew = adminCommand({
 const revoke = adminCommand({
   word: 'certificate revoke',
   arguments: '<name>',
-  summary: 'Revoke an automatic certificate, and replace it',
+  summary: 'Revoke and replace an automatic certificate',
   description:
-    'The authority revokes it for good. It stays in use until the next one has arrived, which ' +
-    'has a new key.',
+    'The CA revokes the certificate permanently. It stays in use until its replacement, ' +
+      'which has a new key, is issued.',
   examples: ['piko admin certificate revoke piko.example.com --reason key_compromise'],
   own: section({
     reason: choice(['unspecified', 'key_compromise', 'superseded', 'cessation_of_operation'], {
-      help: 'Reason, which the authority publishes.',
+      help: 'Revocation reason, which the CA publishes.',
     }),
   }),
   call: ({ positionals: [name = ''], own: { reason } }) => ({
@@ -42,10 +42,11 @@ const revoke = adminCommand({
 const newAccount = adminCommand({
   word: 'certificate new-account',
   arguments: '',
-  summary: 'Register a new account at the certificate authority',
+  summary: 'Register a new account with the certificate authority',
   description:
-    'Use it when the key of the account has leaked. The certificates stay in use, and names that ' +
-    'fail are tried again at once. A CAA record with accounturi needs the new URL.',
+    'Use this if the account key has leaked. Existing certificates stay in use, and failing ' +
+      'names are retried immediately. CAA records with accounturi must be updated to the new ' +
+      'URL.',
   examples: ['piko admin certificate new-account'],
   own: NO_FLAGS,
   call: () => ({ what: 'register a new account', method: 'POST', path: 'acme/account' }),

@@ -22,7 +22,7 @@ function offered(words: readonly string[]): string[] {
   return output.split('\n').filter((line_) => line_ !== '')
 }
 
-test('bash offers the first words of all commands', () => {
+test('bash completes all top-level commands', () => {
   expect(offered(['piko', ''])).toEqual([...new Set(COMMANDS.map(({ words }) => words[0]))])
 })
 
@@ -61,7 +61,7 @@ test.each([
 })
 
 test.each(['bash', 'zsh', 'fish'] as const)(
-  'the script for %s parses, where it exists',
+  'the %s script has valid syntax, if that shell is installed',
   (shell) => {
     const file = join(folder, `piko.${shell}`)
     writeFileSync(file, completionScript(shell, COMMANDS))
@@ -70,7 +70,7 @@ test.each(['bash', 'zsh', 'fish'] as const)(
   },
 )
 
-test.each(['zsh', 'fish'] as const)('the script for %s has every command and flag', (shell) => {
+test.each(['zsh', 'fish'] as const)('the %s script contains every command and flag', (shell) => {
   const text = completionScript(shell, COMMANDS)
   expect(text).toContain('proxy.bind-addr')
   for (const { summary } of COMMANDS) expect(text).toContain(summary.replaceAll("'", `'\\''`))

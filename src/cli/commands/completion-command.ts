@@ -6,13 +6,15 @@ import { ExitCode } from '../exit-code.ts'
 import { beginsWith, spellingsOf } from '../find-command.ts'
 import { UsageError } from '../usage.ts'
 
-/** `piko completion`; `allCommands` includes this one. */
+/**
+ * Builds the `piko completion` command. `allCommands` is injected because it includes this command.
+ */
 export function completing(allCommands: () => Promise<readonly Command[]>) {
   const command = definePlainCommand({
     words: ['completion'],
     arguments: `<${SHELLS.join('|')}>`,
-    summary: 'Print a script that completes commands and flags in a shell',
-    description: 'Prints a script for the shell, which completes commands, flags and their values.',
+    summary: 'Print a shell completion script',
+    description: 'Prints a script that makes the shell complete commands, flags and flag values.',
     examples: [
       'eval "$(piko completion bash)"                                  # in ~/.bashrc',
       'eval "$(piko completion zsh)"                                   # in ~/.zshrc',
@@ -34,9 +36,9 @@ export function completing(allCommands: () => Promise<readonly Command[]>) {
   return { COMMANDS: [command] }
 }
 
-/** A flag, with the facts that completion needs. */
+/** The completion data for a flag. */
 interface CompletedFlag {
-  /** `--log.level` */
+  /** For example, `--log.level`. */
   readonly name: string
   readonly help: string
   readonly takesValue: boolean
@@ -44,9 +46,9 @@ interface CompletedFlag {
   readonly isPath: boolean
 }
 
-/** The words and flags that can follow the beginning of a command line. */
+/** The subcommands and flags that can follow a command prefix. */
 interface CompletedWords {
-  /** The beginning without `piko`, each word after a space: ` agent http`. */
+  /** The prefix without `piko`, with a space before each word: ` agent http`. */
   readonly called: string
   readonly next: readonly { readonly word: string; readonly summary: string }[]
   readonly flags: readonly CompletedFlag[]
@@ -55,18 +57,20 @@ interface CompletedWords {
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
 type Shell = (typeof SHELLS)[number]
 
-/** The script with which a shell completes `piko` and `pico`: all commands, flags and choices. */
+/**
+ * Generates the completion script for `piko` and `pico`, covering all commands, flags and choices.
+ */
 export function completionScript(shell: Shell, commands: readonly Command[]): string {
   const all = wordsOf(commands)
   if (shell === 'fish') return fishScript(all)
   return shell === 'bash' ? bashScript(all) : zshScript(all)
 }
 
-/** Every beginning of every command, including `piko` alone. */
+/** Builds the completions for every prefix of every command, including `piko` alone. */
 function wordsOf(commands: readonly Command[]): CompletedWords[] {
   const spelled = commands.flatMap((command) =>
     spellingsOf(command)
-      // `piko agent` is both an alias and a group; it is completed as a group.
+      // `piko agent` is both an alias and a group. Complete it as a group.
       .filter((words) => words.length > 1 || words === command.words)
       .map((words) => ({ command, words })),
   )
@@ -99,13 +103,13 @@ function wordsOf(commands: readonly Command[]): CompletedWords[] {
 
 const HELP: CompletedFlag = {
   name: '--help',
-  help: 'Explain the command.',
+  help: 'Show help for the command.',
   takesValue: false,
   choices: [],
   isPath: false,
 }
 
-const HELP_ALL: CompletedFlag = { ...HELP, name: '--help-all', help: 'Explain every flag.' }
+const HELP_ALL: CompletedFlag = { ...HELP, name: '--help-all', help: 'Show help for all flags.' }
 
 function flagsOf(command: Command): CompletedFlag[] {
   return command.sections.flatMap((section) =>
@@ -132,12 +136,12 @@ function firstSentence(help: string): string {
   return /^.*?[.;:](?= |$)/.exec(help)?.[0].slice(0, -1) ?? help
 }
 
-/** The text in single quotes, in the syntax that all three shells share. */
+/** Single-quotes the text, using syntax common to all three shells. */
 function quoted(text: string): string {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`
 }
 
-/** The `case` branches with which bash and zsh complete the value of a flag. */
+/** Builds the bash or zsh `case` branches that complete flag values. */
 function valueCases(
   all: readonly CompletedWords[],
   choose: (words: string) => string,
@@ -167,7 +171,7 @@ function bashScript(all: readonly CompletedWords[]): string {
     const names = flags.map(({ name }) => name).join(' ')
     return `    ${quoted(called)}) words=${quoted(words)} flags=${quoted(names)} ;;`
   })
-  return `# bash completion of piko; put it into your profile: eval "$(piko completion bash)"
+  return `# bash completion for piko; add this to your profile: eval "$(piko completion bash)"
 _piko() {
   local cur=\${COMP_WORDS[COMP_CWORD]} prev=\${COMP_WORDS[COMP_CWORD-1]} called= word words= flags=
   # bash splits --flag=value into three words.
@@ -203,7 +207,7 @@ function zshScript(all: readonly CompletedWords[]): string {
     return `    ${quoted(called)}) words_of=(${words}); flags_of=(${names}) ;;`
   })
   return `#compdef piko pico
-# zsh completion of piko; put it into your profile: eval "$(piko completion zsh)"
+# zsh completion for piko; add this to your profile: eval "$(piko completion zsh)"
 _piko() {
   local called= word prev="\${words[CURRENT-1]}"
   local -a words_of flags_of
@@ -245,7 +249,7 @@ function fishScript(all: readonly CompletedWords[]): string {
   const known = all
     .flatMap(({ called }) => (called === '' ? [] : [quoted(called.trim())]))
     .join(' ')
-  return `# fish completion of piko: piko completion fish > ~/.config/fish/completions/piko.fish
+  return `# fish completion for piko: piko completion fish > ~/.config/fish/completions/piko.fish
 function __piko_called
   set -l called
   for word in (commandline -opc)[2..-1]

@@ -30,7 +30,7 @@ test.each([
   ['server', SERVER, 'timeout: 5s'],
   ['agent start', AGENT, 'endpoint_id: a'],
 ])(
-  'config check shows the whole configuration of a %s, without secrets',
+  'config check prints the full %s configuration with secrets masked',
   async (kind, yaml, line) => {
     const { code, stdout, stderr } = await piko('config', 'check', file(yaml))
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
@@ -52,7 +52,7 @@ test('config check accepts the program as an argument', async () => {
   })
 })
 
-test('config check takes the file by --config.path, as the programs do', async () => {
+test('config check accepts the file through --config.path, like the programs do', async () => {
   const yaml = file(SERVER)
   const expected = await piko('config', 'check', yaml)
   expect(await piko('config', 'check', 'server', '--config.path', yaml)).toEqual(expected)
@@ -69,7 +69,7 @@ test('config check expands variables with --config.expand-env', async () => {
   expect(stdout).toContain('node_id: hunter2')
 })
 
-test('config check of a wrong file shows all of its problems and exits with 2', async () => {
+test('config check reports all errors in an invalid file and exits with 2', async () => {
   const yaml = file('proxy:\n  timout: 1s\nlog: { level: loud }\n')
   const { code, stdout, stderr } = await piko('config', 'check', yaml)
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
@@ -87,13 +87,13 @@ test.each([
   [['config', 'schema', 'toaster'], '"toaster" is not one of'],
   [['completion', 'bsh'], 'did you mean bash?'],
   [['completion'], '<bash|zsh|fish> is missing'],
-])('piko %j exits with 2 and says %j', async (argv, message) => {
+])('piko %j exits with 2 and prints %j', async (argv, message) => {
   const { code, stdout, stderr } = await piko(...argv)
   expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
   expect(stderr).toContain(message)
 })
 
-test('config check needs the program for a file that could configure several', async () => {
+test('config check requires the program name if the file is ambiguous', async () => {
   const { code, stderr } = await piko('config', 'check', file('log: { level: warn }\n'))
   expect(code).toBe(2)
   expect(stderr).toMatch(

@@ -16,7 +16,7 @@ import type { Command } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { UsageError, usageOf } from '../usage.ts'
 
-/** The programs that have configuration files, by the word that names them on the command line. */
+/** The configuration schema of each program, keyed by its name on the command line. */
 const CONFIG_KINDS: Readonly<Record<string, Section>> = {
   server: serverConfig,
   agent: agentConfig,
@@ -26,16 +26,16 @@ const CONFIG_KINDS: Readonly<Record<string, Section>> = {
 const KIND_WORDS = Object.keys(CONFIG_KINDS)
 
 const { expandEnv } = configFlags.fields.config.fields
-const path = text({ ifEmpty: 'harmless', help: 'The file to check, instead of the argument.' })
+const path = text({ ifEmpty: 'harmless', help: 'File to check, as an alternative to the argument.' })
 
 const configCheckCommand = definePlainCommand({
   words: ['config', 'check'],
   arguments: `[${KIND_WORDS.join('|')}] [<file>]`,
   summary: 'Check a configuration file',
   description:
-    'Prints the resulting configuration, with all defaults and without secrets, or every ' +
-    'mistake in the file and in the keys and certificates that it names. Without an argument ' +
-    'for the program, the keys of the file tell which program it configures.',
+    'Prints the resolved configuration, with defaults filled in and secrets masked, or else ' +
+      'every error in the file and in the keys and certificates it references. If the program ' +
+      "is not given, it is inferred from the file's top-level keys.",
   examples: [
     'piko config check server.yaml',
     'piko config check server --config.path server.yaml',
@@ -44,7 +44,7 @@ const configCheckCommand = definePlainCommand({
   ],
   own: section({
     config: section({ path, expandEnv }),
-    skipFiles: flag({ help: 'Do not open the files that settings name, as on another machine.' }),
+    skipFiles: flag({ help: 'Do not open files referenced by settings, e.g. when checking on another machine.' }),
   }),
   async run({ positionals, own, context }) {
     const { file, named } = checkedFile(positionals, own.config.path)
@@ -65,7 +65,7 @@ const configCheckCommand = definePlainCommand({
   },
 })
 
-/** The file to check and the word for its program, if one is given. Throws a UsageError. */
+/** Returns the file to check and the program name, if given. Throws a UsageError. */
 function checkedFile(
   positionals: readonly string[],
   flagged: string,
@@ -83,7 +83,7 @@ const configSchemaCommand = definePlainCommand({
   words: ['config', 'schema'],
   arguments: `<${KIND_WORDS.join('|')}>`,
   summary: 'Print the JSON Schema of a configuration file',
-  description: 'Prints the schema with which editors check a configuration file while you edit it.',
+  description: 'Prints the schema, which editors can use to validate a configuration file as you type.',
   examples: ['piko config schema server > server.schema.json'],
   own: section({}),
   async run({ positionals, context }) {
@@ -96,7 +96,7 @@ const configSchemaCommand = definePlainCommand({
 
 export const COMMANDS: readonly Command[] = [configCheckCommand, configSchemaCommand]
 
-/** The settings of the program that `word` names. Throws a UsageError for an unknown word. */
+/** Returns the schema of the named program. Throws a UsageError for an unknown name. */
 function sectionOfKind(word: string): Section {
   const known = Object.hasOwn(CONFIG_KINDS, word) ? CONFIG_KINDS[word] : undefined
   if (known !== undefined) return known
@@ -106,9 +106,9 @@ function sectionOfKind(word: string): Section {
 }
 
 /**
- * The program that most top-level keys of a file belong to. Throws a UsageError when several
- * programs match equally. An unreadable file counts as the first program's: loading it reports why
- * it cannot be read.
+ * Infers the program from the file's top-level keys, choosing the best match. Throws a UsageError
+ * on a tie. An unreadable file is attributed to the first program, so that loading it reports the
+ * real error.
  */
 function guessKind(file: string, content: FileText): string {
   const root = 'text' in content ? parseYaml(withLineFeeds(content.text)).root : undefined

@@ -23,9 +23,12 @@ import { ExitCode } from '../exit-code.ts'
 import { statusConfig } from '../status/settings.ts'
 import { UsageError } from '../usage.ts'
 
-const output = choice(['text', 'json'], { basic: true, help: 'Format of the results.' })
+const output = choice(['text', 'json'], { basic: true, help: 'Output format.' })
 
-/** The settings of every kind of agent. Where kinds share a name, the later one accepts more. */
+/**
+ * The union of all agent types' settings. Where they share a setting, the later definition is the
+ * more permissive one.
+ */
 export const doctorConfig = section(
   {
     ...agentNetworkConfig.fields,
@@ -38,7 +41,7 @@ export const doctorConfig = section(
       ifEmpty: 'deliberate',
       basic: true,
       allowed: TARGET_FORMS,
-      help: 'A host and port to check in the network of the agent.',
+      help: "Host and port to check in the agent's network.",
       check: (value) => (value === '' || parseTarget(value) ? undefined : 'invalid target'),
     }),
     output,
@@ -50,7 +53,7 @@ function notInShortHelp<Value>(field: Field<Value>): Field<Value> {
   return { ...field, options: { ...field.options, basic: false } }
 }
 
-/** How to reach the admin port of a node, as for `piko status`. */
+/** Settings for connecting to a node's admin port, as in `piko status`. */
 const { server: node, token, tokenFile, tls } = statusConfig.fields
 export const serverDoctorConfig = section({ server: node, token, tokenFile, tls, output })
 
@@ -62,11 +65,12 @@ interface Listener {
 const doctorCommand = defineCommand({
   words: ['doctor'],
   arguments: '[<endpoint>] [<addr>]',
-  summary: 'Find out why an agent cannot connect or cannot reach its service',
+  summary: 'Diagnose why an agent cannot connect or reach its service',
   description:
-    'Checks each step between an agent, Piko and the service: proxy, DNS, TCP, TLS, clock, port, ' +
-    'enrollment, token, tunnel, and service or target. Each failure comes with what to do. Use ' +
-    'the flags or the file of the agent. The exit code is 0 when all checks succeed, else 1.',
+    'Checks each step between an agent, Piko and the service: proxy, DNS, TCP, TLS, clock, ' +
+      'port, enrollment, token, tunnel, and service or target. Each failure includes a ' +
+      "suggested fix. Pass the agent's flags or file. Exits with 0 if all checks pass, " +
+      'otherwise 1.',
   examples: [
     'piko doctor my-endpoint 3000 --connect.url https://piko.example.com:8001',
     'piko doctor site-a --allow 10.0.0.0/24:5432 --target 10.0.0.7:5432',
@@ -108,14 +112,14 @@ const doctorCommand = defineCommand({
 const serverDoctorCommand = defineCommand({
   words: ['server', 'doctor'],
   arguments: '',
-  summary: 'Find faults in the nodes of a cluster and in their protection',
+  summary: "Check a cluster's health and security",
   description:
-    'Asks a node, and through it every other node: the problems that they report, such as a ' +
-    'store that takes no writes, whether all see each other, their versions, ' +
-    'clocks, cluster secret, ports without keys, open networks of agents, tokens without TLS, ' +
-    'short HMAC keys, expiring certificates, lasting storage, the DNS records of the public ' +
-    'URLs and of acme.dns, and automatic certificates. Each finding says what to do. The exit ' +
-    'code is 1 when there is an error, and 0 with warnings.',
+    'Queries all nodes through one of them and checks: reported problems (such as an ' +
+      'unwritable store), connectivity between nodes, versions, clock skew, the cluster ' +
+      'secret, ports without keys, unprotected agent networks, tokens sent without TLS, short ' +
+      'HMAC keys, expiring certificates, persistent storage, DNS records for the public URLs ' +
+      'and acme.dns, and automatic certificates. Each finding includes a suggested fix. Exits ' +
+      'with 1 on errors, and 0 if there are only warnings.',
   examples: [
     'piko server doctor',
     'piko server doctor --server.url http://10.0.0.1:8002 --output json',
@@ -128,7 +132,10 @@ const serverDoctorCommand = defineCommand({
   },
 })
 
-/** The listeners of the command line and of the file. A network has no service of its own. */
+/**
+ * Collects the services and networks from the command line and the configuration file. A network
+ * listener has no service address.
+ */
 function listenersOf(
   { listeners, allow }: ConfigOf<typeof doctorConfig>,
   [endpointId, addr]: readonly string[],
@@ -138,17 +145,17 @@ function listenersOf(
   if (endpointId === undefined) return { services, networks }
   if (addr !== undefined) services.unshift({ endpointId, addr })
   else if (allow.length > 0) networks.unshift({ endpointId, allow })
-  else throw new UsageError('<addr> is missing; only a network, with --allow, has none')
+  else throw new UsageError('<addr> is missing; it can only be omitted for a network, with --allow')
   return { services, networks }
 }
 
-/** Prints the results; returns the exit code. */
+/** Prints the results and returns the exit code. */
 function report(checks: readonly Check[], format: string, context: CommandContext): number {
   context.print(format === 'json' ? checkJson(checks) : checkReport(checks, context.columns))
   return hasErrors(checks) ? ExitCode.failure : ExitCode.ok
 }
 
-/** Each service by itself: they do not depend on the connection to Piko. */
+/** Checks each service independently, since they do not depend on the connection to Piko. */
 async function checkServices(services: readonly Listener[], timeoutMs: number): Promise<Check[]> {
   const results = await Promise.all(
     services.map(async ({ addr }) => {

@@ -17,10 +17,10 @@ import { adminCommand } from './admin-commands.ts'
 const createJoinKey = defineCommand({
   words: ['admin', 'join-key', 'create'],
   arguments: '',
-  summary: 'Make a key with which agents enroll',
+  summary: 'Create a join key for enrolling agents',
   description:
-    'Prints the key, which nobody can read again. An agent needs it once, as ' +
-    '--connect.join-key. The nodes need state_dir or state_url, and keys in upstream.auth.',
+    'Prints the key, which cannot be retrieved later. An agent needs it once, as ' +
+      '--connect.join-key. Nodes must have state_dir or state_url, and keys in upstream.auth.',
   examples: [
     'piko admin join-key create --names pump-17',
     "piko admin join-key create --names 'pump-*' --uses 1000 --expires-in 7d --labels fleet=pumps",
@@ -30,39 +30,40 @@ const createJoinKey = defineCommand({
   own: section({
     names: text({
       required: true,
-      help: 'Names that agents may take: one name, or their beginning and *.',
+      help: 'Names that agents may use: an exact name, or a prefix ending in *.',
     }),
     listen: list({
       ifEmpty: 'refused',
       default: ['{name}', '{name}--*'],
-      help: 'Endpoints of each agent: ids, or beginnings and *. {name} is the name of the agent.',
+      help: 'Endpoints that each agent may listen on: ids, or prefixes ending in *. {name} is ' +
+        "the agent's name.",
     }),
     shared: list({
       ifEmpty: 'harmless',
-      help: 'Endpoints that all agents of the key may serve together, as replicas.',
+      help: 'Endpoints that all agents enrolled with the key may serve together, as replicas.',
     }),
     uses: integer({ default: 1, min: 1, help: 'How many agents may enroll with the key.' }),
     expiresInMs: duration({
       default: '24h',
       required: true,
-      help: 'For how long agents may enroll. Enrolled agents stay.',
+      help: 'How long the key can be used to enroll. Enrolled agents are unaffected by its expiry.',
     }),
     tenant: text({ ifEmpty: 'refused', help: 'Tenant of the agents.' }),
-    labels: labelList({ help: 'Labels of the agents in the list of agents.' }),
-    approve: flag({ help: 'Whether agents wait for "piko admin agent approve".' }),
+    labels: labelList({ help: 'Labels to attach to the agents in the agent list.' }),
+    approve: flag({ help: 'Require "piko admin agent approve" before an agent can connect.' }),
     reenroll: choice(['never', 'approve', 'allow'], {
-      help: 'Whether a re-imaged device may take the name of an agent that is gone.',
+      help: 'Whether a re-imaged device may reuse the name of an agent that is gone.',
     }),
   }),
   async run({ config, own: { expiresInMs, labels, shared, reenroll, ...terms }, context }) {
     const expiry = { expires_in: formatDuration(expiresInMs) }
-    // A node of 0.3.0 refuses these members, so they are sent only if they say something.
+    // 0.3.0 nodes reject these properties, so only send them if they differ from the defaults.
     const later = {
       ...(shared.length > 0 && { shared }),
       ...(reenroll !== 'never' && { reenroll }),
     }
     const body = { ...terms, ...expiry, ...later, labels: Object.fromEntries(labels) }
-    const call = { what: 'make a join key', method: 'POST', path: 'join-keys', body } as const
+    const call = { what: 'create a join key', method: 'POST', path: 'join-keys', body } as const
     const made = (await callApi(config, call)) as CreatedJoinKeyDocument
     context.print(`${made.key}\n`)
     for (const warning of writeWarnings(made)) context.warn(warning)
@@ -73,8 +74,8 @@ const createJoinKey = defineCommand({
 const listJoinKeys = defineCommand({
   words: ['admin', 'join-key', 'list'],
   arguments: '',
-  summary: 'Show the join keys and their uses',
-  description: 'Shows the newest first, without their secrets.',
+  summary: 'List join keys and their usage',
+  description: 'Lists the newest keys first, without their secrets.',
   examples: ['piko admin join-key list --output table'],
   root: apiConfig,
   async run({ config, context }) {
@@ -94,8 +95,8 @@ const deleteJoinKey = adminCommand({
   arguments: '<id>',
   summary: 'Delete a join key',
   description:
-    'No agent enrolls with it any more; those that have stay. "piko admin join-key list" shows ' +
-    'the ids.',
+    'The key can no longer be used to enroll; agents already enrolled are unaffected. "piko ' +
+      'admin join-key list" shows the ids.',
   examples: ['piko admin join-key delete 3f9a61c04be27d58'],
   own: section({}),
   call: ({ positionals: [id = ''] }) => ({
@@ -110,14 +111,15 @@ const tenantFlag = text({ ifEmpty: 'refused', help: 'Tenant of the agent.' })
 const approveAgent = adminCommand({
   word: 'agent approve',
   arguments: '<name>',
-  summary: 'Let in an agent that waits for approval',
+  summary: 'Approve a pending agent',
   description:
-    'An agent waits if it is new, re-imaged or forgotten. Compare its key fingerprint with the ' +
-    'one in its log; a forgotten one needs --key-fingerprint. It connects with its next attempt.',
+    'An agent is pending if it is new, re-imaged or forgotten. Compare its key fingerprint ' +
+      'with the one in its log; a forgotten agent requires --key-fingerprint. The agent ' +
+      'connects on its next retry.',
   examples: ['piko admin agent approve pump-17'],
   own: section({
     tenant: tenantFlag,
-    keyFingerprint: text({ ifEmpty: 'refused', help: 'Approve only the key pair with this one.' }),
+    keyFingerprint: text({ ifEmpty: 'refused', help: 'Only approve the key pair with this fingerprint.' }),
   }),
   call: ({ positionals: [name = ''], own: { tenant, keyFingerprint } }) => ({
     what: `approve agent ${JSON.stringify(name)}`,
@@ -132,8 +134,8 @@ const changeAgent = adminCommand({
   arguments: '<name>',
   summary: 'Change the labels or endpoints of an enrolled agent',
   description:
-    'Each flag replaces the whole list. Within 2 s all nodes end the tunnels that --listen no ' +
-    'longer permits.',
+    'Each flag replaces the whole list. Within 2 s, all nodes close the tunnels that ' +
+      '--listen no longer allows.',
   examples: [
     'piko admin agent change pump-17 --labels fleet=pumps --labels site=basel',
     "piko admin agent change pump-17 --listen '{name}'",
@@ -142,10 +144,11 @@ const changeAgent = adminCommand({
     tenant: tenantFlag,
     listen: list({
       ifEmpty: 'refused',
-      help: 'Its endpoints, with the shared ones: ids, or beginnings and *. {name} is its name.',
+      help: "The agent's endpoints, including shared ones: ids, or prefixes ending in *. {name} " +
+        "is the agent's name.",
     }),
-    labels: labelList({ ifEmpty: 'refused', help: 'Its labels in the list of agents.' }),
-    dropLabels: flag({ help: 'Whether to leave it without labels.' }),
+    labels: labelList({ ifEmpty: 'refused', help: "The agent's labels in the agent list." }),
+    dropLabels: flag({ help: "Remove all of the agent's labels." }),
   }),
   call: ({ positionals: [name = ''], own: { tenant, listen, labels, dropLabels } }) => ({
     what: `change agent ${JSON.stringify(name)}`,
@@ -184,14 +187,14 @@ export const COMMANDS: readonly Command[] = [
   changeAgent,
   agentCommand(
     'remove',
-    'Shut out an enrolled agent',
-    'Within 2 s all nodes end its tunnels. They refuse its name and its key pair until ' +
-      '"piko admin agent clear".',
+    'Remove an enrolled agent and deny it access',
+    'Within 2 s, all nodes close its tunnels. Its name and key pair are rejected until you ' +
+      'run "piko admin agent clear".',
   ),
   agentCommand(
     'clear',
-    'Forget an enrolled agent, and free its name',
-    'Its name and its key pair can enroll again, with a join key. A lost device may still have ' +
-      'its join key: delete that first.',
+    'Forget an enrolled agent and free its name',
+    'Its name and key pair can then enroll again with a join key. A lost device may still ' +
+      'have its join key, so delete that key first.',
   ),
 ]

@@ -14,12 +14,12 @@ import { renderStatus, type StatusDocument } from '../status/status-output.ts'
 import { printable, type TableRow } from '../status/text-table.ts'
 
 const eventFlags = section({
-  follow: flag({ help: 'Go on with new events as they happen.' }),
+  follow: flag({ help: 'Keep streaming new events as they happen.' }),
   last: integer({
     default: 20,
     min: 1,
     max: 5_000,
-    help: 'How many past events to show; a node remembers 5,000.',
+    help: 'Number of past events to show. A node keeps the last 5,000.',
   }),
   types: list({
     ifEmpty: 'harmless',
@@ -28,19 +28,19 @@ const eventFlags = section({
   tenant: text({ ifEmpty: 'harmless', help: 'Show only events of this tenant.' }),
   subject: text({
     ifEmpty: 'harmless',
-    help: 'Show only events of this endpoint, node, port, limit or token.',
+    help: 'Show only events about this endpoint, node, port, limit or token.',
   }),
 })
 
-/** `piko status events`: past events, and with `--follow` new ones without end. */
+/** `piko status events`: prints past events and, with `--follow`, streams new ones. */
 const eventsCommand = defineCommand({
   words: ['status', 'events'],
   arguments: '',
-  summary: 'Show what has changed in the cluster, and what changes',
+  summary: 'Show or follow cluster events',
   description:
-    'Shows the last events of all nodes: endpoints, agents and nodes that came or went, ' +
-    'certificates that expire, limits. With --follow it goes on, connects again when its node ' +
-    'stops, and misses nothing; JSON then has one event in each line.',
+    'Shows recent events from all nodes: endpoints, agents and nodes coming and going, ' +
+      'expiring certificates, and limits. With --follow, it streams new events and reconnects ' +
+      'without missing any if its node stops; JSON output is then one event per line.',
   examples: [
     'piko status events --output table',
     'piko status events --follow --types endpoint.*,node.*',
@@ -58,7 +58,10 @@ const eventsCommand = defineCommand({
 
 type EventFlags = ConfigOf<typeof eventFlags>
 
-/** Rejects with an explanation when the node cannot respond, also for `--follow`. */
+/**
+ * Fetches recent events. Also called for `--follow`, so that an unreachable node fails with a clear
+ * error.
+ */
 async function lastEvents(
   config: ApiConfig,
   { types, tenant, subject, last }: EventFlags,
@@ -72,7 +75,9 @@ async function lastEvents(
   return (result as { readonly events: readonly PikoEvent[] }).events
 }
 
-/** Prints events until the program ends, or its reader does: `… --follow | head`. */
+/**
+ * Prints events until the process is stopped or the output is closed, as in `… --follow | head`.
+ */
 async function follow(
   config: ApiConfig,
   { types, tenant, subject, last }: EventFlags,
@@ -84,7 +89,7 @@ async function follow(
     tenantId: tenant === '' ? undefined : tenant,
     subject: subject === '' ? undefined : subject,
     last,
-    onReconnecting: (reason) => context.warn(`piko: ${describeError(reason)}; connecting again\n`),
+    onReconnecting: (reason) => context.warn(`piko: ${describeError(reason)}; reconnecting\n`),
   })
   context.print(eventsHead(output))
   const printAll = async (): Promise<void> => {
@@ -93,7 +98,7 @@ async function follow(
   await Promise.race([printAll(), ...(context.outputClosed ? [context.outputClosed] : [])])
 }
 
-/** The columns of a table, with the width that most values fit into. */
+/** The table columns, each with a width that fits most values. */
 const COLUMNS = [
   ['TIME', 24],
   ['TYPE', 19],
@@ -105,18 +110,18 @@ const COLUMNS = [
 
 const HEADINGS = COLUMNS.map(([heading]) => heading)
 
-/** Events that are all known. */
+/** Builds the output for a complete list of events. */
 function eventsDocument(events: readonly PikoEvent[]): StatusDocument {
   return { value: { events }, headings: HEADINGS, rows: events.map(rowOf) }
 }
 
-/** The text before the first event of an output without an end. */
+/** Formats the header that precedes a stream of events. */
 function eventsHead(format: OutputFormat): string {
   if (format === 'yaml') return 'events:\n'
   return format === 'json' ? '' : fixedRow(HEADINGS)
 }
 
-/** The next event of such an output: an item of a YAML list, a line of JSON, a row of the table. */
+/** Formats one streamed event as a YAML list item, a JSON line or a table row. */
 function eventText(event: PikoEvent, format: OutputFormat): string {
   switch (format) {
     case 'yaml':
@@ -131,7 +136,7 @@ function eventText(event: PikoEvent, format: OutputFormat): string {
 }
 
 function rowOf(event: PikoEvent): TableRow {
-  // `reason=closed agent=vm1`
+  // For example, `reason=closed agent=vm1`.
   const facts = Object.entries(event.data).map(
     ([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
   )

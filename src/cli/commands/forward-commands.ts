@@ -19,10 +19,10 @@ import { UsageError } from '../usage.ts'
 const forwardTcpCommand = defineCommand({
   words: ['forward', 'tcp'],
   arguments: '<addr> <endpoint>',
-  summary: 'Open a local port that leads to a TCP endpoint',
+  summary: 'Forward a local port to a TCP endpoint',
   description:
-    'Listens at <addr> and carries each connection through Piko to the TCP endpoint. <addr> is ' +
-    `${LOCAL_ADDRESS_FORMS}.`,
+    'Listens on <addr> and forwards each connection through Piko to the TCP endpoint. <addr> ' +
+      `is ${LOCAL_ADDRESS_FORMS}.`,
   examples: [
     'piko forward tcp 7000 my-redis',
     'piko forward tcp 127.0.0.1:5432 my-db --connect.url https://piko.example.com:8000',
@@ -42,11 +42,11 @@ const forwardTcpCommand = defineCommand({
 const forwardSocksCommand = defineCommand({
   words: ['forward', 'socks'],
   arguments: '<addr> <endpoint>',
-  summary: 'Open a local proxy that leads into the network of an agent',
+  summary: "Run a local proxy into an agent's network",
   description:
-    'Listens at <addr> for SOCKS5 and HTTP CONNECT, and carries each connection to the target ' +
-    'that its client names, through the endpoint of "piko agent network". <addr> is a port, or a ' +
-    'loopback address with a port.',
+    'Listens on <addr> for SOCKS5 and HTTP CONNECT, and forwards each connection to the ' +
+      'target that the client requests, through a "piko agent network" endpoint. <addr> is a ' +
+      'port, or a loopback address and port.',
   examples: ['piko forward socks 1080 site-a'],
   root: forwardSocksConfig,
   async run({ config, positionals, source, context }) {
@@ -66,9 +66,10 @@ const forwardStdioCommand = defineCommand({
   arguments: '<endpoint>',
   summary: 'Connect standard input and output to a TCP endpoint',
   description:
-    'Carries one connection through Piko, without a local port: for the ProxyCommand of ssh. It ' +
-    'ends when both the input and the service have ended; at a terminal, when the service has. ' +
-    'The exit code is 1 when the connection cannot be opened, or breaks off.',
+    'Forwards one connection through Piko without a local port, for use as an ssh ' +
+      'ProxyCommand. Exits once both the input and the service have closed or, on a terminal, ' +
+      'once the service has. The exit code is 1 if the connection cannot be opened or is ' +
+      'aborted.',
   examples: ['piko forward stdio pump-17--ssh', 'piko forward stdio site-a --target 10.0.0.7:22'],
   root: forwardStdioConfig,
   async run({ config, positionals }) {
@@ -82,8 +83,8 @@ const forwardStdioCommand = defineCommand({
 const forwardStartCommand = defineCommand({
   words: ['forward', 'start'],
   arguments: '',
-  summary: 'Open the ports of a configuration file',
-  description: 'Opens every local port of the file. Each leads to a TCP endpoint.',
+  summary: 'Forward the ports in a configuration file',
+  description: 'Opens every local port in the file and forwards each to its TCP endpoint.',
   examples: ['piko forward start --config.path forward.yaml'],
   root: forwardConfig,
   async run({ config, source, context }) {
@@ -96,7 +97,7 @@ function checkAddress(addr: string): void {
   throw new UsageError(`${addr} is not an address; use ${LOCAL_ADDRESS_FORMS}`)
 }
 
-/** Imports the log and the reloads as well, because `forward stdio` has neither. */
+/** Imports run-program.ts lazily too, because `forward stdio` needs neither logging nor reloads. */
 async function runForward<Root extends Section>(
   options: Omit<ProgramOptions<Root, ForwardConfig>, 'create'>,
 ): Promise<number> {

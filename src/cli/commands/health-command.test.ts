@@ -20,12 +20,12 @@ async function health(...flags: readonly string[]) {
   return { code, output }
 }
 
-test('health: a program that answers 200 is healthy, by exit code and in words', async () => {
+test('health: a 200 response is reported as healthy in both the exit code and the output', async () => {
   const url = await port({ '/health': 200, '/ready': 503 })
   expect(await health('--server.url', url)).toEqual({ code: 0, output: `${url} is healthy\n` })
 })
 
-test('health: --ready asks for readiness', async () => {
+test('health: --ready checks readiness', async () => {
   const url = await port({ '/health': 200, '/ready': 503 })
   expect(await health('--server.url', url, '--ready')).toEqual({
     code: 1,
@@ -33,12 +33,12 @@ test('health: --ready asks for readiness', async () => {
   })
 })
 
-test('health: a port without health checks is not healthy', async () => {
+test('health: a port with no health route is unhealthy', async () => {
   const url = await port({})
   expect((await health('--server.url', url)).code).toBe(1)
 })
 
-test('health: a URL where nothing listens is a failure, except with --optional', async () => {
+test('health: a refused connection is a failure, except with --optional', async () => {
   const url = 'http://127.0.0.1:1'
   const refused = await health('--server.url', url)
   expect(refused.code).toBe(1)
@@ -46,7 +46,7 @@ test('health: a URL where nothing listens is a failure, except with --optional',
   expect((await health('--server.url', url, '--optional')).code).toBe(0)
 })
 
-test('health: a port that does not respond in time is not healthy', async () => {
+test('health: a port that times out is unhealthy', async () => {
   const server = createServer(() => {})
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   onTestFinished(() => {

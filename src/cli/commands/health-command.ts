@@ -17,10 +17,10 @@ import {
   failureCode,
 } from '../status/admin-client.ts'
 
-/** The default URLs of the health checks on this machine: first a node, then an agent. */
+/** The local URLs to try by default: first a node's, then an agent's. */
 const LOCAL_URLS = ['http://localhost:8002', 'http://localhost:5000'] as const
 
-/** `piko health`. */
+/** The settings of `piko health`. */
 export const healthConfig = section({
   server: section(
     {
@@ -36,15 +36,15 @@ export const healthConfig = section({
   ),
   ready: flag({
     basic: true,
-    help: 'Check whether the program is ready for requests, and not only whether it runs.',
+    help: 'Check readiness to serve requests, not just liveness.',
   }),
   optional: flag({
-    help: 'Succeed when nothing listens at the URL: an agent may run without a metrics port.',
+    help: 'Succeed if nothing is listening at the URL, since an agent may run without a metrics port.',
   }),
-  timeoutMs: duration({ default: '5s', help: 'How long the response may take.' }),
+  timeoutMs: duration({ default: '5s', help: 'Response timeout.' }),
   ...orFile(
     'token',
-    bearerToken({ help: 'Token for a proxy in front of the port that requires one.' }),
+    bearerToken({ help: 'Bearer token, if a proxy in front of the port requires one.' }),
   ),
   tls: clientTlsSection('the port'),
 })
@@ -56,8 +56,8 @@ const healthCommand = defineCommand({
   arguments: '',
   summary: 'Check whether a node or an agent is healthy',
   description:
-    'Requests the health of a node or an agent. The exit code is 0 when it is healthy, else 1, ' +
-    'and the output gives the reason. For health checks of containers and services.',
+    'Checks the health of a node or an agent. Exits with 0 if it is healthy; otherwise ' +
+      'prints the reason and exits with 1. Intended for container and service health checks.',
   examples: [
     'piko health',
     'piko health --ready',
@@ -70,7 +70,7 @@ const healthCommand = defineCommand({
   },
 })
 
-/** The program is not healthy, or did not respond. */
+/** The program is unhealthy or did not respond. */
 class HealthError extends CodedError<'unhealthy'> {
   override readonly name = 'HealthError'
 
@@ -79,7 +79,9 @@ class HealthError extends CodedError<'unhealthy'> {
   }
 }
 
-/** The result as text: `http://localhost:8002 is healthy`. Rejects with a HealthError. */
+/**
+ * Resolves with a message such as `http://localhost:8002 is healthy`. Rejects with a HealthError.
+ */
 async function askHealth(config: HealthConfig): Promise<string> {
   const { url: given } = config.server
   const signal = AbortSignal.timeout(config.timeoutMs)
@@ -92,7 +94,7 @@ async function askHealth(config: HealthConfig): Promise<string> {
   throw new HealthError(`${nowhere}; check that the program runs, and --server.url`)
 }
 
-/** Resolves with undefined when nothing listens at `base`. */
+/** Checks one URL. Resolves with undefined if nothing is listening at `base`. */
 async function askAt(
   base: string,
   config: HealthConfig,
@@ -126,8 +128,8 @@ async function askAt(
 }
 
 /**
- * Tries a local port without TLS, then with TLS. The certificate is not verified, because it need
- * not name localhost and the request contains no secret.
+ * Tries a local port without TLS, then with TLS. The certificate is not verified, because it may
+ * not cover localhost and the request contains no secrets.
  */
 async function askLocal(
   base: string,

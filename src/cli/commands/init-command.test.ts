@@ -18,7 +18,7 @@ async function init(dir: string, flags: Record<string, string> = {}): Promise<st
   return printed
 }
 
-test.each(['piko', `it's: #a "$name"`])('a node in %s is valid, and closed', async (name) => {
+test.each(['piko', `it's: #a "$name"`])('the configuration generated in %s is valid and requires authentication', async (name) => {
   const dir = newDir(name)
   await init(dir)
   const onWarning = () => expect.fail('a warning')
@@ -32,7 +32,7 @@ test.each(['piko', `it's: #a "$name"`])('a node in %s is valid, and closed', asy
   }
 })
 
-test('another port is in the URLs, and no secret is printed', async () => {
+test('a custom port appears in the URLs, and no secrets are printed', async () => {
   const dir = newDir()
   const printed = await init(dir, { 'proxy.bind-addr': ':8443' })
   expect(printed).toContain('--connect.url https://piko.example.com:8443 ')
@@ -45,7 +45,7 @@ test('another port is in the URLs, and no secret is printed', async () => {
 test.each([
   [{ wildcard: 'true' }, { host: '', port: 53 }, 'for UDP and TCP.'],
   [{ 'acme.dns.bind-addr': '[::1]:8053' }, { host: '::1', port: 8053 }, 'it to port 8053.'],
-])('%j gives the node a name server, and prints its record', async (flags, address, text) => {
+])("%j enables the node's name server and prints its NS record", async (flags, address, text) => {
   const dir = newDir()
   const printed = await init(dir, flags)
   expect(printed).toMatch(/_acme-challenge\.piko\.example\.com\. +NS +piko\.example\.com\.\n/)
@@ -55,12 +55,12 @@ test.each([
   await expect(init(newDir(), { ...flags, 'acme.dns.hook': 'a' })).rejects.toThrow('not both')
 })
 
-test('an address at example.com gets a warning', async () => {
+test('an example.com email address causes a warning', async () => {
   expect(await init(newDir())).toContain('warning: ops@example.com')
   expect(await init(newDir(), { email: 'ops@my-example.com' })).not.toContain('warning')
 })
 
-test('nothing is written beside a file of the same name, be it a link to nothing', async () => {
+test('nothing is written if one of the files already exists, even as a dangling symlink', async () => {
   const dir = newDir()
   mkdirSync(dir)
   symlinkSync('elsewhere', join(dir, 'cluster.secret'))
@@ -68,12 +68,12 @@ test('nothing is written beside a file of the same name, be it a link to nothing
   expect(readdirSync(dir)).toEqual(['cluster.secret'])
 })
 
-test('a domain that can get no certificate is refused', async () => {
+test('a domain that cannot get a certificate is rejected', async () => {
   await expect(init(newDir(), { domain: 'piko.localhost' })).rejects.toThrow('no authority')
 })
 
 test.each(['https://piko.example.com', '*.example.com', 'a.example:443', '10.0.0.1', 'piko'])(
-  '%s is no domain',
+  '%s is rejected as a domain',
   async (domain) => {
     await expect(init(newDir(), { domain })).rejects.toThrow('domain must be a DNS name')
   },

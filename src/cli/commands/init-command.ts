@@ -15,41 +15,41 @@ import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { UsageError } from '../usage.ts'
 
-/** The flags of `piko init`. Those with a dot are settings of the node, by the same names. */
+/** The flags of `piko init`. Flags with a dot map to the server settings of the same name. */
 const initFlags = section({
   domain: text({
     required: true,
     check: domainMistake,
-    help: 'Name at which agents connect, such as piko.example.com. Endpoints get names below it.',
+    help: 'Domain that agents connect to, such as piko.example.com. Endpoints get subdomains of it.',
   }),
   email: text({
     required: true,
     check: (email) =>
-      /^[^\s@,?]+@[^\s@,?]+$/.test(email) ? undefined : 'email is not one mail address',
-    help: 'Address at which the certificate authority can reach you.',
+      /^[^\s@,?]+@[^\s@,?]+$/.test(email) ? undefined : 'email must be a single email address',
+    help: 'Contact email address for the certificate authority.',
   }),
-  dir: text({ default: 'piko', required: true, help: 'Directory for the files.' }),
+  dir: text({ default: 'piko', required: true, help: 'Directory to write the files to.' }),
   wildcard: flag({
-    help: 'Get one certificate for all endpoints. It needs an NS record and port 53.',
+    help: 'Use one wildcard certificate for all endpoints. Requires an NS record and port 53.',
   }),
   acme: section({
     directory: url({
       ifEmpty: 'harmless',
       schemes: ['https'],
-      help: "Directory of another certificate authority than Let's Encrypt.",
+      help: "ACME directory URL of a certificate authority other than Let's Encrypt.",
     }),
     rootCas: path({
       ifEmpty: 'harmless',
-      help: 'PEM file with the authorities that signed that directory.',
+      help: 'PEM file of CA certificates to trust for that directory.',
     }),
     dns: section({
       bindAddr: address({
         ifEmpty: 'harmless',
-        help: 'Address of the name server of --wildcard, if not :53. It implies --wildcard.',
+        help: 'Listen address of the --wildcard name server, if not :53. Implies --wildcard.',
       }),
       hook: path({
         ifEmpty: 'harmless',
-        help: 'Program that creates DNS records, for one wildcard certificate.',
+        help: 'Program that creates the DNS records for a wildcard certificate.',
       }),
     }),
   }),
@@ -57,29 +57,30 @@ const initFlags = section({
     bindAddr: address({
       ifEmpty: 'harmless',
       default: ':443',
-      help: 'Address for clients and agents.',
+      help: 'Listen address for clients and agents.',
     }),
     redirectAddr: address({
       ifEmpty: 'harmless',
       default: ':80',
-      help: 'Address that redirects to HTTPS.',
+      help: 'Listen address for redirects to HTTPS.',
     }),
   }),
 })
 
 type InitConfig = ConfigOf<typeof initFlags>
 
-/** Domains for examples (RFC 2606 §3). Let's Encrypt refuses an account with such a contact. */
+/** Reserved example domains (RFC 2606 §3). Let's Encrypt rejects contact addresses in them. */
 const EXAMPLE_MAIL = /[@.]example\.(com|net|org)$/i
 
-/** The address of the node's name server; undefined if it has none. */
+/** Returns the listen address of the node's name server, or undefined if it has none. */
 function nameServerAddress({ wildcard, acme }: InitConfig): HostPort | undefined {
   return acme.dns.bindAddr ?? (wildcard ? { host: '', port: 53 } : undefined)
 }
 
 function domainMistake(domain: string): string | undefined {
   if (/(^|\.)localhost$/i.test(domain)) {
-    return 'no authority certifies localhost; on your own machine, piko server needs no settings'
+    return 'no CA issues certificates for localhost; on your own machine, piko server needs no ' +
+      'settings'
   }
   const isName =
     /^[a-z0-9-]+(\.[a-z0-9-]+)+$/i.test(domain) && isHostOrWildcard(domain.toLowerCase())
@@ -90,11 +91,12 @@ function domainMistake(domain: string): string | undefined {
 const initCommand = definePlainCommand({
   words: ['init'],
   arguments: '',
-  summary: 'Write the settings and keys of a node for the Internet',
+  summary: 'Generate settings and keys for an Internet-facing node',
   description:
-    'Writes a directory with server.yaml, keys and an admin token: HTTPS with automatic ' +
-    'certificates, one port for clients and agents, and a token for every endpoint. It prints ' +
-    'the DNS records to create and the first commands. It replaces no file, and connects nowhere.',
+    'Writes a directory with server.yaml, keys and an admin token. The configuration uses ' +
+      'HTTPS with automatic certificates, one port for clients and agents, and requires a ' +
+      'token for every endpoint. Prints the DNS records to create and the next commands. It ' +
+      'never overwrites files or connects to the network.',
   examples: [
     'piko init --domain piko.example.com --email ops@example.com',
     'piko init --domain piko.example.com --email ops@example.com --dir /etc/piko',
@@ -103,21 +105,21 @@ const initCommand = definePlainCommand({
   own: initFlags,
   async run({ own, context }) {
     if (own.acme.dns.hook !== '' && nameServerAddress(own) !== undefined) {
-      throw new UsageError('use --wildcard or --acme.dns.hook, not both: each gets the wildcard')
+      throw new UsageError('use --wildcard or --acme.dns.hook, not both: either one obtains the wildcard certificate')
     }
     writeAll(own.dir, await nodeFiles(own))
     context.print(nextSteps(own))
     if (EXAMPLE_MAIL.test(own.email)) {
       context.warn(
-        `warning: ${own.email} is only an example, and a certificate authority may refuse it; ` +
-          `put your own address into acme.email in ${join(own.dir, 'server.yaml')}\n`,
+        `warning: ${own.email} is only an example, and a certificate authority may reject ` +
+          `it; set acme.email to your own address in ${join(own.dir, 'server.yaml')}\n`,
       )
     }
     return ExitCode.ok
   },
 })
 
-/** Writes all of the files for their owner alone, or none. */
+/** Writes all of the files or none of them, readable only by their owner. */
 function writeAll(dir: string, files: Readonly<Record<string, string>>): void {
   mkdirSync(dir, { recursive: true, mode: 0o700 })
   const paths = Object.keys(files).map((name) => join(dir, name))
@@ -139,7 +141,7 @@ function writeAll(dir: string, files: Readonly<Record<string, string>>): void {
 
 const ADMIN_TOKEN_S = (365 * DAY_MS) / 1_000
 
-/** The files of a new node by their names, with new keys. */
+/** Generates the files of a new node, including fresh keys, keyed by file name. */
 async function nodeFiles(config: InitConfig): Promise<Readonly<Record<string, string>>> {
   const keys = await import('../tokens/signing-key.ts')
   const { newSigningKey, publicPem, readSigningKey, signToken } = keys
@@ -158,13 +160,13 @@ async function nodeFiles(config: InitConfig): Promise<Readonly<Record<string, st
   }
 }
 
-/** `piko.example.com`, with the port unless it is that of HTTPS. */
+/** Returns the public host, e.g. `piko.example.com`, including the port unless it is 443. */
 function publicHost({ domain, proxy }: InitConfig): string {
   const { port } = proxy.bindAddr
   return domain.toLowerCase() + (port === 443 ? '' : `:${port}`)
 }
 
-/** Paths are absolute, so that the node starts from any directory. */
+/** Generates server.yaml. Paths are absolute, so that the node can start from any directory. */
 function serverYaml(config: InitConfig): string {
   const { email, dir, acme, proxy } = config
   const file = (name: string): string => scalar(resolve(dir, name))
@@ -185,7 +187,7 @@ state_dir: ${file('state')}
 acme:
   ${ofAcme.filter(Boolean).join('\n  ')}
 
-# For clients. An endpoint needs a token until a rule opens it.
+# For clients. Endpoints require a token unless an access rule allows otherwise.
 proxy:
   bind_addr: ${scalar(formatHostPort(proxy.bindAddr))}
   redirect_addr: ${scalar(formatHostPort(proxy.redirectAddr))}
@@ -201,7 +203,7 @@ proxy:
   #   - endpoint: www
   #     allow: [public]
 
-# For agents, which connect to the port of the clients.
+# For agents, which connect to the same port as clients.
 upstream:
   share_proxy_port: true
   public_url: https://${publicHost(config)}
@@ -210,7 +212,7 @@ upstream:
     ecdsa_public_key_file: ${file('public.pem')}
     require_endpoints: true
 
-# Machines of agents get the program from this node, with one line.
+# Lets agent machines install Piko from this node with one command.
 downloads:
   enabled: true
 
@@ -220,7 +222,7 @@ admin:
   auth:
     ecdsa_public_key_file: ${file('admin-public.pem')}
 
-# For further nodes, bind a private address and add join.
+# To add more nodes, bind a private address and set join.
 cluster:
   secret_file: ${file('cluster.secret')}
   gossip:
@@ -228,12 +230,12 @@ cluster:
 `
 }
 
-/** A text as YAML on one line. */
+/** Serializes a string as a single-line YAML scalar. */
 function scalar(value: string): string {
   return stringify(value, { lineWidth: 0, blockQuote: false, doubleQuotedAsJSON: true }).trimEnd()
 }
 
-/** The first step: the DNS records and the ports. */
+/** Formats the first setup step: DNS records and ports. */
 function networkStep(config: InitConfig): string {
   const domain = config.domain.toLowerCase()
   const { bindAddr, redirectAddr } = config.proxy
@@ -255,13 +257,16 @@ function networkStep(config: InitConfig): string {
    Keep the first record an A or AAAA record: an NS record must not name a CNAME.`
 }
 
-/** What to do after `piko init`. Commands are indented by four, and can be pasted. */
+/**
+ * Formats the instructions printed after `piko init`. Commands are indented by four spaces and can
+ * be pasted as is.
+ */
 function nextSteps(config: InitConfig): string {
   const { dir, acme } = config
   const host = publicHost(config)
   const certificate =
     acme.dns.hook === '' && nameServerAddress(config) === undefined
-      ? 'The endpoint has its certificate a few seconds after the agent has connected.'
+      ? 'The endpoint gets its certificate a few seconds after the agent connects.'
       : 'One certificate serves all endpoints.'
   const file = (name: string): string => shellWord(join(dir, name))
   const token = `piko token create --key-file ${file('signing.pem')}`
@@ -269,8 +274,8 @@ function nextSteps(config: InitConfig): string {
 
 1. ${networkStep(config)}
 
-2. Start the node, and check it. With that you agree to the terms of the certificate authority.
-   Without systemd, or for a trial in this terminal, leave out "sudo" and "install".
+2. Start the node and check it. By doing so, you accept the certificate authority's terms.
+   Without systemd, or to try it in this terminal, omit "sudo" and "install".
 
     sudo piko install server --config.path ${file('server.yaml')}
     export PIKO_ADMIN_TOKEN=$(cat ${shellWord(resolve(dir, 'admin.token'))})
@@ -286,7 +291,7 @@ function nextSteps(config: InitConfig): string {
     ${token} --sub me --connect my-app > client.token
     curl -H "Authorization: Bearer $(cat client.token)" https://my-app.${host}
 
-Endpoints need a token. To open this one to everybody:
+Endpoints need a token. To make this one public:
 
     piko admin set-rule my-app --endpoint my-app --allow public
 `

@@ -32,16 +32,19 @@ import {
 } from '../install/systemd.ts'
 import { UsageError } from '../usage.ts'
 
-const dryRun = flag({ basic: true, help: 'Print every step, and change nothing.' })
+const dryRun = flag({ basic: true, help: 'Print the steps without changing anything.' })
 
 interface InstallOptions extends Omit<Command, 'sections' | 'execute'> {
   readonly own: Section
-  /** The settings that help lists. */
+  /** The settings to list in the help. */
   readonly root: Section
   readonly read: (call: InstallCall) => Service
 }
 
-/** The flags depend on the arguments, so `read` reads them. */
+/**
+ * Defines an install command. The valid flags depend on the positional arguments, so `read` parses
+ * them.
+ */
 function installCommand({ own, root, read, ...texts }: InstallOptions): Command {
   const sections = [own, root, configFlags]
   return {
@@ -79,7 +82,7 @@ function runningProgram(): ProgramFiles {
 interface Start {
   readonly isConfigAlone: boolean
   readonly startMs: number
-  /** The invocation of the unit that the start replaces. */
+  /** The unit's InvocationID before the restart. */
   readonly earlier: string | undefined
 }
 
@@ -92,8 +95,9 @@ async function report(service: Service, start: Start, context: CommandContext): 
   if (outcome !== 'ready') {
     const what =
       outcome === 'ended'
-        ? 'did not start. systemd tries again each second; mend the cause and run this again'
-        : 'runs, but has no tunnel yet. It keeps trying, also while it waits for approval'
+        ? 'did not start. systemd retries every second; fix the cause and run this again'
+        : 'is running, but has no tunnel yet. It keeps retrying, including while it waits for ' +
+          'approval'
     context.warn(`${logOf(unit, startMs)}\n\npiko: ${unit} ${what}. Log: journalctl -u ${unit}\n`)
     return ExitCode.failure
   }
@@ -102,7 +106,7 @@ async function report(service: Service, start: Start, context: CommandContext): 
       ? 'run this command again to change them'
       : `edit ${configFile}, then: systemctl ${isConfigAlone ? 'restart' : 'reload'} ${unit}`
   const state = stateDir === '' ? '' : `  State:     ${resolve(stateDir)}\n`
-  context.print(`It is ready, and starts with the machine.
+  context.print(`It is ready, and will start at boot.
   Settings:  ${settings}
 ${state}  Log:       journalctl -u ${unit}
 `)
@@ -112,11 +116,11 @@ ${state}  Log:       journalctl -u ${unit}
 const installServer = installCommand({
   words: ['install', 'server'],
   arguments: '',
-  summary: 'Run a node as a service of systemd',
+  summary: 'Install a node as a systemd service',
   description:
-    'Makes a user and a unit, copies this program to /usr/local/bin/piko, starts the node and ' +
-    'waits until it is ready. The settings and the state stay where they are. Run it again to ' +
-    'upgrade. It needs root.',
+    'Creates a user and a unit, copies this program to /usr/local/bin/piko, starts the node ' +
+      'and waits until it is ready. The configuration and state stay where they are. Run it ' +
+      'again to upgrade. Requires root.',
   examples: [
     'piko install server --config.path piko/server.yaml',
     'piko install server --config.path piko/server.yaml --dry-run',
@@ -129,12 +133,12 @@ const installServer = installCommand({
 const installAgent = installCommand({
   words: ['install', 'agent'],
   arguments: '[http|tcp|tls|network <endpoint>] [<addr>]',
-  summary: 'Run an agent as a service of systemd',
+  summary: 'Install an agent as a systemd service',
   description:
-    'Takes the arguments and flags of "piko agent". Makes a user and a unit, copies this program ' +
-    'to /usr/local/bin/piko, starts the agent and waits until it has its tunnels. Secrets in ' +
-    'flags and variables, and the files that flags name, are copied to where only the service ' +
-    'reads them. Run it again to upgrade. It needs root.',
+    'Accepts the arguments and flags of "piko agent". Creates a user and a unit, copies this ' +
+      'program to /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
+      'from flags and variables, and files named by flags, are copied to a directory that only ' +
+      'the service can read. Run it again to upgrade. Requires root.',
   examples: [
     'piko install agent http pump-17 8080 --join-key-file key',
     'piko install agent --config.path agent.yaml --name shop',
@@ -143,12 +147,12 @@ const installAgent = installCommand({
     name: text({
       ifEmpty: 'refused',
       basic: true,
-      help: 'The NAME in piko-agent@NAME. By default that of the endpoint, or of the file.',
+      help: 'The NAME in piko-agent@NAME. Defaults to the endpoint or file name.',
     }),
     joinKeyFile: path({
       ifEmpty: 'harmless',
       basic: true,
-      help: 'Short for --connect.join-key-file. The agent enrolls under the name of its endpoint.',
+      help: "Short for --connect.join-key-file. The agent enrolls under its endpoint's name.",
     }),
     dryRun,
   }),
@@ -160,19 +164,19 @@ function uninstall(names: ServiceNames, isDry: boolean, context: CommandContext)
   if (!isDry) checkSystemd()
   const { steps } = uninstallPlan(names, machine)
   if (!isDry) applySteps(steps)
-  const done = `Removed ${names.unit}. Its state, its settings and its user are kept.\n`
+  const done = `Removed ${names.unit}. Its state, settings and user were kept.\n`
   context.print(isDry ? stepsText(steps) : done)
   return ExitCode.ok
 }
 
 const UNINSTALL_TEXT =
-  'Stops the service, and removes its unit and its copies of secrets. The state, the ' +
-  'configuration file, the user and /usr/local/bin/piko stay. It needs root.'
+  'Stops the service and removes its unit and copied secrets. The state, configuration file, ' +
+    'user and /usr/local/bin/piko are kept. Requires root.'
 
 const uninstallServer = definePlainCommand({
   words: ['uninstall', 'server'],
   arguments: '',
-  summary: "Remove a node's service, and keep its state",
+  summary: "Remove a node's systemd service, keeping its state",
   description: UNINSTALL_TEXT,
   examples: ['piko uninstall server'],
   own: section({ dryRun }),
@@ -182,14 +186,14 @@ const uninstallServer = definePlainCommand({
 const uninstallAgent = definePlainCommand({
   words: ['uninstall', 'agent'],
   arguments: '',
-  summary: "Remove an agent's service, and keep its state",
+  summary: "Remove an agent's systemd service, keeping its state",
   description: UNINSTALL_TEXT,
   examples: ['piko uninstall agent', 'piko uninstall agent --name shop'],
   own: section({
     name: text({
       ifEmpty: 'refused',
       basic: true,
-      help: 'Name of the service, if the machine has several.',
+      help: 'Name of the service, if several are installed.',
     }),
     dryRun,
   }),

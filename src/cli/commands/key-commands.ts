@@ -9,11 +9,12 @@ import { UsageError } from '../usage.ts'
 const keyGenerate = definePlainCommand({
   words: ['key', 'generate'],
   arguments: '<file>',
-  summary: 'Generate a key that signs tokens',
+  summary: 'Generate a token signing key',
   description:
-    'Writes the key to the file, which only you can read, and prints its public half: nodes ' +
-    'verify tokens with that (auth.ecdsa_public_key_file, rsa_public_key_file or jwks.endpoint). ' +
-    'With HS256 the file is a secret that signs and verifies (auth.hmac_secret_key_file).',
+    'Writes the private key to a file that only you can read, and prints the public key that ' +
+      'nodes use to verify tokens (auth.ecdsa_public_key_file, rsa_public_key_file or ' +
+      'jwks.endpoint). With HS256, the file is a shared secret that both signs and verifies ' +
+      '(auth.hmac_secret_key_file).',
   examples: [
     'piko key generate signing.pem > public.pem',
     'piko key generate signing.pem --algorithm EdDSA --output jwks > keys.json',
@@ -21,17 +22,17 @@ const keyGenerate = definePlainCommand({
   ],
   own: section({
     algorithm: choice(['ES256', 'ES384', 'ES512', 'RS256', 'EdDSA', 'HS256'], {
-      help: 'Algorithm of the tokens.',
+      help: 'Signing algorithm.',
     }),
-    output: choice(['pem', 'jwks'], { help: 'Format of the public half.' }),
+    output: choice(['pem', 'jwks'], { help: 'Format of the public key.' }),
   }),
   async run({ own, positionals, context }) {
     const { algorithm, output } = own
     if (algorithm === 'EdDSA' && output === 'pem') {
-      throw new UsageError('nodes take EdDSA keys from key sets only: add --output jwks')
+      throw new UsageError('nodes only accept EdDSA keys in a key set: add --output jwks')
     }
     if (algorithm === 'HS256' && output === 'jwks') {
-      throw new UsageError('HS256 has no public half that a key set could hold')
+      throw new UsageError('HS256 has no public key to put in a key set')
     }
     const keys = await import('../tokens/signing-key.ts')
     const text = keys.newSigningKey(algorithm)
@@ -43,13 +44,13 @@ const keyGenerate = definePlainCommand({
   },
 })
 
-/** Never replaces a file: it may be the key of tokens that are in use. */
+/** Never overwrites an existing file, which may hold the key for tokens still in use. */
 function writeNew(path: string, text: string): void {
   try {
     writeFileSync(path, text, { flag: 'wx', mode: 0o600 })
   } catch (error) {
     if (errorCode(error) !== 'EEXIST') throw error
-    throw new UsageError(`${path} exists, and is not replaced`)
+    throw new UsageError(`${path} already exists and will not be overwritten`)
   }
 }
 

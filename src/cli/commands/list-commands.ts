@@ -20,7 +20,9 @@ import type { TableRow } from '../status/text-table.ts'
 import type { MissingNode } from '../../server/rpc/gather.ts'
 
 interface ListCommandOptions<Item, Own extends Section> {
-  /** The word after `piko status`. The path of the API and the name of the list are the same. */
+  /**
+   * The subcommand after `piko status`. Also the default for the API path and the list property.
+   */
   readonly word: string
   readonly path?: string | ((positionals: readonly string[]) => string)
   readonly list?: string
@@ -36,7 +38,7 @@ interface ListCommandOptions<Item, Own extends Section> {
   readonly row: (item: Item) => TableRow
 }
 
-/** Defines `piko status …` for a list that the API gives for the whole cluster. */
+/** Defines a `piko status …` command that prints a cluster-wide list from the API. */
 export function listCommand<Item, Own extends Section>(
   options: ListCommandOptions<Item, Own>,
 ): Command {
@@ -66,7 +68,7 @@ interface ListQuestion {
   readonly query: Readonly<Record<string, string>>
 }
 
-/** All pages of a list, and the nodes whose part is missing. */
+/** Fetches all pages of a list, and collects the nodes that failed to contribute to it. */
 async function readList(config: ApiConfig, { list, path, query }: ListQuestion) {
   const items: unknown[] = []
   const missing = new Map<string, string>()
@@ -85,18 +87,18 @@ async function readList(config: ApiConfig, { list, path, query }: ListQuestion) 
 const PAGE = { limit: '1000' }
 
 const search = {
-  search: text({ ifEmpty: 'harmless', help: 'Show only those with this text, in any case.' }),
-  tenant: text({ ifEmpty: 'harmless', help: 'Show only those of this tenant.' }),
-  node: text({ ifEmpty: 'harmless', help: 'Show only those with a tunnel to this node.' }),
+  search: text({ ifEmpty: 'harmless', help: 'Show only entries containing this text (case-insensitive).' }),
+  tenant: text({ ifEmpty: 'harmless', help: 'Filter by tenant.' }),
+  node: text({ ifEmpty: 'harmless', help: 'Show only entries with a tunnel to this node.' }),
 }
 
 const problems = listCommand({
   word: 'problems',
-  summary: 'Show what is wrong with the nodes now',
+  summary: "Show the nodes' current problems",
   description:
-    'Shows the problems that the nodes report, such as a full disk, each with its remedy. ' +
-    'Standard error names the nodes whose problems are not known. For an exit code that tells ' +
-    'whether there is a problem, use "piko server doctor".',
+    'Lists the problems that nodes report, such as a full disk, each with a suggested fix. ' +
+      'Nodes that could not be queried are listed on standard error. For an exit code that ' +
+      'reflects problems, use "piko server doctor".',
   examples: ['piko status problems', 'piko status problems --output table'],
   own: section({}),
   headings: ['NODE', 'CODE', 'SINCE', 'PROBLEM', 'REMEDY'],
@@ -111,10 +113,10 @@ const problems = listCommand({
 
 const endpoints = listCommand({
   word: 'endpoints',
-  summary: 'Show the endpoints of the cluster',
+  summary: "List the cluster's endpoints",
   description:
-    'Shows the endpoints of all nodes, with the number of their tunnels and since when they are ' +
-    'online. With --state gone it shows those that have no tunnel any more.',
+    'Lists the endpoints of all nodes, with their tunnel count and when they came online. ' +
+      'With --state gone, lists endpoints that no longer have a tunnel.',
   examples: [
     'piko status endpoints --output table',
     'piko status endpoints --state gone --search device-',
@@ -143,16 +145,16 @@ const endpoints = listCommand({
 
 const tunnels = listCommand({
   word: 'tunnels',
-  summary: 'Show the tunnels of the cluster, and their agents',
+  summary: "List the cluster's tunnels and their agents",
   description:
-    'Shows the tunnels of all nodes, with the names, versions and addresses of their agents. ' +
-    '--search finds names, addresses, endpoints and labels (region=eu).',
+    "Lists the tunnels of all nodes, with each agent's name, version and address. --search " +
+      'matches names, addresses, endpoints and labels (region=eu).',
   examples: [
     'piko status tunnels --output table',
     'piko status tunnels --endpoint orders --search region=eu',
   ],
   own: section({
-    endpoint: text({ ifEmpty: 'harmless', help: 'Show only tunnels of this endpoint.' }),
+    endpoint: text({ ifEmpty: 'harmless', help: "Show only this endpoint's tunnels." }),
     ...search,
   }),
   query: ({ search: q, endpoint, tenant, node }) => ({
@@ -188,10 +190,11 @@ const tunnels = listCommand({
 
 const agents = listCommand({
   word: 'agents',
-  summary: 'Show the agents of the cluster, also those that are gone',
+  summary: "List the cluster's agents, including offline ones",
   description:
-    'Shows enrolled agents, and agents with ordinary tokens by the name that they announce. ' +
-    '--search finds names, versions, platforms, addresses, labels (region=eu) and endpoints.',
+    'Lists enrolled agents, and agents with ordinary tokens under the name they announce. ' +
+      '--search matches names, versions, platforms, addresses, labels (region=eu) and ' +
+      'endpoints.',
   examples: [
     'piko status agents --output table',
     'piko status agents --state gone --search fleet=pumps',
@@ -232,8 +235,8 @@ const agents = listCommand({
 
 const blocks = listCommand({
   word: 'blocks',
-  summary: 'Show the blocked endpoints',
-  description: 'Shows the endpoints that "piko admin block" took out of service, and until when.',
+  summary: 'List blocked endpoints',
+  description: 'Lists the endpoints blocked by "piko admin block", and when each block expires.',
   examples: ['piko status blocks --output table'],
   own: section({}),
   headings: ['ENDPOINT', 'TENANT', 'SINCE', 'UNTIL', 'REASON'],
@@ -248,8 +251,8 @@ const blocks = listCommand({
 
 const captures = listCommand({
   word: 'captures',
-  summary: 'Show which endpoints are or were captured',
-  description: 'Shows the captures that "piko admin capture" started within the last hour.',
+  summary: 'List running and recent captures',
+  description: 'Lists the captures started by "piko admin capture" in the last hour.',
   examples: ['piko status captures --output table'],
   own: section({}),
   headings: ['ENDPOINT', 'TENANT', 'RUNNING', 'SINCE', 'UNTIL'],
@@ -267,10 +270,10 @@ const capture = listCommand({
   arguments: '<endpoint>',
   path: ([id = '']) => `endpoints/${encodeURIComponent(id)}/capture`,
   list: 'requests',
-  summary: 'Show the requests that a capture recorded',
+  summary: 'Show the requests recorded by a capture',
   description:
-    'Shows the requests of an endpoint that "piko admin capture" recorded. JSON and YAML also ' +
-    'have the headers, and bodies where they were recorded.',
+    'Shows the requests that "piko admin capture" recorded for an endpoint. JSON and YAML ' +
+      'output also include the headers, and any recorded bodies.',
   examples: [
     'piko status capture orders --output table',
     'piko status capture orders --output json',
@@ -292,8 +295,8 @@ const capture = listCommand({
 const revocations = listCommand({
   word: 'revocations',
   path: 'tokens/revocations',
-  summary: 'Show the revoked tokens',
-  description: 'Shows the tokens that "piko admin revoke" revoked.',
+  summary: 'List token revocations',
+  description: 'Lists the revocations created by "piko admin revoke".',
   examples: ['piko status revocations --output table'],
   own: section({}),
   headings: ['ID', 'SINCE', 'EXPIRES'],
@@ -302,8 +305,8 @@ const revocations = listCommand({
 
 const certificates = listCommand({
   word: 'certificates',
-  summary: 'Show the automatic certificates, and why an order fails',
-  description: "Shows each name with its state, its next order, and the authority's last error.",
+  summary: 'List automatic certificates and their order status',
+  description: "Lists each name with its state, its next order attempt and the CA's last error.",
   examples: ['piko status certificates --output table'],
   own: section({}),
   headings: ['NAME', 'STATE', 'EXPIRES', 'NEXT ATTEMPT', 'LAST ERROR'],

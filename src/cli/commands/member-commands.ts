@@ -9,10 +9,10 @@ import { adminCommand } from './admin-commands.ts'
 const list = defineCommand({
   words: ['status', 'members'],
   arguments: '',
-  summary: 'Show the nodes that count for a majority',
+  summary: 'List the nodes that count toward quorum',
   description:
-    'Without state_url, only a majority of these nodes enrolls, approves and clears agents. ' +
-    'Half of them are enough if the first one is among them.',
+    'Without state_url, enrolling, approving and clearing agents requires a quorum: a ' +
+      'majority of these nodes, or exactly half if that includes the first one.',
   examples: ['piko status members --output table'],
   root: apiConfig,
   own: NO_FLAGS,
@@ -21,7 +21,7 @@ const list = defineCommand({
     const value = (await callApi(config, call)) as MembersDocument
     const rows = value.members.map(({ id, present }) => [id, present ? 'yes' : 'no'])
     context.print(renderStatus({ value, headings: ['NODE', 'PRESENT'], rows }, config.output))
-    if (!value.has_majority) context.warn('piko: warning: the node reaches no majority\n')
+    if (!value.has_majority) context.warn('piko: warning: the node cannot reach a quorum\n')
     return ExitCode.ok
   },
 })
@@ -29,11 +29,11 @@ const list = defineCommand({
 const forget = adminCommand({
   word: 'forget-members',
   arguments: '',
-  summary: 'Stop counting the nodes that are gone for good',
+  summary: 'Remove permanently lost nodes from the quorum',
   description:
-    'The nodes that answer become the only members, and enroll agents again. Make sure that the ' +
-    'absent nodes of "piko status members" do not run: if they are only cut off, both sides ' +
-    'enroll agents, and may give a name away twice.',
+    'The nodes that respond become the only members, so they can enroll agents again. Make ' +
+      'sure that the nodes absent in "piko status members" are not running: if they are only ' +
+      'partitioned, both sides will enroll agents and may assign the same name twice.',
   examples: ['piko admin forget-members'],
   own: NO_FLAGS,
   call: () => ({ what: 'forget the absent members', method: 'POST', path: 'members/forget' }),

@@ -9,12 +9,12 @@ import { listCommand } from './list-commands.ts'
 
 const list = listCommand({
   word: 'ports',
-  summary: 'Show the TCP ports that lead to endpoints',
-  description: 'Shows the open ports of the range, and the fixed ports of the node that is asked.',
+  summary: 'List the TCP ports that forward to endpoints',
+  description: 'Lists the open ports in the port range, and the fixed ports of the queried node.',
   examples: ['piko status ports --output table'],
   own: section({
-    endpoint: text({ ifEmpty: 'harmless', help: 'Show only those of this endpoint.' }),
-    tenant: text({ ifEmpty: 'harmless', help: 'Show only those of this tenant.' }),
+    endpoint: text({ ifEmpty: 'harmless', help: 'Filter by endpoint.' }),
+    tenant: text({ ifEmpty: 'harmless', help: 'Filter by tenant.' }),
   }),
   query: (own) => own,
   headings: ['PORT', 'ENDPOINT', 'TENANT', 'FROM', 'UNTIL', 'SOURCE', 'CAUSE'],
@@ -34,17 +34,18 @@ const open = adminCommand({
   arguments: '<endpoint>',
   summary: 'Open a TCP port for an endpoint, for clients such as ssh',
   description:
-    'All nodes listen on a port of proxy.tcp_port_range; the command prints its host and number. ' +
-    'Its clients have no token. If the endpoint needs one, say who may connect with --networks ' +
-    'or --public.',
+    'All nodes listen on a port from proxy.tcp_port_range, and the command prints its host ' +
+      'and number. Clients on this port send no token, so if the endpoint requires one, ' +
+      'specify who may connect with --networks or --public.',
   examples: ['piko admin port open pump-17--ssh --for 1h --networks 203.0.113.0/24'],
   own: section({
     for: text({
       ifEmpty: 'refused',
-      help: 'For how long, such as 1h; at most a year. Without it, until the port is closed.',
+      help: 'How long the port stays open, such as 1h; at most a year. By default, until it is ' +
+        'closed.',
     }),
-    networks: networks({ ifEmpty: 'refused', help: 'Addresses or networks that may connect.' }),
-    public: flag({ help: 'Everybody may connect.' }),
+    networks: networks({ ifEmpty: 'refused', help: 'IP addresses or CIDR ranges that may connect.' }),
+    public: flag({ help: 'Allow anyone to connect.' }),
     tenant: text({ ifEmpty: 'refused', help: 'Tenant of the endpoint.' }),
   }),
   call: ({ positionals: [id = ''], own }) => ({
@@ -64,7 +65,7 @@ const close = adminCommand({
   word: 'port close',
   arguments: '<port>',
   summary: 'Close a TCP port',
-  description: 'Its connections end, and its number rests for an hour.',
+  description: "Closes the port's connections. Its number is not reused for an hour.",
   examples: ['piko admin port close 20417'],
   own: section({}),
   call: ({ positionals: [port = ''] }) => ({

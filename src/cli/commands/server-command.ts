@@ -9,8 +9,8 @@ const serverCommand = defineCommand({
   arguments: '',
   summary: 'Run a Piko node',
   description:
-    'Runs a node: clients send requests to its proxy port, agents and SDK programs connect to ' +
-    'its upstream port, operators use its admin port. SIGTERM and Ctrl-C let requests finish.',
+    'Runs a node. Clients use its proxy port, agents and SDK programs its upstream port, and ' +
+      'operators its admin port. SIGTERM and Ctrl-C trigger a graceful shutdown.',
   examples: [
     'piko server',
     'piko server --config.path /etc/piko/server.yaml --config.expand-env',

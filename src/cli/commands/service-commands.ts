@@ -15,12 +15,12 @@ const tenant = text({ ifEmpty: 'refused', help: 'Tenant of the network service a
 
 const list = listCommand({
   word: 'services',
-  summary: 'Show the network services',
-  description: 'A network service is online while an agent of its network reaches its target.',
+  summary: 'List network services',
+  description: 'A network service is online while an agent in its network can reach its target.',
   examples: ['piko status services --via site-a --output table'],
   own: section({
-    via: text({ ifEmpty: 'harmless', help: 'Show only those of this network.' }),
-    tenant: text({ ifEmpty: 'harmless', help: 'Show only those of this tenant.' }),
+    via: text({ ifEmpty: 'harmless', help: 'Filter by network.' }),
+    tenant: text({ ifEmpty: 'harmless', help: 'Filter by tenant.' }),
   }),
   query: (own) => ({ limit: '1000', ...own }),
   headings: ['SERVICE', 'TENANT', 'STATE', 'VIA', 'TARGET', 'PROTOCOL', 'CAUSE'],
@@ -38,10 +38,10 @@ const list = listCommand({
 const create = adminCommand({
   word: 'service create',
   arguments: '<endpoint>',
-  summary: 'Make a target in the network of an agent an endpoint',
+  summary: "Expose a target in an agent's network as an endpoint",
   description:
-    'The endpoint has domains, rules of access and metrics like any other. The agent of the ' +
-    'network (piko agent network) has to allow the target.',
+    "The endpoint has domains, access rules and metrics like any other. The network's agent " +
+      '(piko agent network) must allow the target.',
   examples: [
     'piko admin service create acme-db --via site-a --target 10.0.0.7:5432 --protocol tcp',
     'piko admin service create acme-wiki --via site-a --target wiki.corp.example:80',
@@ -49,35 +49,35 @@ const create = adminCommand({
   ],
   own: section({
     via: text({ help: 'Endpoint of the network agent.', required: true }),
-    target: text({ help: `Where the agent connects to: ${TARGET_FORMS}.`, required: true }),
+    target: text({ help: `Address that the agent connects to: ${TARGET_FORMS}.`, required: true }),
     protocol: choice(['http', 'https', 'tcp'], {
-      help: 'Protocol of the target. With tcp, it takes no HTTP requests.',
+      help: 'Protocol of the target. With tcp, the endpoint accepts no HTTP requests.',
       default: 'http',
     }),
     host: text({
       ifEmpty: 'refused',
       allowed: 'preserve, rewrite, or a host such as app.internal:8080',
       help:
-        'The Host that the target gets. preserve: that of the client, the default for http. ' +
-        'rewrite: the server name or the target, the default for https.',
+        "Host header sent to the target. preserve: the client's Host (default for http). " +
+          'rewrite: the server name or the target (default for https).',
     }),
     serverName: text({
       ifEmpty: 'refused',
-      help: 'For https: name that the certificate must have, if it is not that of the target.',
+      help: 'For https: name to verify in the certificate, if it differs from the target.',
     }),
     rootCas: path({
       ifEmpty: 'refused',
-      help: 'For https: PEM file with the authorities, in place of those that the agent trusts.',
+      help: "For https: PEM file of CA certificates to trust instead of the agent's.",
     }),
     insecureSkipVerify: flag({
-      help: 'For https: accept any certificate. A machine in the middle can then read everything.',
+      help: 'For https: accept any certificate. This allows man-in-the-middle attacks.',
     }),
     tenant,
-    replace: flag({ help: 'Replace a network service of that name.' }),
+    replace: flag({ help: 'Replace an existing network service with the same name.' }),
   }),
   call: ({ positionals: [id = ''], own }) => {
     const { via, target, protocol, host, serverName, rootCas } = own
-    // Older nodes refuse members that they do not know.
+    // Omit unset properties, because older nodes reject unknown ones.
     const settings = {
       via,
       target,
@@ -101,7 +101,7 @@ const remove = adminCommand({
   word: 'service delete',
   arguments: '<endpoint>',
   summary: 'Delete a network service',
-  description: 'Its open connections end.',
+  description: 'Its open connections are closed.',
   examples: ['piko admin service delete acme-db'],
   own: section({ tenant }),
   call: ({ positionals: [id = ''], own }) => ({

@@ -34,7 +34,7 @@ async function piko(line: string, url?: string) {
   return { code, stdout, stderr }
 }
 
-test('status: a token comes from a flag or a file, and a refusal gives its reason', async () => {
+test('status: the token is read from a flag or a file, and a rejection shows its reason', async () => {
   const server = createServer((request, response) => {
     const isIn = request.headers.authorization === 'Bearer s3cret'
     response.writeHead(isIn ? 200 : 401).end(isIn ? '{}' : '{"error":"invalid token"}')
@@ -144,7 +144,7 @@ const ENTRIES = [
 ]
 
 /** What `piko server status` of Piko v0.9.0 (Go) prints. */
-test('gossip nodes prints what the Go Piko prints, expiry included', async () => {
+test("gossip nodes matches the Go Piko's output, including the expiry", async () => {
   const { url } = await adminPort({ '/status/gossip/nodes': [GOSSIP_N2, GOSSIP_N1] })
   expect((await piko('status gossip nodes', url)).stdout).toBe(
     `nodes:
@@ -175,7 +175,7 @@ test('gossip nodes prints what the Go Piko prints, expiry included', async () =>
   )
 })
 
-test('gossip node prints what the Go Piko prints', async () => {
+test("gossip node matches the Go Piko's output", async () => {
   const { url } = await adminPort({
     '/status/gossip/nodes/n1': { ...GOSSIP_N1, Entries: ENTRIES },
   })
@@ -230,7 +230,7 @@ test('gossip nodes: older nodes report neither expiry nor internal entries', asy
   expect((await piko('status gossip nodes --output table', url)).stdout).toMatch(/false {3}-\n$/)
 })
 
-test('gossip nodes: an expiry that is not a time is printed as a quoted text', async () => {
+test('gossip nodes: an expiry that is not a timestamp is printed as a quoted string', async () => {
   const about = { ...GOSSIP_N1, expiry: '2026\n- id: n9' }
   const { url } = await adminPort({ '/status/gossip/nodes': [about] })
   const { stdout } = await piko('status gossip nodes', url)
@@ -252,7 +252,7 @@ test.each([
   expect(JSON.parse(stdout)).toEqual(endpoints)
 })
 
-test('upstream endpoints shows the number of upstreams for endpoints with any name', async () => {
+test('upstream endpoints shows upstream counts for endpoints with unusual names', async () => {
   const { url } = await adminPort({
     '/status/upstream/endpoints': '{"shop":2,"__proto__":1}',
   })
@@ -269,7 +269,7 @@ test('cluster node prints an empty map for a node without endpoints', async () =
 })
 
 test.each(['status proxy endpoints', 'server status proxy endpoints'])(
-  '%s prints the addresses of the upstreams below each endpoint',
+  '%s prints the upstream addresses under each endpoint',
   async (line) => {
     const { url } = await adminPort({
       '/status/upstream/endpoints?verbose': {
@@ -289,7 +289,7 @@ test.each(['status proxy endpoints', 'server status proxy endpoints'])(
   },
 )
 
-test('proxy endpoints --verbose prints all that is known of each upstream', async () => {
+test('proxy endpoints --verbose prints all details of each upstream', async () => {
   const upstreams = { wiki: [{ remote_addr: '172.18.0.8:40002' }] }
   const { url } = await adminPort({ '/status/upstream/endpoints?verbose': upstreams })
   const { stdout } = await piko('status proxy endpoints --verbose --output json', url)
@@ -304,7 +304,7 @@ test('proxy endpoints prints an empty map for a node without upstreams', async (
 test.each([
   ['status proxy endpoints', 'proxy endpoints'],
   ['status upstream endpoints --verbose', 'upstream endpoints'],
-])('%s says what to do about a node that tells numbers only', async (line, what) => {
+])('%s suggests an alternative if the node only reports counts', async (line, what) => {
   const { url } = await adminPort({ '/status/upstream/endpoints?verbose': { shop: 2 } })
   expect(await piko(line, url)).toEqual({
     code: 1,
@@ -315,11 +315,11 @@ test.each([
   })
 })
 
-test('upstream endpoints --verbose shows each upstream with its part of the requests', async () => {
+test("upstream endpoints --verbose shows each upstream's share of the requests", async () => {
   const { url } = await adminPort({
     '/status/upstream/endpoints?verbose': {
       shop: [{ remote_addr: '192.0.2.7:50000', affinity: 'mcp', share: 0.125 }],
-      // Of an older node.
+      // As reported by an older node.
       wiki: [{ remote_addr: '192.0.2.7:50001' }],
     },
   })
@@ -332,7 +332,7 @@ wiki       192.0.2.7:50001   -          -
   )
 })
 
-test('status: --forward names the node that responds', async () => {
+test('status: --forward selects the node that responds', async () => {
   const { url, asked } = await adminPort(NODES)
   expect(await piko('status cluster nodes --forward n2', url)).toMatchObject({ code: 0 })
   expect(asked).toEqual(['/status/cluster/nodes?forward=n2'])
@@ -355,7 +355,7 @@ test.each([
     'status cluster nodes --forward n9',
     'failed to get cluster nodes: request: bad status: 404 (no node "n9" to forward to)',
   ],
-])('%s fails with what was answered', async (line, message) => {
+])("%s fails with the server's response", async (line, message) => {
   const { url } = await adminPort({})
   expect(await piko(line, url)).toEqual({ code: 1, stdout: '', stderr: `piko: ${message}\n` })
 })
@@ -367,7 +367,7 @@ test.each([
   ['{"error":7}', ''],
   ['null', ''],
   ['<html>', ''],
-])('the reason in the error response %s is shown, if there is one', async (body, shown) => {
+])('the reason in the error response %s is shown, if present', async (body, shown) => {
   const server = createServer((_, response) => void response.writeHead(403).end(body))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   onTestFinished(() => void server.close())
@@ -376,7 +376,7 @@ test.each([
   expect(stderr).toBe(`piko: failed to get cluster nodes: request: bad status: 403${shown}\n`)
 })
 
-test('status: a port where nothing listens is explained', async () => {
+test('status: a refused connection produces a helpful error', async () => {
   const server = createServer()
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const { port } = server.address() as AddressInfo
@@ -390,7 +390,7 @@ test('status: a port where nothing listens is explained', async () => {
   )
 })
 
-test('status: a response that is not JSON does not come from an admin port', async () => {
+test('status: a non-JSON response is reported as not coming from an admin port', async () => {
   const { url } = await adminPort({ '/status/cluster/nodes': '<html>' })
   const { code, stderr } = await piko('status cluster nodes', url)
   expect(code).toBe(1)
@@ -401,7 +401,7 @@ test.each([
   ['status', 'status cluster nodes '],
   ['server status', 'server status cluster nodes '],
   ['status cluster', 'status cluster node '],
-])('piko %s lists its commands with the same first words', async (line, row) => {
+])('piko %s lists its subcommands under the same prefix', async (line, row) => {
   expect((await piko(line)).stdout).toContain(`  ${row}`)
 })
 
@@ -415,7 +415,7 @@ test.each([
     'status cluster node',
     '<id|local> is missing; usage: piko status cluster node <id|local> [flags]',
   ],
-])('%s is refused', async (line, message) => {
+])('%s is rejected', async (line, message) => {
   const { code, stderr } = await piko(`${line} --output json`)
   expect(stderr).toContain(message)
   expect(code).toBe(2)

@@ -39,7 +39,9 @@ interface StatusCommandOptions<Own extends Section> {
   readonly ask: (invocation: Invocation<typeof statusConfig, Own>) => Promise<StatusDocument>
 }
 
-/** Defines `piko status …` with the alias `piko server status …`, its name in the Go Piko. */
+/**
+ * Defines a `piko status …` command with the alias `piko server status …`, its name in the Go Piko.
+ */
 function statusCommand<Own extends Section>(options: StatusCommandOptions<Own>): Command {
   const { ask, words, ...texts } = options
   return defineCommand({
@@ -60,9 +62,9 @@ const clusterNodes = statusCommand({
   arguments: '',
   summary: 'Show the nodes of the cluster',
   description:
-    'Shows every node that the queried node knows, with its numbers of endpoints and upstreams. ' +
-    'The status of a node is active, unreachable (it does not respond) or left (it was shut ' +
-    'down). Unreachable and left nodes are removed from the list after a minute.',
+    'Shows every node known to the queried node, with its endpoint and upstream counts. A ' +
+      "node's status is active, unreachable (not responding) or left (shut down). Unreachable " +
+      'and left nodes are removed from the list after a minute.',
   examples: [
     'piko status cluster nodes --output table',
     'piko status cluster nodes --status unreachable',
@@ -113,7 +115,7 @@ const gossipNode = statusCommand({
   arguments: '<id>',
   summary: 'Show the gossip entries of a node',
   description:
-    'Shows the entries of one node as the queried node has them, including deleted ones.',
+    "Shows the queried node's copy of one node's gossip entries, including tombstones.",
   examples: ['piko status gossip node n2', 'piko status gossip node n2 --forward n3'],
   own: NO_FLAGS,
   async ask({ config, positionals }) {
@@ -130,7 +132,7 @@ const gossipNode = statusCommand({
 const upstreamEndpoints = statusCommand({
   words: ['upstream', 'endpoints'],
   arguments: '',
-  summary: 'Show the endpoints of a node and their upstreams',
+  summary: "Show a node's endpoints and upstream counts",
   description:
     'Shows the endpoints with upstreams connected to the queried node, and the number of ' +
     'upstreams of each. Use --forward for the upstreams of another node.',
@@ -151,7 +153,7 @@ const upstreamEndpoints = statusCommand({
 const proxyEndpoints = statusCommand({
   words: ['proxy', 'endpoints'],
   arguments: '',
-  summary: 'Show the endpoints of a node and the addresses of their upstreams',
+  summary: "Show a node's endpoints and upstream addresses",
   description:
     'Shows the endpoints with upstreams connected to the queried node, and the address of each ' +
     'upstream. "upstream endpoints" shows the number of upstreams.',
@@ -165,7 +167,7 @@ const proxyEndpoints = statusCommand({
   },
 })
 
-/** Each upstream of each endpoint. The Go Piko and older nodes report only their number. */
+/** Fetches the upstreams of every endpoint. The Go Piko and older nodes only report counts. */
 async function askUpstreams(config: StatusConfig, what: string): Promise<EndpointUpstreams> {
   const status = await askStatus(config, { what, path: 'upstream/endpoints?verbose' })
   const upstreams = status as EndpointUpstreams

@@ -12,14 +12,14 @@ import { testClusterConfig } from '../test-cluster/settings.ts'
 const testClusterCommand = defineCommand({
   words: ['test', 'cluster'],
   arguments: '',
-  summary: 'Run a cluster on this machine, for experiments',
+  summary: 'Run a local cluster for experiments',
   description:
-    'Starts several nodes as separate processes at free ports, and a load balancer at the usual ' +
-    'ports, which sends each connection to the next ready node. Agents, clients and status ' +
-    'commands connect to the balancer as to a single node. ' +
-    'To see how the cluster handles a failure, kill a node: its process id is shown. Ctrl-C ' +
-    'stops all nodes. SIGHUP reloads the file of --config.path and starts or stops nodes to ' +
-    'match its number of nodes; without a file SIGHUP stops the cluster.',
+    'Starts several nodes as separate processes on free ports, and a load balancer on the ' +
+      'default ports that sends each connection to the next ready node. Agents, clients and ' +
+      'status commands use the balancer like a single node. To see how the cluster handles a ' +
+      'failure, kill a node using the process id shown. Ctrl-C stops all nodes. SIGHUP reloads ' +
+      'the --config.path file and starts or stops nodes to match its node count; without a ' +
+      'file, SIGHUP stops the cluster.',
   examples: [
     'piko test cluster',
     'piko agent http my-endpoint 3000              # in another terminal, as with one node',
@@ -35,7 +35,7 @@ const testClusterCommand = defineCommand({
     const cluster = new TestCluster(config, thisProgram(), say)
     try {
       const started = cluster.start().then((addresses) => say(summaryOf(config.nodes, addresses)))
-      // Reloads run one after another, the first when all nodes have started.
+      // Reloads run one at a time, starting once all nodes are up.
       const queue = new SerialQueue()
       void queue.run(async () => started.catch(() => {}))
       const reload = async (): Promise<void> => {
@@ -56,9 +56,9 @@ const testClusterCommand = defineCommand({
   },
 })
 
-/** The command that started this program. */
+/** Returns the command that started this program. */
 function thisProgram(): readonly [string, ...string[]] {
-  // A single executable contains the program, so that no script is named.
+  // A standalone executable embeds the program, so there is no script argument.
   if (isSea()) return [process.execPath]
   return [process.execPath, ...process.execArgv, process.argv[1] as string]
 }

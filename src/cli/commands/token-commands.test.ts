@@ -9,7 +9,7 @@ import { StaticKeys } from '../../auth/key-sources.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { run } from '../run.ts'
 
-/** The commands that create keys and tokens, held against the verification of a node. */
+/** Tests the key and token commands against a node's token verifier. */
 
 async function piko(...argv: string[]) {
   let stdout = ''
@@ -51,7 +51,7 @@ test.each([
   ['ES256', 'jwks', (text: string) => parseJwks(text).keys],
   ['EdDSA', 'jwks', (text: string) => parseJwks(text).keys],
 ])(
-  'a node accepts tokens of an %s key by its public half (%s)',
+  'a node verifies tokens from an %s key using its public key (%s)',
   async (algorithm, output, read) => {
     const file = folder()
     const made = await piko(
@@ -87,7 +87,7 @@ test.each([
   },
 )
 
-test('a secret signs and verifies; without limits its tokens permit all endpoints', async () => {
+test('an HMAC secret both signs and verifies, and an unrestricted token allows all endpoints', async () => {
   const file = folder()
   expect(await piko('key', 'generate', file('k'), '--algorithm', 'hs256')).toMatchObject({
     code: 0,
@@ -106,7 +106,7 @@ test('a secret signs and verifies; without limits its tokens permit all endpoint
   expect(JSON.parse(other.stdout)).toMatchObject({ signature: 'invalid', claims: { aud: 'admin' } })
 })
 
-test('a key is never replaced, and mistakes are explained', async () => {
+test('a key file is never overwritten, and usage errors are explained', async () => {
   const file = folder()
   const stderr = async (...argv: string[]) => (await piko(...argv)).stderr
   await piko('key', 'generate', file('k'))
@@ -121,7 +121,7 @@ test('a key is never replaced, and mistakes are explained', async () => {
   expect(await stderr('token', 'inspect', 'a.b.c')).toBe('piko: this is not a token (JWT)\n')
 })
 
-test('token inspect: a token that has expired, and one that no node can read', async () => {
+test('token inspect reports an expired token and a malformed one', async () => {
   const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
   const inspect = async (claims: object) => {
     const token = `${part({ alg: 'HS256' })}.${part(claims)}.AAAA`
@@ -140,7 +140,7 @@ test.each([
   ['--listen', ''],
   ['--connect', ''],
   ['--tenant', ''],
-])('token create refuses %s "%s", which would permit everything', async (flag, value) => {
+])('token create rejects %s "%s", which would allow everything', async (flag, value) => {
   const { code, stdout, stderr } = await piko(
     'token',
     'create',

@@ -18,46 +18,46 @@ const tokenFlags = section({
     'key',
     secret({
       ifEmpty: 'harmless',
-      help: 'Key that signs the token: a private key in PEM, or an HMAC secret.',
+      help: 'Signing key: a PEM private key or an HMAC secret.',
     }),
   ),
   sub: text({
     ifEmpty: 'refused',
-    help: 'Subject: the device, customer or person that gets the token.',
+    help: 'Subject: the device, customer or person that the token is for.',
   }),
   expiresInMs: duration({
     default: '24h',
     max: '87600h',
-    help: 'How long the token is valid. 0 is without end.',
+    help: 'How long the token is valid. 0 means it never expires.',
   }),
   endpoints: list({
     ifEmpty: 'refused',
-    help: 'Endpoints that it permits, or beginnings of them with an asterisk.',
+    help: 'Endpoints that the token allows: ids, or prefixes ending in *.',
   }),
   listen: list({
     ifEmpty: 'refused',
-    help: 'Endpoints that it may register for, instead of --endpoints.',
+    help: 'Endpoints that the token may listen on. Overrides --endpoints.',
   }),
   connect: list({
     ifEmpty: 'refused',
-    help: 'Endpoints that it may send requests to, instead of --endpoints.',
+    help: 'Endpoints that the token may send requests to. Overrides --endpoints.',
   }),
   link: text({
     ifEmpty: 'refused',
-    help: 'URL of the one endpoint in --connect. Prints a link that opens it in a browser.',
+    help: 'URL of the single endpoint in --connect. Prints a share link that opens it in a browser.',
   }),
-  hosts: list({ ifEmpty: 'harmless', help: 'Hosts that listeners may claim with it.' }),
+  hosts: list({ ifEmpty: 'harmless', help: 'Hosts that listeners with this token may claim.' }),
   targets: allowList({
     ifEmpty: 'refused',
-    help: 'The only targets in the network of an agent that it may ask for. By default all.',
+    help: "Restrict the token to these targets in an agent's network. By default, all are allowed.",
   }),
-  admin: choice(['none', 'read', 'write'], { help: 'What it permits on the admin port.' }),
-  tenant: text({ ifEmpty: 'refused', help: 'The only tenant that it is valid for.' }),
-  audience: text({ ifEmpty: 'harmless', help: 'Claim aud, for ports with auth.audience.' }),
-  issuer: text({ ifEmpty: 'harmless', help: 'Claim iss, for ports with auth.issuer.' }),
+  admin: choice(['none', 'read', 'write'], { help: 'Access to the admin port.' }),
+  tenant: text({ ifEmpty: 'refused', help: 'Restrict the token to this tenant.' }),
+  audience: text({ ifEmpty: 'harmless', help: 'The aud claim, for ports with auth.audience.' }),
+  issuer: text({ ifEmpty: 'harmless', help: 'The iss claim, for ports with auth.issuer.' }),
   jti: text({
     ifEmpty: 'harmless',
-    help: 'Id by which the token can be revoked; by default a random one.',
+    help: 'Token id, used to revoke it. Random by default.',
   }),
 })
 
@@ -66,8 +66,8 @@ const tokenCreate = definePlainCommand({
   arguments: '',
   summary: 'Create a token for an agent, a client or an operator',
   description:
-    'Signs a token with your key and prints it. "piko key generate" creates the key. Without ' +
-    '--endpoints, --listen, --connect and --admin the token permits all endpoints.',
+    'Signs a token with your key and prints it. Create the key with "piko key generate". ' +
+      'Without --endpoints, --listen, --connect or --admin, the token allows all endpoints.',
   examples: [
     'piko token create --key-file signing.pem --sub device-17 --endpoints orders',
     'piko token create --key-file admin.key --admin read --expires-in 1h',
@@ -90,7 +90,7 @@ const tokenCreate = definePlainCommand({
   },
 })
 
-/** The claims in the order of RFC 7519; those without a value are left out. */
+/** Builds the claims in RFC 7519 order, omitting empty ones. */
 function claimsOf(own: ConfigOf<typeof tokenFlags>, nowMs: number) {
   const issuedAt = Math.floor(nowMs / 1_000)
   const { endpoints, listen, connect, hosts, targets, tenant, admin, expiresInMs } = own
@@ -118,7 +118,7 @@ function linkUrl(written: string): URL {
   if (url === undefined || !(url.protocol === 'https:' || isLocal)) {
     throw new UsageError('--link must be an https URL, such as https://shop.piko.example.com/')
   }
-  if (url.searchParams.has(LINK_PARAMETER)) throw new UsageError('--link is a link already')
+  if (url.searchParams.has(LINK_PARAMETER)) throw new UsageError('--link is already a share link')
   return url
 }
 
@@ -128,14 +128,14 @@ function asLink(claims: ReturnType<typeof claimsOf>, own: ConfigOf<typeof tokenF
   const link = { ...claims, piko: { ...piko, connect: own.connect[0], link: url.hostname } }
   if (own.connect.length === 1 && readLink(link) !== undefined) return link
   throw new UsageError(
-    'a link opens one endpoint at one host name: give --connect with that endpoint, no ' +
-      'asterisk, and no other permission',
+    'a link opens one endpoint at one host name: set --connect to that endpoint, with no ' +
+      'wildcard and no other permission',
   )
 }
 
 function withToken(url: URL, token: string): string {
   if (token.length > LINK_CHARACTERS_MAX) {
-    throw new UsageError(`a link's token has at most ${LINK_CHARACTERS_MAX} characters`)
+    throw new UsageError(`a link's token must be at most ${LINK_CHARACTERS_MAX} characters long`)
   }
   url.search += `${url.search === '' ? '' : '&'}${LINK_PARAMETER}=${token}`
   return url.href
@@ -149,10 +149,10 @@ function filled(values: Readonly<Record<string, object | string>>): Record<strin
 const tokenInspect = definePlainCommand({
   words: ['token', 'inspect'],
   arguments: '<token|file>',
-  summary: 'Show what a token says, and until when it is valid',
+  summary: "Show a token's claims and expiry",
   description:
-    'Takes a token, a link or the file that holds it. With a key it checks the signature, too. ' +
-    'The claim piko says what the token permits.',
+    'Accepts a token, a share link, or a file containing either. Given a key, it also ' +
+      "verifies the signature. The piko claim holds the token's permissions.",
   examples: [
     'piko token inspect /run/secrets/piko-token',
     'piko token inspect agent.token --key-file signing.pem',
@@ -162,13 +162,13 @@ const tokenInspect = definePlainCommand({
       'key',
       secret({
         ifEmpty: 'refused',
-        help: 'Key that verifies the token: in PEM, a key set (JWKS) or an HMAC secret.',
+        help: 'Verification key: PEM, a key set (JWKS) or an HMAC secret.',
       }),
     ),
-    output: choice(['yaml', 'json', 'table'], { help: 'Format of the output.' }),
+    output: choice(['yaml', 'json', 'table'], { help: 'Output format.' }),
   }),
   async run({ own, positionals, context }) {
-    // Every user of the host can read the command line.
+    // Hide the token from the process title, which any user on the host can read.
     context.rename?.('piko token inspect')
     const token = tokenOf(positionals[0] as string)
     const { reportToken } = await import('../tokens/token-report.ts')
@@ -186,14 +186,14 @@ const tokenInspect = definePlainCommand({
 
 const TOKEN = /^[\w-]+\.[\w-]+\.[\w-]*$/
 
-/** The argument, or the content of the file that it names. */
+/** Extracts the token from the argument, which may be a token, a share link or a file path. */
 function tokenOf(argument: string): string {
   const content = readValueFile(argument)
   const written = bareToken('text' in content ? content.text : argument)
   const inLink = URL.canParse(written) ? new URL(written).searchParams.get(LINK_PARAMETER) : null
   if (inLink !== null) return inLink
   if ('text' in content || TOKEN.test(written)) return written
-  throw new UsageError(`this is neither a token nor the path of a file with one`)
+  throw new UsageError('the argument is neither a token nor the path of a file containing one')
 }
 
 export const COMMANDS: readonly Command[] = [tokenCreate, tokenInspect]

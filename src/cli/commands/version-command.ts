@@ -5,13 +5,14 @@ import { ExitCode } from '../exit-code.ts'
 const versionCommand: Command = {
   words: ['version'],
   arguments: '',
-  summary: 'Print the version and the commit of this program',
+  summary: 'Print the version and commit',
   description: 'Prints the version of this program and the commit that it was built from.',
   examples: ['piko version', 'piko --version'],
   sections: [],
   async execute(argv, context) {
     if (argv.length === 0) return run({ context })
-    // The reader of flags would be a fifth of this command's time. Here it explains the mistake.
+    // Load the flag parser only to report unexpected arguments. It would otherwise account for a
+    // fifth of this command's run time.
     const { definePlainCommand, NO_FLAGS } = await import('../command.ts')
     return definePlainCommand({ ...versionCommand, own: NO_FLAGS, run }).execute(argv, context)
   },

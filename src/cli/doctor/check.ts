@@ -3,21 +3,21 @@ import { describeError } from '../../std/errors.ts'
 
 /** The result of one check. */
 export interface Check {
-  /** One word: `dns`, `token`. */
+  /** The one-word name of the check, e.g. `dns` or `token`. */
   readonly check: string
-  /** A check is skipped when it depends on an earlier one that failed. */
+  /** A check is skipped if an earlier check that it depends on failed. */
   readonly status: 'ok' | 'warning' | 'error' | 'skipped'
   readonly detail: string
-  /** The operator's remedy for a failure. */
+  /** The suggested fix for a failure. */
   readonly advice?: string
 }
 
-/** Whether a check has failed; warnings are no failures. */
+/** Whether any check failed. Warnings do not count. */
 export function hasErrors(checks: readonly Check[]): boolean {
   return checks.some(({ status }) => status === 'error')
 }
 
-/** A check has failed; the message is the detail. */
+/** Thrown by a failed check. The message becomes the check's detail. */
 export class CheckError extends Error {
   override readonly name = 'CheckError'
   readonly advice: string | undefined
@@ -29,8 +29,8 @@ export class CheckError extends Error {
 }
 
 /**
- * Runs checks that depend on each other: after a failure the later ones are skipped. A check
- * returns its detail, or throws.
+ * Runs a sequence of dependent checks, skipping the rest after a failure. Each check returns its
+ * detail or throws.
  */
 export class CheckList {
   readonly checks: Check[] = []
@@ -51,7 +51,7 @@ export class CheckList {
 }
 
 /**
- * Formats the results for a terminal, with what to do below each failure:
+ * Formats the results for a terminal, with the suggested fix below each failure:
  *
  *     ok       tcp        connected to localhost:8001
  *     error    token      401: missing authorization

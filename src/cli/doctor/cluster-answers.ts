@@ -5,19 +5,22 @@ import { askStatus } from '../status/admin-client.ts'
 import type { ClusterNodeStatus } from '../status/status-documents.ts'
 import { CheckError, CheckList, type Check } from './check.ts'
 
-/** A node's report about itself and about the others. */
+/** A node's report on itself, and its view of the cluster. */
 export interface NodeAnswer {
   readonly id: string
-  /** The status of each node that it knows, by id. */
+  /** The status of each node that this node knows, by id. */
   readonly sees: ReadonlyMap<string, string>
-  /** Undefined for a node whose version has no report. */
+  /** Undefined if the node is too old to provide a report. */
   readonly report: ClockedReport | undefined
 }
 
-/** A report, and how far the node's clock is ahead of the clock of this machine. */
+/** A report plus the node's clock offset: how far it is ahead of this machine's clock. */
 export type ClockedReport = NodeReport & { readonly aheadMs: number }
 
-/** Asks a node, and through it every other node that it sees; `checks` says which responded. */
+/**
+ * Queries one node and, through it, every active node that it knows. `checks` records which nodes
+ * responded.
+ */
 export async function askCluster(
   target: AdminConfig,
 ): Promise<{ checks: readonly Check[]; answers: readonly NodeAnswer[] }> {
@@ -40,14 +43,15 @@ export async function askCluster(
   )
   return {
     checks: [...first, ...further.flat()],
-    // In the order of their ids, not in that of their responses.
+    // Sort by node id rather than by response order.
     answers: answers.toSorted((a, b) => (a.id < b.id ? -1 : 1)),
   }
 }
 
 /**
- * Asks another node through the first one. An admin port on loopback, as `piko init` sets it, is no
- * fault: if the first node does not reach it, that node asks at the gossip port.
+ * Queries another node through the first one. An admin port bound to loopback, as `piko init`
+ * configures it, is not an error: if the first node cannot reach it, it uses the gossip port
+ * instead.
  */
 async function askOther(target: AdminConfig, id: string): Promise<NodeAnswer> {
   try {
@@ -61,7 +65,10 @@ async function askOther(target: AdminConfig, id: string): Promise<NodeAnswer> {
   }
 }
 
-/** Undefined if the node's admin port is not on loopback, or if either node is before 0.4.0. */
+/**
+ * Queries a node whose admin port is bound to loopback. Returns undefined if it is not, or if
+ * either node is older than 0.4.0.
+ */
 async function askBehindLoopback(first: StatusTarget, id: string): Promise<NodeAnswer | undefined> {
   const [what, name] = [`the status of ${id}`, encodeURIComponent(id)]
   const node = (await askStatus(first, {
@@ -93,15 +100,21 @@ function statusesOf(nodes: unknown): ReadonlyMap<string, string> {
   return new Map((nodes as ClusterNodeStatus[]).map(({ id, status }) => [id, status]))
 }
 
-/** For a report that has just arrived: it was made about halfway since the request was sent. */
+/**
+ * Adds the clock offset to a report that has just arrived, assuming it was created halfway through
+ * the round trip.
+ */
 function clocked(report: NodeReport, sentMs: number): ClockedReport {
   return { ...report, aheadMs: Date.parse(report.time) - (sentMs + Date.now()) / 2 }
 }
 
-/** Nodes before 0.4.0 answer for another node, as when both advertise a loopback address. */
+/**
+ * Builds the error for a response from the wrong node. Before 0.4.0, a node can respond in place of
+ * another, e.g. when both advertise a loopback address.
+ */
 function misled(wanted: string, met: string): CheckError {
   return new CheckError(
-    `the address of the admin port of ${wanted} leads to ${met}`,
-    `set admin.advertise_addr of ${wanted} to an address that the other nodes reach`,
+    `the admin address of ${wanted} leads to ${met}`,
+    `set admin.advertise_addr on ${wanted} to an address that the other nodes can reach`,
   )
 }

@@ -34,7 +34,7 @@ function findingsOf(...answers: readonly NodeAnswer[]): string[] {
     .map(({ check, status, detail }) => `${status} ${check}: ${detail}`)
 }
 
-test('clusterChecks: a node that one of the others does not see', () => {
+test('clusterChecks: reports a node that another node does not see', () => {
   expect(findingsOf(node('n1', ['n2']), node('n2', ['n1']))).toEqual([])
   expect(
     findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1']), node('n3', ['n1', 'n2'])),
@@ -42,11 +42,11 @@ test('clusterChecks: a node that one of the others does not see', () => {
   expect(findingsOf(node('n1', ['n2 unreachable']))).toEqual(['error nodes: n2 is not seen by n1'])
 })
 
-test('clusterChecks: a node that left is not missed', () => {
+test('clusterChecks: a node that has left is not reported as missing', () => {
   expect(findingsOf(node('n1', ['n2', 'n3 left']), node('n2', ['n1']))).toEqual([])
 })
 
-test('clusterChecks: versions that differ, also of nodes that do not report theirs', () => {
+test('clusterChecks: reports version mismatches, including nodes that report no version', () => {
   const older = { ...node('n3', ['n1', 'n2']), report: undefined }
   expect(findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1', 'n3']), older)).toEqual([
     'warning versions: n1, n2: runs 1.0.0',
@@ -55,21 +55,21 @@ test('clusterChecks: versions that differ, also of nodes that do not report thei
   ])
 })
 
-test('clusterChecks: clocks are compared with each other, not with that of this machine', () => {
+test('clusterChecks: node clocks are compared with each other, not with the local clock', () => {
   const pair = (aheadMs: number) =>
     findingsOf(node('n1', ['n2'], { aheadMs: 600_000 }), node('n2', ['n1'], { aheadMs }))
   expect(pair(630_000)).toEqual([])
   expect(pair(720_000)).toEqual(['error clocks: the clock of n2 is 2m ahead of that of n1'])
 })
 
-test('clusterChecks: the same finding of several nodes is listed once', () => {
+test('clusterChecks: an identical finding on several nodes is listed once', () => {
   const report = { hmac_keys: [{ auth: 'proxy.auth', bytes: 31 }] }
   expect(findingsOf(node('n1', ['n2'], report), node('n2', ['n1'], report))).toEqual([
     'error keys: n1, n2: the HMAC key of proxy.auth has 31 bytes: tokens can be forged',
   ])
 })
 
-test('clusterChecks: storage is not ok for nodes that do not report theirs', () => {
+test('clusterChecks: the storage check does not pass for nodes that do not report storage', () => {
   expect(findingsOf(node('n1', [], { durable: undefined }))).toEqual([
     'skipped storage: n1: runs an older version, which does not report it',
   ])
@@ -78,7 +78,7 @@ test('clusterChecks: storage is not ok for nodes that do not report theirs', () 
 const problem = (code, since = 'T1') => ({ code, subject: '', text: 'bad', remedy: 'mend', since })
 
 test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
-  'clusterChecks: the problem %s is one finding, since the first node had it',
+  'clusterChecks: the problem %s is merged into one finding, dated from its first occurrence',
   (code) => {
     const checks = clusterChecks([
       node('n1', ['n2'], { problems: [problem(code, 'T2')] }),
@@ -94,13 +94,13 @@ test.each([...Object.keys(PROBLEM_CODES), 'of-a-later-release', 'constructor'])(
   },
 )
 
-test('clusterChecks: a clock that its node reports is not found a second time', () => {
+test('clusterChecks: clock skew that a node already reports is not reported twice', () => {
   const late = node('n2', ['n1'], { aheadMs: -600_000, problems: [problem('clock-skew')] })
   expect(findingsOf(node('n1', ['n2']), late)).toEqual([
     'error clocks: n2: bad (clock-skew, since T1)',
   ])
 })
 
-test('clusterChecks: without an answer nothing is ok', () => {
+test('clusterChecks: no check passes if no node responded', () => {
   expect(new Set(clusterChecks([]).map(({ status }) => status))).toEqual(new Set(['skipped']))
 })

@@ -5,7 +5,7 @@ import type { Check } from './check.ts'
 import type { ClockedReport, NodeAnswer } from './cluster-answers.ts'
 import { EXPIRES_SOON_MS, SKEW_MAX_MS } from './piko-checks.ts'
 
-/** A fault, without the name of its check. */
+/** A check result without the check's name. */
 type Finding = Omit<Check, 'check'>
 type Report = ClockedReport & { readonly id: string }
 
@@ -14,10 +14,13 @@ const NOT_REPORTED: Finding = {
   detail: 'runs an older version, which does not report it',
 }
 
-/** Further endpoints of a finding are counted only. */
+/** Maximum number of endpoints named in a finding. The rest are only counted. */
 const NAMES_MAX = 10
 
-/** Problems that belong to a check on their topic. The check `problems` has all others. */
+/**
+ * Maps problem codes to the check that covers their topic. All other codes go to the `problems`
+ * check.
+ */
 const CHECK_OF_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, string>([
   ['clock-skew', 'clocks'],
   ['invalid-rule', 'rules'],
@@ -26,7 +29,7 @@ const CHECK_OF_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, string>(
   ['certificate-missing', 'certificates'],
 ])
 
-/** The checks of a cluster, with the text for a cluster without a fault. */
+/** The cluster checks. `ok` is the message shown when a check finds nothing. */
 const CHECKS: readonly {
   readonly check: string
   readonly ok: string
@@ -38,35 +41,37 @@ const CHECKS: readonly {
     ok: 'all nodes run the same version',
     find: (_, answers) => differentVersions(answers),
   },
-  { check: 'clocks', ok: 'those of all nodes agree', find: clockSkew },
+  { check: 'clocks', ok: 'all node clocks agree', find: clockSkew },
   {
     check: 'secret',
-    ok: 'set, or no other host reaches the gossip port',
+    ok: 'the cluster secret is set, or the gossip port is not exposed',
     find: (reports) => openPorts(reports, (port) => port === 'gossip'),
   },
   {
     check: 'ports',
-    ok: 'each one that other hosts reach requires keys',
+    ok: 'every exposed port requires authentication',
     find: (reports) => openPorts(reports, (port) => port !== 'gossip'),
   },
   {
     check: 'rules',
-    ok: 'none is invalid, admits a trusted proxy or leaves tenants open',
+    ok: 'no rule is invalid, admits a trusted proxy or leaves tenants open',
     find: ruleGaps,
   },
-  { check: 'networks', ok: 'none of an agent is open to everyone', find: openNetworks },
-  { check: 'tokens', ok: 'no port takes them from other hosts without TLS', find: plainTokens },
+  { check: 'networks', ok: 'no agent network is open to everyone', find: openNetworks },
+  { check: 'tokens', ok: 'no exposed port accepts tokens without TLS', find: plainTokens },
   { check: 'keys', ok: `no HMAC key has fewer than ${HMAC_BYTES_MIN} bytes`, find: shortKeys },
   {
     check: 'certificates',
-    ok: 'none is missing, expired or near its end',
+    ok: 'no certificate is missing, expired or about to expire',
     find: (reports) => expiringCertificates(reports, Date.now()),
   },
   { check: 'storage', ok: 'every node has a state_dir or state_url', find: missingStorage },
-  { check: 'problems', ok: 'no node reports a further one', find: unknownProblems },
+  { check: 'problems', ok: 'no node reports any other problem', find: unknownProblems },
 ]
 
-/** Compares what the nodes of a cluster say. Without an answer every check is skipped. */
+/**
+ * Runs the cluster checks on the nodes' responses. If no node responded, every check is skipped.
+ */
 export function clusterChecks(answers: readonly NodeAnswer[]): Check[] {
   const reports = answers.flatMap(({ id, report }) => (report ? [{ ...report, id }] : []))
   return CHECKS.flatMap(({ check, ok, find }): Check[] => {
@@ -86,7 +91,10 @@ export function clusterChecks(answers: readonly NodeAnswer[]): Check[] {
   })
 }
 
-/** The entries of the nodes' lists for a check. One that several have counts from the earliest. */
+/**
+ * Returns the reported problems that belong to a check. A problem reported by several nodes is
+ * dated from its earliest occurrence.
+ */
 function problemsOf(reports: readonly Report[], check: string): readonly Finding[] {
   const all = reports.flatMap(({ problems = [] }) => problems)
   return merged(reports, ({ problems = [] }) =>
@@ -105,7 +113,7 @@ function unknownProblems(_: readonly Report[], answers: readonly NodeAnswer[]): 
   return merged(answers, ({ report }) => (report?.problems === undefined ? [NOT_REPORTED] : []))
 }
 
-/** Nodes that another one does not see; a node that left is not missed. */
+/** Finds nodes that some other node does not see as active. Nodes that have left are ignored. */
 function blindNodes(answers: readonly NodeAnswer[]): Finding[] {
   const known = new Set(answers.flatMap(({ id, sees }) => [id, ...sees.keys()]))
   return [...known].flatMap((id): Finding[] => {
@@ -117,8 +125,8 @@ function blindNodes(answers: readonly NodeAnswer[]): Finding[] {
         status: 'error',
         detail: `${id} is not seen by ${blind.map((node) => node.id).join(', ')}`,
         advice:
-          `check that ${id} runs, that its gossip port is reachable by UDP and TCP, and that ` +
-          'all nodes have the same cluster.secret',
+          `check that ${id} is running, that its gossip port is reachable over UDP and TCP, ` +
+            'and that all nodes have the same cluster.secret',
       },
     ]
   })
@@ -129,13 +137,16 @@ function differentVersions(answers: readonly NodeAnswer[]): readonly Finding[] {
     {
       status: 'warning',
       detail: `runs ${report?.version ?? 'an older version'}`,
-      advice: 'finish the update: nodes of two versions are for the time of an update only',
+      advice: 'finish the upgrade: mixed versions are only meant to run during an upgrade',
     },
   ])
   return versions.length > 1 ? versions : []
 }
 
-/** The doctor's own comparison, unless a node has said it. Nodes before 0.4.0 compare no clocks. */
+/**
+ * Compares the nodes' clocks, unless a node already reports skew. Nodes before 0.4.0 do not check
+ * clocks themselves.
+ */
 function clockSkew(reports: readonly Report[]): Finding[] {
   if (problemsOf(reports, 'clocks').length > 0) return []
   const byClock = [...reports].sort((a, b) => a.aheadMs - b.aheadMs)
@@ -146,13 +157,13 @@ function clockSkew(reports: readonly Report[]): Finding[] {
   return [
     {
       status: 'error',
-      detail: `the clock of ${fastest.id} is ${difference} ahead of that of ${slowest.id}`,
-      advice: 'synchronise the clocks (NTP): tokens and certificates are valid for a time only',
+      detail: `the clock of ${fastest.id} is ${difference} ahead of ${slowest.id}`,
+      advice: 'synchronise the clocks (NTP): token and certificate validity depends on them',
     },
   ]
 }
 
-/** The ports that the nodes themselves warn about: the text says what to do. */
+/** Returns the nodes' own warnings about unprotected ports. Their text includes the fix. */
 function openPorts(
   reports: readonly Report[],
   isWanted: (port: string) => boolean,
@@ -195,8 +206,8 @@ function plainTokens(reports: readonly Report[]): readonly Finding[] {
     if (ports === undefined) return [NOT_REPORTED]
     return ports.map((port) => ({
       status: 'warning',
-      detail: `the ${port} port takes tokens over plain HTTP: hosts on the way can copy them`,
-      advice: `set ${port}.tls, unless a load balancer ends TLS in a network that you trust`,
+      detail: `the ${port} port accepts tokens over plain HTTP, so they can be intercepted`,
+      advice: `set ${port}.tls, unless a load balancer terminates TLS in a trusted network`,
     }))
   })
 }
@@ -213,7 +224,7 @@ function shortKeys(reports: readonly Report[]): readonly Finding[] {
   )
 }
 
-/** For nodes before 0.4.0, which list no problems. */
+/** Checks certificate expiry for nodes before 0.4.0, which do not report problems. */
 function expiringCertificates(reports: readonly Report[], nowMs: number): readonly Finding[] {
   const older = reports.filter(({ problems }) => problems === undefined)
   return merged(older, ({ certificates }) =>
@@ -225,7 +236,7 @@ function expiringCertificates(reports: readonly Report[], nowMs: number): readon
         detail:
           `the certificate ${file === undefined ? '' : `${file} `}of the ${port} port ` +
           `${leftMs <= 0 ? 'expired' : 'expires'} at ${expires}`,
-        advice: `renew the files of ${port}.tls; a node reads them again by itself`,
+        advice: `renew the files in ${port}.tls; nodes reload them automatically`,
       })),
   )
 }
@@ -237,14 +248,16 @@ function missingStorage(reports: readonly Report[]): readonly Finding[] {
     return [
       {
         status: 'warning',
-        detail: 'no state_dir: a stop of all nodes can lose revocations, blocks and tenants',
+        detail: 'no state_dir: stopping all nodes can lose revocations, blocks and tenants',
         advice: 'set state_dir or state_url on every node; with the Helm chart, set state.enabled',
       },
     ]
   })
 }
 
-/** The findings of all nodes; the same one of several nodes is listed once, with their ids. */
+/**
+ * Collects findings from all nodes. Identical findings are listed once, prefixed with the node ids.
+ */
 function merged<Node extends { readonly id: string }>(
   nodes: readonly Node[],
   find: (node: Node) => readonly Finding[],

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { delegationChecks } from './delegation-checks.ts'
 
-/** A text is the code of an error. */
+/** A string stands for an error with that code. */
 const lookup = (result) => async () => {
   if (typeof result === 'string') throw Object.assign(new Error('failed'), { code: result })
   return result

@@ -6,17 +6,20 @@ import type { Check } from './check.ts'
 type Delegation = NonNullable<CertificatesDocument['delegations']>[number]
 type Lookups = Pick<Resolver, 'resolveSoa' | 'resolveCname'>
 
-/** The mailbox in the SOA record of a node's name server. It tells that one from a provider's. */
+/**
+ * The mailbox in the SOA record served by a node. It distinguishes a node from a DNS provider's
+ * name server.
+ */
 const MAILBOX = 'nobody.invalid'
 /**
- * The errors of a name without an SOA record. `EBADRESP` is an answer with a CNAME alone, which
- * the wildcard record gives to a name without an NS record.
+ * Error codes for a name that has no SOA record. `EBADRESP` is a CNAME-only answer, which the
+ * wildcard record produces for a name without an NS record.
  */
 const NO_ZONE: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA', 'EBADRESP'])
 
 /**
- * Checks the NS records of `acme.dns.bind_addr` as an authority meets them: a recursive resolver,
- * that of this machine, has to follow each to a node.
+ * Checks the NS delegations for `acme.dns.bind_addr` as a CA would see them: this machine's
+ * recursive resolver must be able to follow each one to a node.
  */
 export async function delegationChecks(
   delegations: readonly Delegation[],
@@ -34,8 +37,8 @@ async function checkOf(delegation: Delegation, resolver: Lookups): Promise<Check
   const [alias] = await resolver.resolveCname(host).catch(() => [])
   if (alias !== undefined) {
     return failed(
-      `${host} is a CNAME for ${alias}, and resolvers need not follow one from an NS record`,
-      `name a host with an A or AAAA record in the NS record, and in acme.dns.name_server`,
+      `${host} is a CNAME for ${alias}, and resolvers may not follow a CNAME from an NS record`,
+      'use a host with an A or AAAA record in the NS record and in acme.dns.name_server',
     )
   }
   try {
@@ -45,7 +48,8 @@ async function checkOf(delegation: Delegation, resolver: Lookups): Promise<Check
     if (!NO_ZONE.has(errorCode(error))) {
       return failed(
         `${zone} gets no answer here: ${errorCode(error) ?? describeError(error)}`,
-        `let UDP and TCP reach the nodes at port 53 of ${host}, also through a load balancer`,
+        `allow UDP and TCP traffic to reach the nodes on port 53 of ${host}, including ` +
+          'through any load balancer',
       )
     }
   }

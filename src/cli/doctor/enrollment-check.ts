@@ -6,20 +6,20 @@ import { unverifiedClaims } from '../../net/http/token-claims.ts'
 import { CheckError } from './check.ts'
 import type { PikoTarget } from './tunnel-check.ts'
 
-/** The settings of an agent that enrolls. The doctor never sends the join key. */
+/** An agent's enrollment settings. The doctor never sends the join key. */
 export interface EnrollmentTarget {
   readonly stateDir: string
   readonly name: string
   readonly hasJoinKey: boolean
 }
 
-/** Asks for a token as the agent does, but changes nothing in its folder or in the cluster. */
+/** Requests a token as the agent would, without changing its state directory or the cluster. */
 export async function checkEnrollment(
   { url, tls, proxyUrl, timeoutMs }: PikoTarget,
   { stateDir, name, hasJoinKey }: EnrollmentTarget,
 ): Promise<{ readonly token: string; readonly detail: string }> {
   const enrollAdvice = hasJoinKey
-    ? 'start the agent, whose log says if its join key is refused; the doctor does not use that key'
+    ? 'start the agent and check its log for a rejected join key; the doctor does not use that key'
     : 'give the agent a join key (connect.join_key_file), and start it'
   if (!hasIdentityKey(stateDir)) {
     const detail = `not enrolled: ${stateDir} has no private key that this user can see`
@@ -31,10 +31,10 @@ export async function checkEnrollment(
     if (!(error instanceof PikoError) || error.status !== 403) throw error
     const text = error.message.replace(/^403: /, '')
     if (text.startsWith(WAITING_TEXT)) {
-      throw new CheckError(`waiting: ${text}`, 'an operator runs piko admin agent approve')
+      throw new CheckError(`waiting: ${text}`, 'ask an operator to run piko admin agent approve')
     }
     if (text === REMOVED_TEXT) {
-      const advice = 'an operator runs piko admin agent clear; then enroll with a new join key'
+      const advice = 'ask an operator to run piko admin agent clear, then enroll with a new join key'
       throw new CheckError(`removed: ${text}`, advice)
     }
     if (error.retryable) throw error
@@ -43,7 +43,7 @@ export async function checkEnrollment(
     }
     throw new CheckError(
       'not enrolled any more: the cluster has forgotten this key pair, or an operator cleared it',
-      'start the agent: a forgotten one waits for approval, and a cleared one needs a join key',
+      'start the agent: if forgotten, it waits for approval; if cleared, it needs a join key',
     )
   })
   return { token, detail: `enrolled as ${String(unverifiedClaims(token)['sub'])}` }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { acmeChecks, dnsChecks } from './name-checks.ts'
 
-test('a wildcard needs a record of its own, and addresses need none', async () => {
+test('a wildcard host needs its own DNS record, and IP addresses need none', async () => {
   const urls = ['https://piko.example.com', 'https://*.piko.example.com:8443']
   const others = ['http://10.0.0.1', 'http://[::1]:8000', 'http://*.localhost:8000']
   const checks = await dnsChecks([...urls, ...others], async (name) => {
@@ -14,7 +14,7 @@ test('a wildcard needs a record of its own, and addresses need none', async () =
   ])
 })
 
-test('a failed order is an error only while its name has no valid certificate', () => {
+test('a failed order is only an error if the name has no valid certificate', () => {
   const failing = { state: 'failing', source: 'endpoint', failures: 1, last_error: 'refused' }
   const certificates = [
     { ...failing, name: 'renewed', expires: '2999-01-01T00:00:00Z' },

@@ -9,14 +9,14 @@ import type { AdminConfig } from '../status/settings.ts'
 import type { Check } from './check.ts'
 import { delegationChecks } from './delegation-checks.ts'
 
-/** The addresses of a host name. Rejects without any. */
+/** Resolves a host name to its addresses. Rejects if it has none. */
 export type Resolve = (name: string) => Promise<readonly string[]>
 
-/** Stands for the endpoints of a wildcard. */
+/** A sample label substituted for `*` when resolving a wildcard. */
 const ANY_LABEL = 'piko-doctor'
 const SHOWN_MAX = 5
 
-/** RFC 6890: not reachable from the Internet. */
+/** Address ranges that are not reachable from the Internet (RFC 6890). */
 const PRIVATE = new NetworkSet([
   '10.0.0.0/8',
   '100.64.0.0/10',
@@ -29,9 +29,9 @@ const PRIVATE = new NetworkSet([
   'fe80::/10',
 ])
 
-/** Checks the public names of a cluster: their DNS records and automatic certificates. */
+/** Checks the DNS records and automatic certificates of a cluster's public host names. */
 export async function nameChecks(config: AdminConfig): Promise<Check[]> {
-  // An older node has neither; the other checks say why a node does not respond.
+  // Ignore errors: older nodes lack these routes, and other checks report an unreachable node.
   const get = async (path: string): Promise<unknown> =>
     callApi(config, { what: `get ${path}`, method: 'GET', path }).catch(() => undefined)
   const addresses = (await get('addresses')) as AddressesDocument | undefined
@@ -46,7 +46,7 @@ export async function nameChecks(config: AdminConfig): Promise<Check[]> {
   ]
 }
 
-/** As this machine resolves the hosts of the public URLs. */
+/** Checks that the hosts of the public URLs resolve from this machine. */
 export async function dnsChecks(urls: readonly string[], resolve: Resolve): Promise<Check[]> {
   const hosts = [...new Set(urls.map((url) => new URL(url).hostname))].filter(
     (host) => !/(^|\.)localhost$|^\[/.test(host) && ipBytes(host) === undefined,
@@ -55,25 +55,27 @@ export async function dnsChecks(urls: readonly string[], resolve: Resolve): Prom
     try {
       const found = await resolve(host.replace('*', ANY_LABEL))
       const isPrivate = found.every((address) => PRIVATE.includes(address))
-      const reach = isPrivate ? ', which the Internet does not reach' : ''
-      return { check: 'dns', status: 'ok', detail: `${host} leads to ${found.join(', ')}${reach}` }
+      const reach = isPrivate ? ', which is not reachable from the Internet' : ''
+      return { check: 'dns', status: 'ok', detail: `${host} resolves to ${found.join(', ')}${reach}` }
     } catch (error) {
       return {
         check: 'dns',
         status: 'error',
         detail: `${host} does not resolve here: ${errorCode(error) ?? describeError(error)}`,
-        advice: `create the record ${host} for the address of the node or its load balancer`,
+        advice: `create a DNS record for ${host} that points to the node or its load balancer`,
       }
     }
   }
   return Promise.all(hosts.map(checkOf))
 }
 
-/** None without automatic certificates. A name without a valid certificate is an error. */
+/**
+ * Checks the automatic certificates, if enabled. A name without a valid certificate is an error.
+ */
 export function acmeChecks({ directory, certificates }: CertificatesDocument): Check[] {
   if (directory === undefined) return []
   if (certificates.length === 0) {
-    const advice = 'name public hosts in proxy.public_url or proxy.hosts, and connect an agent'
+    const advice = 'list public hosts in proxy.public_url or proxy.hosts, and connect an agent'
     return [{ check: 'acme', status: 'warning', detail: 'no name gets a certificate', advice }]
   }
   const findings = certificates.flatMap((certificate): Check[] => {
@@ -87,18 +89,19 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
     } = certificate
     if (state === 'valid') return []
     if (state === 'pending') {
-      return [{ check: 'acme', status: 'warning', detail: `${name} waits for its certificate` }]
+      return [{ check: 'acme', status: 'warning', detail: `${name} is waiting for its certificate` }]
     }
     if (state === 'ineligible') {
       return [{ check: 'acme', status: 'warning', detail: `${name}: ${error}` }]
     }
     const status = Date.parse(expires) > Date.now() && revoked === undefined ? 'warning' : 'error'
     const ofChallenge = name.startsWith('*.')
-      ? `check that the Internet gets the TXT records of _acme-challenge.${name.slice(2)}`
-      : 'check that the name leads to the nodes, and that the Internet reaches port 443'
+      ? `check that the TXT records of _acme-challenge.${name.slice(2)} resolve publicly`
+      : 'check that the name resolves to the nodes, and that port 443 is reachable from the ' +
+        'Internet'
     const ofFailure = /validat|challenge/.test(error ?? '')
       ? ofChallenge
-      : `check that the nodes reach ${directory}, and what the authority says`
+      : `check that the nodes can reach ${directory}, and read the CA's error`
     const remedy =
       state === 'deferred' ? 'set acme.dns, so that one wildcard serves all endpoints' : ofFailure
     const advice = next === undefined ? remedy : `${remedy}; the next attempt is at ${next}`

@@ -24,13 +24,15 @@ import { CheckError, type CheckList } from './check.ts'
 import { checkEnrollment, type EnrollmentTarget } from './enrollment-check.ts'
 import { checkTunnel, type PikoTarget } from './tunnel-check.ts'
 
-/** A larger difference makes tokens invalid that are new or expire soon. */
+/**
+ * Maximum tolerated clock skew. More than this invalidates tokens that are new or about to expire.
+ */
 export const SKEW_MAX_MS = 30_000
-/** A certificate that expires sooner fails the check: its renewal has not worked. */
+/** A certificate that expires within this time fails the check, since renewal must have failed. */
 export const EXPIRES_SOON_MS = 3 * DAY_MS
 
 interface Enrolling extends EnrollmentTarget {
-  /** The endpoints of all its listeners. */
+  /** The endpoints of all the agent's listeners. */
   readonly endpointIds: readonly string[]
 }
 
@@ -67,7 +69,7 @@ export async function checkPiko(
   await list.run('tunnel', async () => checkTunnel(target))
 }
 
-/** The last steps for an agent that gets its token from the node. */
+/** Runs the remaining checks for an agent that obtains its token by enrolling. */
 async function checkEnrolled(list: CheckList, target: PikoTarget, enrolling: Enrolling) {
   let enrolled = { ...target, isEnrolled: true }
   await list.run('enrollment', async () => {
@@ -97,7 +99,7 @@ async function resolve(host: string): Promise<string> {
   }
 }
 
-/** Opens a TCP connection and closes it. */
+/** Checks that a TCP connection can be opened, then closes it. */
 export async function connectTo(target: SocketAddress, timeoutMs: number): Promise<string> {
   const address = formatSocketAddress(target)
   const startedMs = performance.now()
@@ -108,7 +110,7 @@ export async function connectTo(target: SocketAddress, timeoutMs: number): Promi
         return reject(
           new CheckError(
             `${address} refuses the connection: ${outcome.message}`,
-            'start the program that should listen there, or correct the address',
+            'start the program that should be listening there, or correct the address',
           ),
         )
       }
@@ -117,14 +119,17 @@ export async function connectTo(target: SocketAddress, timeoutMs: number): Promi
     })
     const timer = setTimeout(() => {
       cancel()
-      const advice = 'a firewall may drop the packets, or the address is wrong'
+      const advice = 'a firewall may be dropping packets, or the address is wrong'
       reject(new CheckError(`${address} does not respond`, advice))
     }, timeoutMs)
   })
   return `connected to ${address} in ${formatDuration(Math.round(performance.now() - startedMs))}`
 }
 
-/** Requests the listener's route without an upgrade: the node authorizes it and opens no tunnel. */
+/**
+ * Requests the listener route without a WebSocket upgrade, so that the node checks authorization
+ * but opens no tunnel.
+ */
 async function ask(target: PikoTarget): Promise<IncomingMessage> {
   const { tls, proxyUrl, timeoutMs, token, tenantId, endpointId } = target
   const { protocol } = new URL(target.url)
@@ -140,12 +145,12 @@ async function ask(target: PikoTarget): Promise<IncomingMessage> {
   } catch (thrown) {
     const failure = explainTlsFailure(toError(thrown), tls.hasCertificate)
     if (failure !== undefined) {
-      throw new CheckError(failure, 'correct connect.tls, the URL or the certificate of the port')
+      throw new CheckError(failure, "correct connect.tls, the URL or the port's certificate")
     }
     if (!signal.aborted) throw thrown
     throw new CheckError(
       `no response within ${formatDuration(timeoutMs)}`,
-      'the port accepts connections, but is not an HTTP port, or its program hangs',
+      'the port accepts connections, but does not speak HTTP, or its program is hung',
     )
   }
 }
@@ -155,21 +160,21 @@ function describeConnection({ socket }: IncomingMessage): string {
   const { valid_from: validFrom, valid_to: validTo } = socket.getPeerCertificate()
   const leftMs = Date.parse(validTo) - Date.now()
   const text = `${socket.getProtocol()}, certificate valid until ${validTo}`
-  // One that lasts six days is renewed with two days left.
+  // Scale the threshold for short-lived certificates: a six-day one is renewed with two days left.
   const lifetimeMs = Date.parse(validTo) - Date.parse(validFrom)
   if (leftMs > Math.min(EXPIRES_SOON_MS, lifetimeMs / 6)) return text
-  throw new CheckError(`${text}, which is soon`, 'renew the certificate of the port')
+  throw new CheckError(`${text}, which is soon`, "renew the port's certificate")
 }
 
 function compareClocks({ headers }: IncomingMessage): string {
   const serverMs = Date.parse(headers.date ?? '')
-  if (Number.isNaN(serverMs)) return 'the response has no time to compare with'
+  if (Number.isNaN(serverMs)) return 'the response has no Date header to compare with'
   const skewMs = Math.abs(Date.now() - serverMs)
-  if (skewMs <= SKEW_MAX_MS) return 'agrees with that of the server'
+  if (skewMs <= SKEW_MAX_MS) return 'in sync with the server'
   const difference = formatDuration(Math.round(skewMs / 1_000) * 1_000)
   throw new CheckError(
-    `differs from that of the server by ${difference}`,
-    'synchronise the clocks (NTP): tokens and certificates are valid for a time only',
+    `differs from the server's clock by ${difference}`,
+    'synchronise the clocks (NTP): token and certificate validity depends on them',
   )
 }
 
@@ -178,19 +183,20 @@ function checkPort(answer: DialError, target: PikoTarget): string {
   const wrongPort = explainWrongPort(answer, listenerUrl(target.url, target.endpointId))
   if (wrongPort !== undefined) throw new CheckError(wrongPort)
   if (isFromNode) return 'the upstream port of a Piko node'
-  // The Go Piko does not name its nodes; its errors are known.
+  // The Go Piko sends no node header, so recognize it by its error responses.
   if (status === 401 && error !== undefined) return 'the upstream port of a server'
-  if (status === 400 || status === 426) return 'a port for WebSockets'
+  if (status === 400 || status === 426) return 'a WebSocket port'
   throw new CheckError(
     `the response does not come from Piko: ${message}`,
-    `something in front of Piko responds: check its routes, and ${NODE_FIELD} in its responses`,
+    'something in front of Piko is responding: check its routes, and that its responses ' +
+      `include ${NODE_FIELD}`,
   )
 }
 
 function checkToken(answer: DialError, target: PikoTarget): string {
   const { status, message } = answer
   if (status === 503) {
-    const advice = 'try again; if it lasts, the log of the node has the reason'
+    const advice = "try again; if the error persists, see the node's log for the reason"
     throw new CheckError(`the node cannot check it now: ${message}`, advice)
   }
   if (status !== 401 && status !== 403) {

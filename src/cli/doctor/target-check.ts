@@ -7,15 +7,15 @@ import { formatDuration } from '../../std/duration.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Check } from './check.ts'
 
-/** A listener for a network. */
+/** A network listener and its allowlist. */
 export interface Network {
   readonly endpointId: string
   readonly allow: readonly string[]
 }
 
 /**
- * Dials a target from this machine with the agent's own dialer, so it reaches no address that the
- * list forbids. The first network that allows the target counts.
+ * Dials a target from this machine with the agent's dialer, so that the allowlist is enforced. Uses
+ * the first network that allows the target.
  */
 export async function checkTarget(
   target: HostPort,
@@ -35,11 +35,11 @@ export async function checkTarget(
     }
     const detail = `${endpointId} allows ${shown}, which cannot be reached: ${outcome.message}`
     const advice =
-      'check that it runs, and the DNS, routes and firewall between it and this machine'
+      'check that it is running, and check DNS, routing and firewalls between it and this machine'
     return { check, status: 'error', detail, advice }
   }
   const detail = `no entry of allow permits ${shown}, or an address that it resolves to`
-  const advice = 'add it to allow; a loopback or link-local address needs an entry of its own'
+  const advice = 'add it to allow; a loopback or link-local address needs its own entry'
   return { check, status: 'error', detail, advice }
 }
 

@@ -23,13 +23,13 @@ export interface PikoTarget {
   readonly timeoutMs: number
 }
 
-/** Together these pings are larger than the largest packet of usual networks (1500 bytes). */
+/** Enough pings to exceed the typical MTU of 1500 bytes when sent together. */
 const PINGS = 250
 const PACKET_BYTES = PINGS * HEADER_BYTES
 
 /**
- * Opens a tunnel and exchanges messages that need full packets. An older node takes it for a
- * listener: its requests are declined, so that it hands them to another upstream.
+ * Opens a tunnel and exchanges enough data to need full-size packets. Older nodes treat the probe
+ * as a real listener, so any requests they send are declined and go to another upstream.
  */
 export async function checkTunnel(target: PikoTarget): Promise<string> {
   const { token, tenantId, tls, proxyUrl, timeoutMs } = target
@@ -53,11 +53,11 @@ export async function checkTunnel(target: PikoTarget): Promise<string> {
     })
   } catch (error) {
     if (isFromNode && error instanceof PikoError && error.status !== 426) {
-      throw new CheckError(`the node takes no tunnel: ${error.message}`)
+      throw new CheckError(`the node rejected the tunnel: ${error.message}`)
     }
     throw new CheckError(
       `the port responds to HTTP, but no WebSocket opens: ${describeError(error)}`,
-      'let the proxy or load balancer in front of Piko pass on upgrades to WebSocket',
+      'configure the proxy or load balancer in front of Piko to pass WebSocket upgrades',
     )
   }
   await exchangePackets(new CountingTransport(transport), timeoutMs)
@@ -68,8 +68,8 @@ async function exchangePackets(transport: CountingTransport, timeoutMs: number):
   const received = new Promise<void>((resolve, reject) => {
     const timer = setTimeout(() => {
       const advice =
-        'a network on the way drops large packets: lower the MTU of this machine, or allow ICMP ' +
-        '"fragmentation needed"'
+        "a network on the path is dropping large packets: lower this machine's MTU, or allow " +
+          'ICMP "fragmentation needed"'
       reject(new CheckError('the tunnel opens, but large messages get no response', advice))
     }, timeoutMs)
     transport.whenReceived(PACKET_BYTES, () => {
@@ -101,7 +101,7 @@ function pings(): Uint8Array {
   return buffer.subarray(HEADROOM_BYTES)
 }
 
-/** Counts the received bytes of a transport. */
+/** A transport wrapper that counts received bytes. */
 class CountingTransport implements Transport {
   private readonly inner: Transport
   private missing = Number.POSITIVE_INFINITY
@@ -119,7 +119,7 @@ class CountingTransport implements Transport {
     return this.inner.bufferedBytes
   }
 
-  /** Calls `done` when so many bytes have been received. */
+  /** Calls `done` once `byteCount` bytes have been received. */
   whenReceived(byteCount: number, done: () => void): void {
     this.missing = byteCount
     this.onReceived = done

@@ -3,44 +3,55 @@ import { UsageError } from '../usage.ts'
 import { command, type Machine, type Step } from './machine.ts'
 
 /**
- * Lets a service use a configuration where it lies, so that there is only one file to edit.
+ * The files a service needs. The service uses its configuration in place, so that there is only one
+ * copy to edit.
  *
- *     the configuration's folder    is mounted into the service; its group may read the folder
- *                                   and the files in it that the settings name
- *     files elsewhere               keep their permissions
- *     state_dir                     belongs to the service's user
+ *     configuration directory    mounted into the service; the service's group can read the
+ *                                directory and the files in it that the settings reference
+ *     files elsewhere            keep their permissions
+ *     state_dir                  owned by the service's user
  *
- * The service sees nothing else of a home folder, and no folder above these is opened.
+ * The rest of a home directory stays hidden from the service, and the permissions of parent
+ * directories are never changed.
  */
 export interface ServiceFiles {
   readonly user: string
-  /** Relative paths begin here. */
+  /** The base directory for relative paths. */
   readonly cwd: string
   readonly configFile: string | undefined
-  /** The files that the configuration file names. */
+  /** The files referenced by the configuration file. */
   readonly named: readonly string[]
   readonly stateDir: string
-  /** False if systemd makes `stateDir`, or if the service has none. */
+  /** False if systemd creates `stateDir`, or if the service has none. */
   readonly ownsStateDir: boolean
 }
 
 export interface FileAccess {
   readonly steps: readonly Step[]
-  /** The steps give files to the service's user, so the service must not run meanwhile. */
+  /** Whether the steps change file ownership, in which case the service must be stopped first. */
   readonly changesOwners: boolean
-  /** The service sees a replaced configuration file only after a restart. */
+  /**
+   * Whether the configuration file is bind-mounted by itself, so that the service only sees a
+   * replaced file after a restart.
+   */
   readonly isConfigAlone: boolean
-  /** Lines for the unit. */
+  /** Directives to add to the unit file. */
   readonly directives: readonly string[]
-  /** What the operator has to know. */
+  /** Notes to print for the operator. */
   readonly notes: readonly string[]
 }
 
-/** The files of `piko init` with which tokens are made, or the node is changed. */
+/**
+ * Files from `piko init` that can sign tokens or administer the node. They are hidden from the
+ * service.
+ */
 const OPERATOR_FILES = ['signing.pem', 'admin.pem', 'admin.token']
-/** A folder with one of these, or with nothing, is a state_dir and not somebody else's folder. */
+/**
+ * A directory that is empty or contains one of these files is a state_dir rather than an unrelated
+ * directory.
+ */
 const STATE_FILE = /^(records\.(json|log)|members\.json|usage|agent\.key|owner\..+)$/
-/** Folders that hold much besides Piko's files. */
+/** Matches directories that are shared with much more than Piko. */
 const SHARED = /^(\/[^/]*|\/home\/[^/]+|\/var\/(tmp|lib)|\/usr\/local(\/etc)?)$/
 
 /** Whether ProtectHome or PrivateTmp hides a path from the service. */
@@ -48,7 +59,7 @@ export function isHidden(path: string): boolean {
   return /^\/(root|home|run\/user|tmp|var\/tmp)(\/|$)/.test(path)
 }
 
-/** The highest folder above a path that other users cannot enter. */
+/** Returns the topmost ancestor of a path that other users cannot traverse. */
 export function closedFolderAbove(path: string, machine: Machine): string | undefined {
   return foldersAbove(path).find((folder) => ((machine.stat(folder)?.mode ?? 1) & 0o001) === 0)
 }
@@ -58,7 +69,7 @@ export function fileAccess(files: ServiceFiles, machine: Machine): FileAccess {
   const state = files.stateDir === '' ? undefined : machine.real(resolve(cwd, files.stateDir))
   const all = configFile === undefined ? [] : [configFile, ...files.named]
   const [config] = all.map((path) => machine.real(resolve(cwd, path)))
-  // The service decides where a link in its state leads, so root must not act on such a path.
+  // The service controls symlinks in its state directory, so root must not act on paths inside it.
   const isOfService = (path: string): boolean =>
     foldersAbove(path).some((folder) => isWithin(machine.real(folder), state))
   const paths = all.map((path) => resolve(cwd, path)).filter((path) => !isOfService(path))
@@ -95,7 +106,7 @@ export function fileAccess(files: ServiceFiles, machine: Machine): FileAccess {
       ...steps,
       ...foreign.flatMap((path) => [
         command('mkdir', '-p', '-m', '700', path),
-        // With -P and -h, chown follows no link that the service has left in its folder.
+        // -P and -h stop chown from following symlinks that the service left in its directory.
         command('chown', '-R', '-P', '-h', `${user}:${user}`, path),
       ]),
     ],
@@ -108,7 +119,7 @@ export function fileAccess(files: ServiceFiles, machine: Machine): FileAccess {
     ],
     notes: [
       ...notes,
-      ...singles.map((path) => `${path} is mounted alone: restart the service when it has changed`),
+      ...singles.map((path) => `${path} is mounted as a single file: restart the service after changing it`),
     ],
   }
 }
@@ -116,12 +127,14 @@ export function fileAccess(files: ServiceFiles, machine: Machine): FileAccess {
 interface Wanted {
   readonly user: string
   readonly folders: readonly string[]
-  /** The files whose permissions may be changed, among all that are `read`. */
+  /** The subset of `readPaths` whose permissions may be changed. */
   readonly beside: readonly string[]
   readonly read: readonly string[]
 }
 
-/** Gives files to the service's group, unless that takes them from another group. */
+/**
+ * Plans read access for the service's group, unless that would take access away from another group.
+ */
 function grants({ user, folders, beside, read }: Wanted, machine: Machine) {
   const ownGid = idOf(user, '/etc/group', machine)
   const steps: Step[] = []
@@ -132,17 +145,20 @@ function grants({ user, folders, beside, read }: Wanted, machine: Machine) {
     if (stat === undefined || (stat.mode & (isFolder ? 0o001 : 0o004)) !== 0) continue
     const isFree = (stat.mode & 0o070) === 0 || [0, stat.uid, ownGid].includes(stat.gid)
     if (isFree && (isFolder || beside.includes(path))) {
-      // With setgid, a file keeps the group when an editor replaces it.
+      // With setgid on the directory, a file keeps its group when an editor replaces it.
       const mode = isFolder ? 'g=rxs' : (stat.mode & 0o100) === 0 ? 'g=r' : 'g=rx'
       steps.push(command('chgrp', '-h', user, path), command('chmod', mode, path))
     } else if (stat.gid !== ownGid) {
-      notes.push(`${path} keeps its permissions: see that the user ${user} can read it`)
+      notes.push(`${path} keeps its permissions: make sure that the user ${user} can read it`)
     }
   }
   return { steps, notes }
 }
 
-/** The number of a user or a group; NaN if the file has none of that name. */
+/**
+ * Looks up a uid or gid by name in /etc/passwd or /etc/group. Returns NaN if there is no such
+ * entry.
+ */
 function idOf(name: string, file: string, machine: Machine): number {
   const lines = String(machine.read(file) ?? '').split('\n')
   return Number(lines.find((line) => line.startsWith(`${name}:`))?.split(':')[2])
@@ -156,21 +172,24 @@ function checkStateDir(state: string, config: string | undefined, machine: Machi
     !(config !== undefined && isWithin(config, state))
   if (isOwn) return
   throw new UsageError(
-    `state_dir ${state} holds other files than Piko's state, and the service would own them; ` +
-      'give it a folder of its own',
+    `state_dir ${state} contains files other than Piko's state, and the service would take ` +
+      'ownership of them; use a dedicated directory',
   )
 }
 
-/** A path in a directive. systemd has no escapes there that all of its versions read alike. */
+/**
+ * Escapes a path for a unit directive. Rejects special characters, because systemd versions
+ * disagree on how to escape them there.
+ */
 function unitPath(path: string): string {
   if (!/[\p{Cc}:"\\]/u.test(path)) return path.replaceAll('%', '%%')
   throw new UsageError(
-    `a unit cannot name ${JSON.stringify(path)}; use a path without control characters, ` +
-      'colons, double quotes and backslashes',
+    `a unit cannot refer to ${JSON.stringify(path)}; use a path without control characters, ` +
+      'colons, double quotes or backslashes',
   )
 }
 
-/** `/a/b/c` has `/a` and `/a/b`. */
+/** Returns the ancestors of a path, excluding the root: `/a/b/c` gives `/a` and `/a/b`. */
 function foldersAbove(path: string): string[] {
   const parent = dirname(path)
   return parent === '/' ? [] : [...foldersAbove(parent), parent]

@@ -1,15 +1,15 @@
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 
-/** What a plan needs to know of the files of a machine. Nothing here changes one. */
+/** Read-only access to a machine's file system, for planning an installation. */
 export interface Machine {
-  /** Follows links. Undefined if there is no such file. */
+  /** Follows symlinks. Returns undefined if the file does not exist. */
   stat(path: string): Readonly<Record<'mode' | 'uid' | 'gid', number>> | undefined
-  /** An absolute path without links. Its end need not exist. */
+  /** Resolves symlinks to give an absolute path. The trailing components need not exist. */
   real(path: string): string
-  /** The names in a folder; none if there is no such folder. */
+  /** Lists a directory. Returns an empty list if it does not exist. */
   list(folder: string): readonly string[]
-  /** Undefined if the file cannot be read. */
+  /** Returns undefined if the file cannot be read. */
   read(path: string): Buffer | undefined
 }
 
@@ -29,14 +29,14 @@ function attempt<Result>(call: () => Result): Result | undefined {
   }
 }
 
-/** One change to a machine: a command, or a file that root owns. */
+/** One installation step: run a command, or write a root-owned file. */
 export type Step =
   | { readonly command: readonly string[] }
   | {
       readonly file: string
       readonly content: string | Buffer
       readonly mode: number
-      /** The content is never printed. */
+      /** If true, the content is never printed. */
       readonly isSecret: boolean
     }
 

@@ -21,7 +21,10 @@ import type { Machine } from './machine.ts'
 import type { Service, ServiceNames } from './service-plan.ts'
 import { agentNames, defaultStateDir, SERVER_NAMES } from './service-plan.ts'
 
-/** A call of `piko install`. `own` are its own flags, which the service does not get. */
+/**
+ * An invocation of `piko install`. `installFlags` are its own flags, which are not passed to the
+ * service.
+ */
 export interface InstallCall {
   readonly argv: readonly string[]
   readonly own: Section
@@ -30,7 +33,7 @@ export interface InstallCall {
   readonly machine: Machine
 }
 
-/** The settings of each command that may follow `piko agent`. */
+/** The settings schema of each `piko agent` subcommand. */
 export const AGENT_ROOTS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['start', agentConfig],
   ['http', agentHttpConfig],
@@ -39,11 +42,11 @@ export const AGENT_ROOTS: ReadonlyMap<string, Section> = new Map<string, Section
   ['network', agentNetworkConfig],
 ])
 
-/** The variables that a program reads, and that a service would otherwise lack. */
+/** Environment variables that Piko reads and that must be passed on to the service. */
 const PASSED = /^(PIKO_(URL|TOKEN|JOIN_KEY)|(HTTPS?|ALL|NO)_PROXY|(https?|all|no)_proxy)$/
 const PASSED_FILES = new Set(['NODE_EXTRA_CA_CERTS', 'SSL_CERT_FILE'])
 
-/** What a plan needs of the settings, which differ between commands. */
+/** The settings that an install plan needs. The full schema differs between commands. */
 interface Settings {
   readonly stateDir: string
   readonly gracePeriodMs: number
@@ -56,7 +59,10 @@ interface Settings {
   }
 }
 
-/** Throws a ConfigError or a UsageError for settings with which the node would not start. */
+/**
+ * Builds the service definition for a node. Throws a ConfigError or UsageError if the node would
+ * not start with these settings.
+ */
 export function readServer(call: InstallCall): Service {
   const line = parseFlags([serverConfig, call.own, configFlags], call.argv)
   checkArguments({ words: ['install', 'server'], arguments: '' }, line.positionals)
@@ -64,7 +70,10 @@ export function readServer(call: InstallCall): Service {
   return serviceOf({ names: SERVER_NAMES, words: ['server'], root: serverConfig, added }, call)
 }
 
-/** Like `readServer`. The service is named after its endpoint or its file, unless `--name` says. */
+/**
+ * Like `readServer`, for an agent. The service is named by `--name`, or else after its endpoint or
+ * configuration file.
+ */
 export function readAgent(call: InstallCall): Service {
   const roots = [...AGENT_ROOTS.values(), call.own, configFlags]
   const { positionals, flags } = parseFlags(roots, call.argv)
@@ -84,13 +93,13 @@ export function readAgent(call: InstallCall): Service {
   const hasJoinKey = connect.joinKey.isSet || connect.joinKeyFile !== ''
   const enrolls = stateDir !== '' || hasJoinKey || (kept.length > 0 && !connect.token.isSet)
   if (enrolls && !connect.joinKey.isSet && !kept.includes('agent.key')) {
-    throw new UsageError('this agent has not enrolled yet, and has no join key that can be read')
+    throw new UsageError('this agent has not enrolled yet, and has no readable join key')
   }
   const keptName = String(call.machine.read(join(folder, 'agent.name')) ?? '').trim()
   if (enrolls && keptName !== '' && ![keptName, ''].includes(connect.name)) {
-    throw new UsageError(`${names.unit} is the agent ${keptName}; give another one its own --name`)
+    throw new UsageError(`${names.unit} is the agent ${keptName}; use a different --name for another agent`)
   }
-  // By default a join key permits the endpoints <name> and <name>--*.
+  // By default, a join key allows the endpoints <name> and <name>--*.
   const [name = ''] = endpoint?.split('--') ?? []
   const needsName = enrolls && connect.name === '' && !kept.includes('agent.name')
   const added = [
@@ -104,7 +113,7 @@ function stateFlag(names: ServiceNames): string {
   return `--state-dir=${defaultStateDir(names)}`
 }
 
-/** The settings without the checks across sections, which may ask for a state_dir. */
+/** Loads the settings without cross-section validation, which might require a state_dir. */
 function peek(root: Section, { own, argv, env }: InstallCall): Settings {
   return loadCommand({ root: section(root.fields), own, argv, env }).config as unknown as Settings
 }
@@ -113,7 +122,7 @@ interface Called {
   readonly names: ServiceNames
   readonly words: readonly string[]
   readonly root: Section
-  /** Flags that the service needs, and that were not given. */
+  /** Flags that the service needs but the user did not pass. */
   readonly added: readonly string[]
 }
 
@@ -152,16 +161,21 @@ function serviceOf({ names, words, root, added }: Called, call: InstallCall): Se
   return { ...service, argv: [...words, ...flags] }
 }
 
-/** A pipe would be empty by now: the settings were read from it. */
+/**
+ * Reads a regular file. Pipes are rejected, because loading the settings has already drained them.
+ */
 function contentOf(path: string, { cwd, machine }: InstallCall): Buffer {
   const file = resolve(cwd, path)
   const isFile = ((machine.stat(file)?.mode ?? 0) & constants.S_IFMT) === constants.S_IFREG
   const content = isFile ? machine.read(file) : undefined
   if (content !== undefined) return content
-  throw new UsageError(`${path} is not an ordinary file that can be read`)
+  throw new UsageError(`${path} is not a readable regular file`)
 }
 
-/** The given flags of `root`. Every user can read a unit, so secrets and files become copies. */
+/**
+ * Yields the flags for the unit's command line. Unit files are world-readable, so secrets and
+ * referenced files are replaced with paths to private copies.
+ */
 function* publicFlags(
   line: CommandLine,
   call: InstallCall,
@@ -188,7 +202,7 @@ function* publicFlags(
       } else if (leaves.some((leaf) => leaf.flag === `${flag}-file`)) {
         yield `--${flag}-file=${copy(`${flag}-file`, text)}`
       } else {
-        throw new UsageError(`--${flag} has a secret, which a unit would show; use --config.path`)
+        throw new UsageError(`--${flag} contains a secret, which the unit file would expose; use --config.path`)
       }
     }
   }

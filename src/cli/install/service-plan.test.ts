@@ -9,11 +9,11 @@ import { uninstallPlan } from './service-plan.ts'
 import { stepsText } from './systemd.ts'
 import { INSTALL_MARK } from './unit-file.ts'
 
-/** The home folders of root and of another user. */
+/** The home directories of root and of another user. */
 const [ROOT, HOME] = ['/root', join('/home', 'ann')]
 const UNIT = '/etc/systemd/system/piko-server.service'
 
-/** Files by their paths: a mode, a mode with a group, or a text that all may read. */
+/** Fake files by path: a mode, a mode and a group, or world-readable content. */
 function machineOf(files: Record<string, number | string | [number, number]>): Machine {
   return {
     stat(path) {
@@ -54,13 +54,13 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
   return { text: stepsText(steps), changed: [...new Set(changed)], notes }
 }
 
-describe('the plan for a node', () => {
+describe('the install plan for a node', () => {
   test.each([
     [`${ROOT}/piko`, [`BindReadOnlyPaths="-${ROOT}/piko"`]],
     [`${HOME}/100%`, [`BindReadOnlyPaths="-${HOME}/100%%"`]],
     ['/srv/closed/piko', ['TemporaryFileSystem="/srv/closed:ro"', '"-/srv/closed/piko"']],
     ['/etc/piko', ['BindPaths="/etc/piko/state"', 'TimeoutStopSec=130s']],
-  ])('in %s it opens only what the settings name', (dir, lines) => {
+  ])('in %s, access is only granted to files that the settings reference', (dir, lines) => {
     const { text, changed, notes } = planOf(dir, { '/srv/closed': 0o700 })
     expect(changed).toEqual(['', '/server.yaml', '/public.pem', '/state'].map((end) => dir + end))
     for (const line of lines) expect(text).toContain(line)
@@ -70,27 +70,27 @@ describe('the plan for a node', () => {
     expect(notes).toEqual([])
   })
 
-  test('a home folder itself is neither opened nor mounted', () => {
+  test('a home directory itself is neither made accessible nor mounted', () => {
     const { text, changed, notes } = planOf('/root')
     expect(changed).toEqual([`${ROOT}/server.yaml`, `${ROOT}/public.pem`, `${ROOT}/state`])
     expect(text).not.toContain('"-/root"')
     expect(notes[0]).toContain(`${ROOT}/server.yaml is mounted alone`)
   })
 
-  test('files elsewhere, and those of another group, keep their permissions', () => {
+  test('files elsewhere, and files of another group, keep their permissions', () => {
     const files = { '/etc/ssl/key': 0o600, '/etc/piko/tls.key': [0o640, 77] }
     const { changed, notes } = planOf('/etc/piko', files, { named: Object.keys(files) })
     expect(changed).toEqual(['/etc/piko', '/etc/piko/server.yaml', '/etc/piko/state'])
     expect(notes).toHaveLength(2)
   })
 
-  test('the service is stopped before owners change', () => {
+  test('the service is stopped before file ownership changes', () => {
     const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARK })
     expect(text).toMatch(/systemctl stop [^]*chown -R -P -h [^]*systemctl restart/)
     expect(text).not.toContain('before-install')
   })
 
-  test('an upgrade leaves the stop and the start to systemd', () => {
+  test('an upgrade lets systemd do the restart', () => {
     const owned = { '/etc/passwd': 'piko-server:x:0:0', '/etc/piko/state': 0o700 }
     const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARK, ...owned })
     expect(text).not.toMatch(/systemctl stop|chown/)
@@ -100,44 +100,44 @@ describe('the plan for a node', () => {
   test.each([
     ['connect.token-file', '', '--connect.token-file'],
     ['environment', 'PIKO_JOIN_KEY="a"\nHTTPS_PROXY="b"\n', 'HTTPS_PROXY'],
-  ])('a second run does not lose the copy %s', (name, content, lost) => {
+  ])('a reinstall does not drop the private copy %s', (name, content, lost) => {
     const files = { [UNIT]: INSTALL_MARK, [`/etc/piko-server.d/${name}`]: content }
     expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; give`)
     const again = { copies: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
     expect(planOf('/etc/piko', files, again).text).toContain('restart')
   })
 
-  test('a unit that was made by hand is kept, and its state is not left behind', () => {
+  test('a hand-written unit is backed up, and its state is not abandoned', () => {
     const files = { [UNIT]: '--state-dir ${STATE_DIRECTORY}', '/var/lib/piko/records.json': '' }
     expect(() => planOf('/etc/piko', files)).toThrow('set state_dir to /var/lib/piko')
     const { text } = planOf('/etc/piko', files, { stateDir: '/var/lib/piko' })
     expect(text).toMatch(/^mv .*before-install\n[^]*StateDirectory=piko\n/m)
   })
 
-  test.each(['/etc/piko', '/etc', '/var/lib'])('%s does not become its state', (stateDir) => {
+  test.each(['/etc/piko', '/etc', '/var/lib'])('%s is rejected as the state directory', (stateDir) => {
     const files = { '/var/lib/dpkg': 0o755, '/etc/piko/records.json': '' }
     expect(() => planOf('/etc/piko', files, { stateDir })).toThrow('a folder of its own')
   })
 
-  test('a path cannot add a line to the unit', () => {
+  test('a path cannot inject a line into the unit', () => {
     expect(() => planOf(`${ROOT}/a\nUser=root`)).toThrow('a unit cannot name')
   })
 
   test.each([
     ['/usr/bin/node', 'ln -sf /usr/bin/node /usr/local/lib/piko/node'],
     ['/root/.nvm/node', 'install -D -m 755 /root/.nvm/node /usr/local/lib/piko/node.new'],
-  ])('the service finds a Node at %s', (node, step) => {
+  ])('the service can use a Node binary at %s', (node, step) => {
     expect(planOf('/etc/piko', {}, {}, node).text).toContain(step)
   })
 
-  test('uninstall removes only a unit of its own, and no state', () => {
+  test('uninstall only removes units that piko install wrote, and keeps the state', () => {
     const { steps } = uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: INSTALL_MARK }))
     expect(stepsText(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
     expect(() => uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: '' }))).toThrow('has not made')
   })
 })
 
-test('each name of an agent gives a valid user of its own', () => {
+test('every agent name maps to a valid, distinct user name', () => {
   const users = ['a.b', 'a-b', 'a'.repeat(63), 'a'.repeat(64)].map((name) => agentNames(name).user)
   expect(new Set(users).size).toBe(4)
   for (const user of users) expect(user).toMatch(/^[\w-]{1,31}$/)
@@ -171,7 +171,7 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [['agent', 'network', 'a', '--allow', '10.0.0.0/8:80'], {}, 'agent network a --allow='],
     [['agent', '--config.path', config, '--config.expand-env'], { PORT: '1' }, '@planned.service'],
     [['server', '--cluster.secret', 's3cret'.repeat(8)], {}, '--cluster.secret-file=/etc/'],
-  ])('%j with %j shows no secret', async (argv, env, expected) => {
+  ])('%j with %j prints no secrets', async (argv, env, expected) => {
     const { text } = await dryRun(argv, env)
     expect(text).toContain(expected)
     expect(text).not.toContain('s3cret')
@@ -185,11 +185,11 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [[...HTTP, '--join-key-file', join(folder, 'missing')], 'has no join key'],
     [[...HTTP, '--connect.tls.root-cas', '/dev/null'], 'not an ordinary file'],
     [['server', '--config.path', file('wrong.yaml', 'prox: 1')], 'unknown key "prox"'],
-  ])('%j is refused before anything changes', async (argv, text) => {
+  ])('%j is rejected before anything changes', async (argv, text) => {
     expect(await dryRun(argv)).toEqual({ code: 2, text: expect.stringContaining(text) })
   })
 
-  test('a link in the state gives the service no other file', async () => {
+  test('a symlink in the state directory does not give the service access to other files', async () => {
     mkdirSync(join(folder, 'state'))
     file('state/records.json', '')
     symlinkSync(file('private', 'x'.repeat(40)), join(folder, 'state/secret'))

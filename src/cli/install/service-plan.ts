@@ -7,15 +7,15 @@ import { commandWord, INSTALL_MARK, NODE_FOLDER, PROGRAM_PATH, unitFile } from '
 
 export const UNIT_FOLDER = '/etc/systemd/system'
 
-/** The names that belong to one service. They are those of the units in deploy/systemd. */
+/** The names and paths of one service. They match the units in deploy/systemd. */
 export interface ServiceNames {
   readonly program: 'server' | 'agent'
   readonly description: string
   readonly unit: string
   readonly user: string
-  /** Has the copies of secrets, and of the files that flags name. */
+  /** The directory for private copies of secrets and of files named by flags. */
   readonly privateDir: string
-  /** The folder below /var/lib, which systemd makes, for settings without a state_dir. */
+  /** The directory under /var/lib that systemd creates if the settings have no state_dir. */
   readonly stateName: string
 }
 
@@ -33,7 +33,7 @@ const USER_LENGTH_MAX = 31
 export function agentNames(name: string): ServiceNames {
   if (!/^\w[\w.-]{0,63}$/.test(name)) {
     const rule = 'up to 64 letters, digits, dots, - and _'
-    throw new UsageError(`${JSON.stringify(name)} cannot name a service; give --name with ${rule}`)
+    throw new UsageError(`${JSON.stringify(name)} is not a valid service name; give --name with ${rule}`)
   }
   const id = `piko-agent-${name}`
   const isUser = id.length <= USER_LENGTH_MAX && !id.includes('.')
@@ -52,23 +52,23 @@ export function defaultStateDir({ stateName }: ServiceNames): string {
   return `/var/lib/${stateName}`
 }
 
-/** A program with its settings, as it shall run. Nothing in `argv` is secret. */
+/** A program and the settings to run it with. `argv` contains no secrets. */
 export interface Service {
   readonly names: ServiceNames
   readonly argv: readonly string[]
-  /** The files for `privateDir`, by their names. */
+  /** The contents of `privateDir`, by file name. */
   readonly copies: ReadonlyMap<string, string | Buffer>
   readonly variables: ReadonlyMap<string, string>
   readonly cwd: string
   readonly configFile: string | undefined
-  /** The files that the configuration file names. */
+  /** The files referenced by the configuration file. */
   readonly named: readonly string[]
-  /** '' for an agent that does not enroll. */
+  /** Empty for an agent that does not enroll. */
   readonly stateDir: string
   readonly gracePeriodMs: number
 }
 
-/** The files of the running program. An executable needs no Node. */
+/** The files of the running program. `node` is undefined for a standalone executable. */
 export interface ProgramFiles {
   readonly file: string
   readonly node: string | undefined
@@ -80,8 +80,8 @@ export interface Plan {
 }
 
 /**
- * The steps that make a service, or bring one up to date. The last one has systemd restart it, so
- * an upgrade is finished even if it cuts the connection over which the operator works.
+ * Plans the steps that install or upgrade a service. The last step asks systemd to restart it, so
+ * an upgrade completes even if it drops the connection that the operator is using.
  */
 export function installPlan(
   service: Service,
@@ -113,8 +113,8 @@ export function installPlan(
   return {
     steps: [
       ...programSteps(program, machine),
-      // A running service could swap files while their owner changes, and its temporary user
-      // would keep the lasting one from being made.
+      // Stop the service first. It could swap files during the chown, and its dynamic user would
+      // prevent the permanent user from being created.
       ...(mayRun && (!isOwn || changesOwners) ? [command('systemctl', 'stop', unit)] : []),
       command('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
       ...privateSteps(service),
@@ -126,11 +126,14 @@ export function installPlan(
       command('systemctl', 'restart', '--no-block', unit),
     ],
     isConfigAlone,
-    notes: [...notes, ...(isByHand ? [`the earlier unit is kept as ${saved}`] : [])],
+    notes: [...notes, ...(isByHand ? [`the previous unit is kept as ${saved}`] : [])],
   }
 }
 
-/** A second run replaces the copies. Without its token or proxy, a working service would fail. */
+/**
+ * Rejects a reinstall that would drop a secret file or environment variable used by the installed
+ * service.
+ */
 function checkNothingLost({ names, copies, variables }: Service, machine: Machine): void {
   const { unit, privateDir, program } = names
   const files = machine.list(privateDir).filter((name) => name !== 'environment')
@@ -140,12 +143,15 @@ function checkNothingLost({ names, copies, variables }: Service, machine: Machin
     .map((name) => (name.includes('-') ? `--${name}` : name))
   if (lost.length === 0) return
   throw new UsageError(
-    `${unit} was installed with ${[...new Set(lost)].join(', ')}; give that again (sudo passes ` +
-      `variables on with -E), or run "piko uninstall ${program}" first`,
+    `${unit} was installed with ${[...new Set(lost)].join(', ')}; pass that again (sudo -E ` +
+      `preserves variables), or run "piko uninstall ${program}" first`,
   )
 }
 
-/** The units of deploy/systemd overrule a node's state_dir, so its state is not in that folder. */
+/**
+ * Rejects an install that would abandon existing state. The units in deploy/systemd override a
+ * node's state_dir, so its state is not in the configured directory.
+ */
 function checkEarlierState({ names, stateDir }: Service, earlier: string, machine: Machine): void {
   const used = defaultStateDir(names)
   if (!earlier.includes('--state-dir ${STATE_DIRECTORY}') || machine.list(used).length === 0) return
@@ -154,7 +160,10 @@ function checkEarlierState({ names, stateDir }: Service, earlier: string, machin
   )
 }
 
-/** A running program keeps its file: the new one takes the name in one step. */
+/**
+ * Plans the installation of the program. The new file is renamed into place atomically, so a
+ * running process keeps the old one.
+ */
 function programSteps({ file, node }: ProgramFiles, machine: Machine): Step[] {
   const isVisible = (path: string): boolean =>
     !isHidden(path) && closedFolderAbove(path, machine) === undefined
@@ -167,7 +176,7 @@ function programSteps({ file, node }: ProgramFiles, machine: Machine): Step[] {
   const target = join(NODE_FOLDER, 'node')
   if (node === undefined || node === target) return steps
   if (!isVisible(node)) return [...steps, ...copy(node, target)]
-  // A link follows the updates of the system's Node.
+  // Use a symlink, so that updates to the system's Node take effect.
   return [...steps, command('mkdir', '-p', dirname(target)), command('ln', '-sf', node, target)]
 }
 
@@ -181,7 +190,7 @@ function privateSteps({ names: { privateDir, user }, copies, variables }: Servic
   if (files.length === 0) return [clear]
   return [
     clear,
-    // With setgid the files get the folder's group.
+    // With setgid, new files inherit the directory's group.
     command('install', '-d', '-m', '2750', '-g', user, privateDir),
     ...files.map(([name, content]) => {
       return { file: join(privateDir, name), content, mode: 0o640, isSecret: true }
@@ -189,11 +198,14 @@ function privateSteps({ names: { privateDir, user }, copies, variables }: Servic
   ]
 }
 
-/** The state stays, with the user that owns it, and so does the program that others may run. */
+/**
+ * Plans the removal of a service. Keeps the state, the user that owns it, and the program, which
+ * other services may use.
+ */
 export function uninstallPlan({ unit, privateDir }: ServiceNames, machine: Machine): Plan {
   const unitPath = join(UNIT_FOLDER, unit)
   if (machine.read(unitPath)?.toString().startsWith(INSTALL_MARK) !== true) {
-    throw new UsageError(`piko install has not made a service ${unit} on this machine`)
+    throw new UsageError(`${unit} was not installed by piko install on this machine`)
   }
   const steps = [
     command('systemctl', 'disable', '--now', unit),

@@ -5,24 +5,25 @@ import { shellWord } from '../../std/shell-word.ts'
 import { READY_STATUS } from '../notify-systemd.ts'
 import type { Step } from './machine.ts'
 
-/** An agent that has no tunnel by then waits for something that the operator has to do. */
+/** How long to wait for a tunnel. An agent that has none by then needs the operator's attention. */
 const CONNECT_MS = 20_000
 const POLL_MS = 200
 const LOG_LINES = 20
 
-/** Throws unless this process can make services. */
+/** Throws unless systemd is running and this process is root. */
 export function checkSystemd(): void {
-  // The test of sd_booted(3).
+  // The same check as sd_booted(3).
   if (!existsSync('/run/systemd/system')) {
     throw new Error(
-      'this machine does not run systemd. Let its service manager run piko with the same ' +
-        'arguments, without "install"; docs/deploy/systemd.md has files for macOS and Windows',
+      'this machine does not run systemd. Configure its service manager to run piko with the ' +
+        'same arguments, without "install"; docs/deploy/systemd.md has files for macOS and ' +
+        'Windows',
     )
   }
   if (process.getuid?.() !== 0) throw new Error('only root can change services; use sudo')
 }
 
-/** Steps as a shell would run them, without secrets. */
+/** Formats the steps as shell commands, omitting secrets. */
 export function stepsText(steps: readonly Step[]): string {
   const texts = steps.map((step) => {
     if ('command' in step) return `${step.command.map(shellWord).join(' ')}\n`
@@ -33,7 +34,7 @@ export function stepsText(steps: readonly Step[]): string {
   return texts.join('')
 }
 
-/** Throws at the first step that fails. */
+/** Runs the steps in order. Throws at the first failure. */
 export function applySteps(steps: readonly Step[]): void {
   process.umask(0o022)
   for (const step of steps) {
@@ -48,7 +49,7 @@ export function applySteps(steps: readonly Step[]): void {
   }
 }
 
-/** What systemd says of a unit. `InvocationID` differs with each start. */
+/** Returns the unit's properties from `systemctl show`. `InvocationID` changes on every start. */
 export function stateOf(unit: string): Readonly<Record<string, string | undefined>> {
   const show = ['systemctl', 'show', '--property=SubState,StatusText,InvocationID,Job', unit]
   const pairs = [...outputOf(show).matchAll(/^(\w+)=(.*)$/gm)]
@@ -56,8 +57,8 @@ export function stateOf(unit: string): Readonly<Record<string, string | undefine
 }
 
 /**
- * Waits for the start of a unit that follows the invocation `earlier`. systemd limits how long the
- * stop and the start may take.
+ * Waits for the outcome of the unit's next start after `previousInvocationId`. systemd's own
+ * timeouts bound the stop and the start.
  */
 export async function outcomeOf(
   unit: string,
@@ -78,7 +79,10 @@ export async function outcomeOf(
   return 'waiting'
 }
 
-/** The last lines that a unit, and systemd about it, have logged since a time. */
+/**
+ * Returns the unit's last journal lines since the given time, including systemd's messages about
+ * it.
+ */
 export function logOf(unit: string, sinceMs: number): string {
   spawnSync('journalctl', ['--sync'])
   const since = `--since=@${(sinceMs / 1_000).toFixed(3)}`

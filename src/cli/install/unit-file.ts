@@ -1,8 +1,10 @@
-/** The directives of a unit's section, as whole lines. */
+/** Unit directives, one complete line each. */
 type Lines = readonly string[]
 
 export const PROGRAM_PATH = '/usr/local/bin/piko'
-/** Has the Node that `piko install` ran on, which the program's first line finds by PATH. */
+/**
+ * Holds the Node binary that `piko install` ran with. The program's shebang finds it through PATH.
+ */
 export const NODE_FOLDER = '/usr/local/lib/piko'
 
 /** The first line of each unit that `piko install` writes. */
@@ -13,14 +15,14 @@ export interface UnitOptions {
   readonly program: 'server' | 'agent'
   readonly description: string
   readonly user: string
-  /** What follows the program in ExecStart, already escaped. */
+  /** The arguments in ExecStart, already escaped. */
   readonly commandLine: string
   readonly gracePeriodMs: number
-  /** What the service may see and write besides the system's own files. */
+  /** Directives for the extra paths that the service may read and write. */
   readonly access: Lines
 }
 
-/** The time that a program has, after its grace period, to save its state and end. */
+/** Extra time after the grace period for the program to save its state and exit. */
 const STOP_MARGIN_S = 10
 
 const OF_PROGRAM: Readonly<Record<UnitOptions['program'], string>> = {
@@ -33,7 +35,7 @@ TasksMax=infinity
 CapabilityBoundingSet=`,
 }
 
-/** The text of a unit: of those that `piko install` writes, and of those in deploy/systemd. */
+/** Generates a unit file. Used for both `piko install` and the units in deploy/systemd. */
 export function unitFile(options: UnitOptions): string {
   const { program, description, user, commandLine, gracePeriodMs, access } = options
   return `[Unit]
@@ -91,7 +93,9 @@ WantedBy=multi-user.target
 `
 }
 
-/** A text as one argument in ExecStart, where `%` and `$` are expanded (systemd.service(5)). */
+/**
+ * Quotes a string as one ExecStart argument, where `%` and `$` are expanded (systemd.service(5)).
+ */
 export function commandWord(text: string): string {
   if (/^[\w.:/=,-]+$/.test(text)) return text
   const escaped = text

@@ -11,12 +11,12 @@ import type { AdminConfig, StatusTarget } from './settings.ts'
 
 const TIMEOUT_MS = 15_000
 
-/** An admin port refused a request, or did not respond; the message names the setting to check. */
+/** An admin request was rejected or got no response. The message names the setting to check. */
 class AdminError extends CodedError<'request'> {
   override readonly name = 'AdminError'
 }
 
-/** The status could not be read. */
+/** A status page could not be fetched. */
 export class StatusError extends AdminError {
   constructor(what: string, reason: string, options?: ErrorOptions) {
     super('request', `failed to get ${what}: request: ${reason}`, options)
@@ -25,13 +25,13 @@ export class StatusError extends AdminError {
 
 /** A request for one status page. */
 export interface StatusQuestion {
-  /** The name of the page in errors: `cluster nodes`. */
+  /** The page's name in error messages, e.g. `cluster nodes`. */
   readonly what: string
-  /** Below `/status/`; names in it are percent-encoded. */
+  /** The path relative to `/status/`, already percent-encoded. */
   readonly path: string
-  /** The explanation of a 404. */
+  /** The message to show for a 404. */
   readonly notFound?: string
-  /** Older nodes do not have the page: then the result is undefined. */
+  /** If true, a 404 yields undefined instead of an error, because older nodes lack the page. */
   readonly isNew?: boolean
 }
 
@@ -53,19 +53,19 @@ export async function askStatus(config: StatusTarget, question: StatusQuestion):
   }
 }
 
-/** A call to the API of the admin port (docs/reference/api.md). */
+/** A call to the admin API (docs/reference/api.md). */
 export interface ApiCall {
-  /** Its purpose, for errors: `drain node "n2"`. */
+  /** Describes the call in error messages, e.g. `drain node "n2"`. */
   readonly what: string
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
-  /** Below `/api/v1/`; names in it are percent-encoded. */
+  /** The path relative to `/api/v1/`, already percent-encoded. */
   readonly path: string
-  /** Empty values are left out. */
+  /** Parameters with empty values are omitted. */
   readonly query?: Readonly<Record<string, string | undefined>>
   readonly body?: Readonly<Record<string, unknown>>
 }
 
-/** The JSON of the response. Rejects with an AdminError. */
+/** Calls the admin API and resolves with the parsed JSON response. Rejects with an AdminError. */
 export async function callApi(config: AdminConfig, call: ApiCall): Promise<unknown> {
   const { what, method, body = {} } = call
   const query = Object.fromEntries(Object.entries(call.query ?? {}).filter(([, v]) => v !== ''))
@@ -80,7 +80,10 @@ export async function callApi(config: AdminConfig, call: ApiCall): Promise<unkno
   throw failed(`${config.server.url} has no API (status ${response.status}): ${advice}`)
 }
 
-/** The target that the flags of a command name. Throws a TlsError when its files are unusable. */
+/**
+ * Builds the connection target from a command's settings. Throws a TlsError if the TLS files are
+ * unusable.
+ */
 export function adminTargetOf({ server, token, tls }: AdminConfig) {
   return {
     url: new URL(server.url),
@@ -90,7 +93,10 @@ export function adminTargetOf({ server, token, tls }: AdminConfig) {
   }
 }
 
-/** Rejects with the error of `failed` without a response, or with that of another port. */
+/**
+ * Sends the request. Rejects with an error from `createError` if there is no response, or if the
+ * response comes from a port other than the admin port.
+ */
 async function exchange(
   config: AdminConfig,
   request: AdminRequest,
@@ -100,7 +106,7 @@ async function exchange(
   const target = adminTargetOf(config)
   const signal = AbortSignal.timeout(TIMEOUT_MS)
   const response = await new AdminPort(target).exchange(request, signal).catch((error: unknown) => {
-    // Without a cause: the reason contains its text already.
+    // Do not set `cause`, because the reason already includes its message.
     throw failed(
       signal.aborted
         ? `${url} did not respond within ${formatDuration(TIMEOUT_MS)}`
@@ -129,13 +135,18 @@ export function explainFailure(url: string, error: Error, hasCertificate: boolea
   }
 }
 
-/** The error code; of several errors (a name with several addresses gives one each) the first. */
+/**
+ * Returns the error code. For an AggregateError (one error per address of a host name), uses the
+ * first error.
+ */
 export function failureCode(cause: unknown): string | undefined {
   const [first] = cause instanceof AggregateError ? cause.errors : [cause]
   return errorCode(first)
 }
 
-/** Explains a response that came from another port of a node; undefined when none did. */
+/**
+ * Returns an explanation if the response came from a node's non-admin port, otherwise undefined.
+ */
 export function explainWrongPort(response: AdminResponse, url: string): string | undefined {
   const port = portOfError({ ...response, error: reasonOf(response.text) })
   if (port === undefined) return undefined
@@ -153,7 +164,10 @@ function explainStatus(
   return reason === '' ? '' : ` (${reason})`
 }
 
-/** The reason that the port gives, and what to do about a missing token; '' without either. */
+/**
+ * Returns the server's error message, plus a hint if the token is missing. Empty if there is
+ * neither.
+ */
 function explainRefusal({ status, text }: AdminResponse, { token }: AdminConfig): string {
   const reason = reasonOf(text)
   const wantsToken = status === 401 && !token.isSet
@@ -161,10 +175,10 @@ function explainRefusal({ status, text }: AdminResponse, { token }: AdminConfig)
   return [reason, advice].filter((part) => part !== '').join('; ')
 }
 
-/** A longer text is not an error message of Piko. */
+/** Anything longer is not a Piko error message. */
 const ERROR_CHARACTERS_MAX = 1_000
 
-/** The reason that an error response of the port gives, a JSON object with `error`, else ''. */
+/** Extracts the `error` property of a JSON error response. Returns '' if there is none. */
 function reasonOf(text: string): string {
   const error = errorText(text) ?? ''
   return error.length <= ERROR_CHARACTERS_MAX ? error.replaceAll(/\p{Cc}/gu, '') : ''

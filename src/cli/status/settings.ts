@@ -13,11 +13,11 @@ const adminPort = {
         default: 'http://localhost:8002',
         required: true,
         help:
-          'Admin port of any node of the cluster. The environment variables HTTPS_PROXY, ' +
-          'HTTP_PROXY and NO_PROXY choose the HTTP proxy.',
+          'Admin port of any node in the cluster. The HTTPS_PROXY, HTTP_PROXY and NO_PROXY ' +
+            'environment variables select the HTTP proxy.',
       }),
     },
-    { help: 'The node to ask.' },
+    { help: 'The node to query.' },
   ),
   ...orFile(
     'token',
@@ -32,10 +32,10 @@ const adminPort = {
 
 const output = choice(['yaml', 'json', 'table'], {
   default: 'yaml',
-  help: 'Format of the output.',
+  help: 'Output format.',
 })
 
-/** The settings of the status commands that ask one node. */
+/** Settings for status commands that query a single node. */
 export const statusConfig = section({
   ...adminPort,
   forward: text({
@@ -45,10 +45,10 @@ export const statusConfig = section({
   output,
 })
 
-/** The settings of the commands that use the API: each node answers for the whole cluster. */
+/** Settings for commands that use the admin API, where any node responds for the whole cluster. */
 export const apiConfig = section({ ...adminPort, output })
 
-/** The settings of the commands that use the API and print one value. */
+/** Settings for admin API commands that print a single value, and so have no `--output`. */
 export const adminConfig = section(adminPort)
 
 /** The flags of `cluster nodes`. */
@@ -62,14 +62,14 @@ export const nodeFilter = section({
 /** The flags of `upstream endpoints` and `proxy endpoints`. */
 export const endpointDetail = section({
   verbose: flag({
-    help: 'Show the address of each upstream, its affinity and its part of the requests.',
+    help: "Show each upstream's address, affinity and share of the requests.",
   }),
 })
 
 export type StatusConfig = ConfigOf<typeof statusConfig>
 /** The node to query, and how to connect to it. */
 export type AdminConfig = Omit<ApiConfig, 'output'>
-/** The node to query, and the node that it forwards to. */
+/** The node to query, and optionally the node it should forward the request to. */
 export type StatusTarget = Omit<StatusConfig, 'output'>
 export type ApiConfig = ConfigOf<typeof apiConfig>
 export type OutputFormat = StatusConfig['output']

@@ -2,7 +2,7 @@ import { compareNaturally } from '../../std/natural-order.ts'
 import { Timestamp } from './status-output.ts'
 import type { StatusDocument } from './status-output.ts'
 
-/** A node in the status API of the admin port. */
+/** A node as returned by the status API. */
 export interface ClusterNodeStatus {
   readonly id: string
   readonly status: string
@@ -25,7 +25,7 @@ export interface GossipNodeStatus {
   readonly version: number
   readonly left: boolean
   readonly unreachable: boolean
-  /** Missing from older nodes. */
+  /** Not reported by older nodes. */
   readonly expiry?: string
 }
 
@@ -41,21 +41,21 @@ interface GossipEntry {
   readonly deleted: boolean
 }
 
-/** The upstreams of each endpoint: their number, or with `?verbose` their addresses. */
+/** Upstream counts by endpoint. With `?verbose`, the API returns EndpointUpstreams instead. */
 export type EndpointCounts = Readonly<Record<string, number>>
 export type EndpointUpstreams = Readonly<Record<string, readonly UpstreamStatus[]>>
 
 interface UpstreamStatus {
   readonly remote_addr: string
-  /** Missing from older nodes, as is `share`. */
+  /** Not reported by older nodes, and neither is `share`. */
   readonly affinity?: string
-  /** Its part of the requests, 0 to 1. */
+  /** The upstream's fraction of the requests, from 0 to 1. */
   readonly share?: number
 }
 
-/** The expiry of a node that does not expire, as the Go Piko writes it. */
+/** Go's zero time, which the Go Piko reports for a node that does not expire. */
 const NO_EXPIRY = '0001-01-01T00:00:00Z'
-/** The times that nodes write (RFC 3339). */
+/** Matches the RFC 3339 timestamps that nodes report. */
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/
 
 export function clusterNodesDocument(
@@ -77,7 +77,7 @@ export function clusterNodesDocument(
   }
 }
 
-/** The table shows the node's endpoints. */
+/** Builds the output for one node. The table lists its endpoints. */
 export function clusterNodeDocument(node: ClusterNodeDetail): StatusDocument {
   const endpoints = byName(node.endpoints ?? {})
   const value = { ...node, endpoints: new Map(endpoints) }
@@ -101,11 +101,11 @@ export function gossipNodesDocument(nodes: readonly GossipNodeStatus[]): StatusD
   }
 }
 
-/** The table shows the node's gossip entries. */
+/** Builds the output for one node's gossip state. The table lists its entries. */
 export function gossipNodeDocument(node: GossipNodeDetail): StatusDocument {
   const entries = node.Entries ?? []
   return {
-    // The Go Piko prints these names in this order.
+    // Use the same property names and order as the Go Piko.
     value: {
       nodemetadata: gossipMetadata(node),
       entries: entries.map(({ key, value, version, internal, deleted }) => ({
@@ -132,7 +132,7 @@ export function endpointsDocument(counts: EndpointCounts): StatusDocument {
   return { value: new Map(rows), headings: ['ENDPOINT', 'UPSTREAMS'], rows }
 }
 
-/** The table has a row for each upstream. */
+/** Builds the verbose output, with one table row per upstream. */
 export function upstreamsDocument(upstreams: EndpointUpstreams): StatusDocument {
   const endpoints = byName(upstreams)
   return {
@@ -149,7 +149,10 @@ export function upstreamsDocument(upstreams: EndpointUpstreams): StatusDocument 
   }
 }
 
-/** The upstream addresses of each endpoint, in the form of the project's first documents. */
+/**
+ * Builds the list of upstream addresses per endpoint, in the format shown in the project's earliest
+ * documentation.
+ */
 export function proxyEndpointsDocument(upstreams: EndpointUpstreams): StatusDocument {
   const addresses = byName(upstreams).map(
     ([id, connected]) => [id, connected.map(({ remote_addr: address }) => address)] as const,

@@ -7,17 +7,17 @@ import { textTable } from './text-table.ts'
 import type { TableRow } from './text-table.ts'
 import { escapeControls } from '../../std/terminal-text.ts'
 
-/** A status page for output in any format. */
+/** Command output that can be rendered as YAML, JSON or a table. */
 export interface StatusDocument {
-  /** The value for yaml and json, which print maps as objects. */
+  /** The value for YAML and JSON output. Maps are printed as objects. */
   readonly value: unknown
-  /** Whether yaml ends with an empty line, as in the Go Piko. */
+  /** Whether YAML output ends with a blank line, as in the Go Piko. */
   readonly endsWithEmptyLine?: boolean
   readonly headings: readonly string[]
   readonly rows: readonly TableRow[]
 }
 
-/** A time that a node wrote (RFC 3339). YAML has a type for times, so it is printed unquoted. */
+/** An RFC 3339 timestamp from a node. YAML has a timestamp type, so it is printed unquoted. */
 export class Timestamp {
   readonly text: string
 
@@ -52,7 +52,7 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
       const options = { ...YAML_OPTIONS, customTags: [TIMESTAMP_TAG] }
       const text = stringify(document.value, options)
       if (escapeControls(text) === text) return text + end
-      // Only in double quotes does an escape stand for its character.
+      // Escape sequences are only interpreted inside double quotes.
       const quoted = stringify(document.value, { ...options, defaultStringType: 'QUOTE_DOUBLE' })
       return quoted + end
     }
@@ -65,7 +65,10 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
   }
 }
 
-/** The response to a change. Its table has one row; warnings name the missing nodes. */
+/**
+ * Renders the response to a write. The table has one row and omits the missing nodes, which are
+ * reported as warnings.
+ */
 export function renderResult(result: object, format: OutputFormat): string {
   const members = Object.entries(result).filter(([name]) => name !== 'missing_nodes')
   const headings = members.map(([name]) => name.replaceAll('_', ' ').toUpperCase())
@@ -77,20 +80,20 @@ function plainObject(_key: string, value: unknown): unknown {
   return value instanceof Map ? Object.fromEntries(value) : value
 }
 
-/** The response to a change; only writes of shared records have these members. */
+/** The response to a write. Only writes of shared records have these properties. */
 interface Outcome {
   readonly durable?: boolean
   readonly missing_nodes?: readonly MissingNode[] | undefined
   readonly warnings?: readonly string[] | undefined
 }
 
-/** The lines for standard error when a write may be lost, or is not in force on every node. */
+/** Yields warnings for standard error if a write may be lost or has not reached every node. */
 export function* writeWarnings({ durable, missing_nodes: missing = [], warnings = [] }: Outcome) {
   for (const warning of warnings) yield `piko: warning: ${warning}\n`
   if (durable === false) {
     yield (
-      'piko: warning: the node has not saved this change to a disk, so a stop of all nodes ' +
-        'can lose it; check state_dir\n'
+      'piko: warning: the node has not saved this change to disk, so it may be lost if all ' +
+        'nodes stop; check state_dir\n'
     )
   }
   for (const { id, error } of missing) {

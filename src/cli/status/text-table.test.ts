@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { textTable } from './text-table.ts'
 
-test('columns are as wide as their widest cell, numbers stand to the right', () => {
+test('columns are as wide as their widest cell, and numbers are right-aligned', () => {
   const rows = [
     ['n1', 2],
     ['long-name', 10],
@@ -11,11 +11,11 @@ test('columns are as wide as their widest cell, numbers stand to the right', () 
   )
 })
 
-test('a table without rows has its headings', () => {
+test('a table without rows still prints its headings', () => {
   expect(textTable(['A', 'B'], [])).toBe('A   B\n')
 })
 
-test('an empty value is a dash', () => {
+test('an empty value is printed as a dash', () => {
   expect(textTable(['A', 'B'], [['', null]])).toBe('A   B\n-   -\n')
 })
 

@@ -4,13 +4,13 @@ export type TableRow = readonly (string | number | boolean | null)[]
 const GAP = '   '
 
 /**
- * Aligns rows under their headings:
+ * Formats rows as an aligned table:
  *
  *     ID   STATUS   ENDPOINTS
  *     n1   active           2
  *
- * Numbers are aligned to the right. Control characters are escaped, because ids come from the
- * network and a terminal would interpret them.
+ * Numbers are right-aligned. Control characters are escaped, because ids come from the network and
+ * a terminal would interpret them.
  */
 export function textTable(headings: readonly string[], rows: readonly TableRow[]): string {
   const cells = rows.map((row) => row.map(printable))
@@ -31,7 +31,7 @@ export function textTable(headings: readonly string[], rows: readonly TableRow[]
   return [headings, ...cells].map((row) => `${line(row)}\n`).join('')
 }
 
-/** A value as one line of a terminal; '-' for none. */
+/** Formats a value as a single printable line, or '-' if it is empty. */
 export function printable(value: TableRow[number]): string {
   if (value === null || value === '') return '-'
   return String(value).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escaped)
@@ -41,7 +41,7 @@ function escaped(character: string): string {
   return `\\u{${(character.codePointAt(0) as number).toString(16)}}`
 }
 
-/** The width in characters; wide characters (CJK) are counted as one column. */
+/** Returns the width in code points. Wide (CJK) characters count as one column. */
 function width(text: string): number {
   return Array.from(text).length
 }

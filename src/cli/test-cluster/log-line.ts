@@ -7,12 +7,15 @@ export interface LogLine {
 }
 
 export function parseLogLine(text: string): LogLine {
-  // Output before the log is open is plain text.
+  // Output from before the logger starts is plain text.
   const fields = jsonOf(text)
   return { text, fields: typeof fields === 'object' ? { ...fields } : {} }
 }
 
-/** A short form of the line: `GET / 200 in 1.2ms`, or the message with its fields. */
+/**
+ * Formats a log line compactly: `GET / 200 in 1.2ms` for a request, otherwise the message and its
+ * fields.
+ */
 export function briefly({ text, fields }: LogLine): string {
   const { level, ts: _ts, subsystem: _subsystem, msg, request, ...rest } = fields
   if (typeof msg !== 'string') return text

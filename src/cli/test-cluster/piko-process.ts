@@ -5,36 +5,36 @@ import { createInterface } from 'node:readline'
 import { parseLogLine } from './log-line.ts'
 import type { LogLine } from './log-line.ts'
 
-/** The prefix of the line in which `piko` reports a fatal error. */
+/** The prefix that `piko` puts before a fatal error. */
 const ERROR_PREFIX = 'piko: '
 
 /** How long a process may take to shut down before it is killed. */
 const STOP_MAX_MS = 8_000
 
-/** A `piko` process ended without being stopped. The message is its fatal error, if any. */
+/** A `piko` process exited unexpectedly. The message is its fatal error, if it printed one. */
 export class PikoEndedError extends Error {
   override readonly name = 'PikoEndedError'
 }
 
 /**
- * A child process that runs `piko`; its state follows from its log:
+ * A child process running `piko`. Its state is inferred from its log:
  *
- *     starting ──log line──▶ running ──stop (SIGTERM)──▶ ended
- *         └─────────────── ends by itself ────────────────┘  PikoEndedError
+ *     starting ──log line──▶ running ──stop (SIGTERM)──▶ exited
+ *         └────────────── exits unexpectedly ──────────────┘  PikoEndedError
  */
 export class PikoProcess {
   readonly name: string
-  /** Resolves when the process has ended and its log is read to the end. */
+  /** Resolves once the process has exited and all of its output has been read. */
   readonly ended: Promise<PikoEndedError>
   private readonly child: ChildProcess
   private readonly lines = new EventEmitter<{ line: [LogLine] }>()
   private fatalError: string | undefined
 
-  /** Starts a program with its arguments. `name` is used in messages about the process. */
+  /** Spawns the program. `name` identifies the process in messages. */
   constructor(name: string, [program, ...args]: readonly [string, ...string[]]) {
     this.name = name
-    // In a process group of its own, so that Ctrl-C reaches only this process, which then stops its
-    // children. The ipc channel closes when this process ends; the child then shuts down.
+    // Use a separate process group, so that Ctrl-C only reaches this process, which then stops its
+    // children. If this process dies, the IPC channel closes and the child shuts down.
     const stdio = ['ignore', 'pipe', 'pipe', 'ipc'] as const
     this.child = spawn(program, args, { detached: true, stdio: [...stdio] })
     this.lines.setMaxListeners(0)
@@ -55,8 +55,8 @@ export class PikoProcess {
   }
 
   /**
-   * Resolves with the `times`-th line from now on that has this message; rejects if the process
-   * ends before.
+   * Resolves once this message has been logged `times` more times. Rejects if the process exits
+   * first.
    */
   async logged(message: string, times = 1): Promise<LogLine> {
     let missing = times
@@ -66,7 +66,7 @@ export class PikoProcess {
     })
   }
 
-  /** Resolves with the first line from now on that `fits`; rejects if the process ends before. */
+  /** Resolves with the next line that matches `predicate`. Rejects if the process exits first. */
   async line(fits: (line: LogLine) => boolean): Promise<LogLine> {
     return new Promise((resolve, reject) => {
       this.lines.on('line', (line) => {
@@ -76,7 +76,7 @@ export class PikoProcess {
     })
   }
 
-  /** Stops the process and waits for its end; kills it if it does not end in time. */
+  /** Stops the process and waits for it to exit, killing it after a timeout. */
   async stop(): Promise<void> {
     this.child.kill('SIGTERM')
     const timer = setTimeout(this.kill, STOP_MAX_MS)
@@ -90,13 +90,13 @@ export class PikoProcess {
 
   private heard(text: string): void {
     const line = parseLogLine(text)
-    // A fatal error becomes the message of `ended`.
+    // A fatal error becomes the message of the error that `ended` resolves with.
     if (line.text.startsWith(ERROR_PREFIX)) this.fatalError = line.text.slice(ERROR_PREFIX.length)
     else this.lines.emit('line', line)
   }
 
   private async waitForEnd(): Promise<PikoEndedError> {
-    // 'close' comes after the last line, unlike 'exit'.
+    // Unlike 'exit', 'close' fires after all output has been read.
     const [code, signal] = (await once(this.child, 'close')) as [number | null, string | null]
     process.off('exit', this.kill)
     const how = signal === null ? `exit code ${code}` : signal

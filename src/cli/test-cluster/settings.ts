@@ -4,30 +4,30 @@ import type { ConfigOf } from '../../config/schema/section.ts'
 import { address, choice } from '../../config/schema/text-fields.ts'
 import { LOG_LEVELS } from '../../log/logger.ts'
 
-/** The settings of one port of the load balancer. */
+/** Defines the settings for one load balancer port. */
 function port(defaultAddress: string, help: string) {
   return section({ bindAddr: address({ ifEmpty: 'harmless', default: defaultAddress, help }) })
 }
 
-/** `piko test cluster`. */
+/** The settings of `piko test cluster`. */
 export const testClusterConfig = section({
   nodes: integer({ default: 3, min: 1, max: 64, help: 'Number of nodes.' }),
   proxy: port('127.0.0.1:8000', 'Address that clients connect to.'),
   upstream: port('127.0.0.1:8001', 'Address that listeners connect to.'),
-  admin: port('127.0.0.1:8002', 'Address of health, metrics and status.'),
-  verbose: flag({ help: 'Show all log lines of the nodes, not only warnings and errors.' }),
+  admin: port('127.0.0.1:8002', 'Address for health checks, metrics and status.'),
+  verbose: flag({ help: 'Show all node logs, not just warnings and errors.' }),
   log: section(
     {
       level: choice(LOG_LEVELS, {
         default: 'info',
-        help: 'Log messages of this level and above; debug also shows all log lines of the nodes.',
+        help: 'Minimum log level. debug also shows all node logs.',
       }),
       subsystems: list({
         ifEmpty: 'harmless',
-        help: 'Log all messages of these subsystems, and show all log lines of the nodes.',
+        help: 'Log all messages from these subsystems, and show all node logs.',
       }),
     },
-    { help: 'Logging of the nodes. A reload changes it for nodes that start later.' },
+    { help: 'Node logging. After a reload, changes only apply to newly started nodes.' },
   ),
   gracePeriodMs: duration({
     default: '5s',

@@ -50,7 +50,7 @@ async function ask(address: HostPort): Promise<string> {
   return text(socket)
 }
 
-test('TcpBalancer: connections go to the targets in turn', async () => {
+test('TcpBalancer: connections are distributed round-robin', async () => {
   const address = await balancing([await echo('a'), await echo('b'), await echo('c')])
   const answers: string[] = []
   for (let i = 0; i < 6; i++) answers.push(await ask(address))
@@ -58,7 +58,7 @@ test('TcpBalancer: connections go to the targets in turn', async () => {
   expect(answers.slice(3)).toEqual(answers.slice(0, 3))
 })
 
-test('TcpBalancer: after a refused connection the next target gets all bytes', async () => {
+test('TcpBalancer: if a target refuses the connection, the next target receives all bytes', async () => {
   const address = await balancing([await deadPort(), await echo('b'), await deadPort()])
   for (let i = 0; i < 3; i++) expect(await ask(address)).toBe('hello b')
 })
@@ -72,7 +72,7 @@ test.each([
   expect(error.code).toBe('ECONNRESET')
 })
 
-test('TcpBalancer: a reset by the target resets the client, too', async () => {
+test('TcpBalancer: a reset from the target is propagated to the client', async () => {
   const target = await listening(
     createServer((socket) => {
       socket.once('data', () => socket.resetAndDestroy())

@@ -4,12 +4,12 @@ import { joinSockets } from '../../net/socket/join-sockets.ts'
 import { boundPort, listen } from '../../net/socket/listen.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
-/** The choice of the target: each in turn, or the one with the fewest connections. */
+/** The load balancing policy. */
 export type BalancerPolicy = 'round-robin' | 'least-connections'
 
 /**
- * A TCP load balancer for one machine. When a target refuses the connection, the next one is tried.
- * Nothing is read from the client before a target is connected, so no byte is sent twice.
+ * A local TCP load balancer. If a target refuses the connection, the next one is tried. Nothing is
+ * read from the client until a target is connected, so no bytes are ever sent twice.
  *
  *     client ──▶ balancer ──connect──▶ n1   refused
  *                        └──connect──▶ n2   ◀──bytes, both ways──▶
@@ -19,11 +19,11 @@ export class TcpBalancer {
   private readonly server: Server
   private readonly clients = new Set<Socket>()
   private readonly policy: BalancerPolicy
-  /** Connections to each target, by port. */
+  /** Open connection counts by target port. */
   private readonly counts = new Map<number, number>()
   private next = 0
 
-  /** `targets` returns the addresses that accept connections at present. */
+  /** `targets` returns the addresses that currently accept connections. */
   constructor(targets: () => readonly HostPort[], policy: BalancerPolicy = 'round-robin') {
     this.targets = targets
     this.policy = policy
@@ -32,7 +32,7 @@ export class TcpBalancer {
     })
   }
 
-  /** `what` is the name of the port in errors. Rejects with a ListenError. */
+  /** Starts listening. `portName` is used in error messages. Rejects with a ListenError. */
   async listen(address: HostPort, what: string): Promise<HostPort> {
     return listen(this.server, address, what)
   }
@@ -55,7 +55,7 @@ export class TcpBalancer {
     this.tryNext(client, this.inOrder())
   }
 
-  /** The targets in the order in which they are tried. */
+  /** Returns the targets in the order to try them. */
   private inOrder(): readonly HostPort[] {
     const targets = this.targets()
     this.next = (this.next + 1) % Math.max(1, targets.length)

@@ -8,13 +8,13 @@ import { PikoProcess } from './piko-process.ts'
 import { TcpBalancer } from './tcp-balancer.ts'
 import type { TestClusterConfig } from './settings.ts'
 
-/** The ports of a node that have a load balancer. */
+/** The node ports that are load balanced. */
 const PORTS = ['proxy', 'upstream', 'admin'] as const
 type PortName = (typeof PORTS)[number]
 
 export type BalancedAddresses = Readonly<Record<PortName, HostPort>>
 
-/** The nodes accept connections from this machine only. */
+/** Nodes only listen on loopback. */
 const HOST = '127.0.0.1'
 
 /** The cluster cannot start or continue. */
@@ -22,24 +22,23 @@ export class TestClusterError extends CodedError<'ended'> {
   override readonly name = 'TestClusterError'
 }
 
-/** A node of the cluster. */
 interface ClusterNode {
   readonly process: PikoProcess
-  /** The addresses of its ports; set while the node is ready. */
+  /** The node's port addresses. Only set while the node is ready. */
   addresses: BalancedAddresses | undefined
-  /** Its gossip address, which other nodes join; set when the node is ready. */
+  /** The gossip address that other nodes join. Set once the node is ready. */
   gossip: string | undefined
-  /** Whether the cluster has stopped the node. */
+  /** Whether the node is being stopped on purpose. */
   isStopping: boolean
 }
 
 /**
- * A cluster on this machine: each node is a process, the first one is the seed, and each port has a
- * load balancer.
+ * A local cluster. Each node is a process, the first node is the seed, and each port has a load
+ * balancer.
  *
- *     :8000  :8001  :8002       balancers: connections go to the nodes in turn
+ *     :8000  :8001  :8002       round-robin load balancers
  *        ╲      │      ╱
- *      n1     n2     n3         processes at free ports
+ *      n1     n2     n3         processes on free ports
  *       ◀─gossip─▶ ◀─gossip─▶
  */
 export class TestCluster {
@@ -48,12 +47,12 @@ export class TestCluster {
   private readonly say: (line: string) => void
   private nodes: ClusterNode[] = []
   private startedCount = 0
-  /** With it, nodes act for each other: each of them can drain the others. */
+  /** The cluster secret. It lets nodes act on each other's behalf, e.g. to drain another node. */
   private readonly secret = randomBytes(24).toString('base64url')
   private readonly balancers: readonly (readonly [PortName, TcpBalancer])[]
   private stopping = false
   private fail: (error: TestClusterError) => void = () => {}
-  /** Resolves when the last node has ended unexpectedly. */
+  /** Resolves when the last remaining node exits unexpectedly. */
   readonly failed = new Promise<TestClusterError>((resolve) => {
     this.fail = resolve
   })
@@ -71,11 +70,11 @@ export class TestCluster {
   }
 
   /**
-   * Resolves when every node knows every other. Rejects with a ListenError for a port that is in
-   * use, or with the error of a node that ended.
+   * Resolves once all nodes know each other. Rejects with a ListenError if a port is in use, or
+   * with the error of a node that exited.
    */
   async start(): Promise<BalancedAddresses> {
-    // Before the nodes start: a port that is in use is the most frequent error.
+    // Listen before starting any nodes, since a port in use is the most common error.
     const addresses = await this.listen()
     const count = this.config.nodes
     const first = await this.startNode(count - 1)
@@ -88,12 +87,12 @@ export class TestCluster {
   }
 
   /**
-   * Starts nodes or stops the oldest to match the new number of nodes. Resolves when they are ready
-   * or have ended. Other changed settings apply to nodes that start later.
+   * Starts new nodes or stops the oldest ones to match the configured count, and resolves once they
+   * are ready or have exited. Other changed settings only apply to nodes started later.
    */
   async reload(config: TestClusterConfig): Promise<void> {
     this.config = config
-    // Nodes that were killed are replaced.
+    // Forget nodes that were killed, so that they are replaced.
     this.nodes = this.nodes.filter(({ addresses }) => addresses !== undefined)
     const surplus = this.nodes.slice(0, Math.max(0, this.nodes.length - config.nodes))
     const known = this.nodes.find(({ gossip, isStopping }) => gossip !== undefined && !isStopping)
@@ -140,7 +139,7 @@ export class TestCluster {
     running.onLine((line) => this.heard(node, line))
     const complete = peerCount === 0 ? undefined : running.logged('node joined', peerCount)
     void running.ended.then((end) => this.ended(node, end))
-    // `start` awaits it later; a rejection until then must not end the process.
+    // `start` awaits this later. Until then, prevent an unhandled rejection.
     complete?.catch(() => {})
     const { fields } = await running.logged('node started')
     node.gossip = `${HOST}:${String(fields['gossip-port'])}`
@@ -156,7 +155,7 @@ export class TestCluster {
   private spawn(id: string, join: string | undefined): PikoProcess {
     if (this.stopping) throw new TestClusterError('ended', 'the cluster is being stopped')
     const anyPort = [...PORTS, 'cluster.gossip'].map((name) => `--${name}.bind-addr=${HOST}:0`)
-    // What users connect to are the load balancers.
+    // Advertise the load balancers, since that is what users connect to.
     const publicUrls = this.balancers
       .filter(([name]) => name !== 'admin')
       .map(([name, { port }]) => `--${name}.public-url=http://localhost:${port}`)
@@ -173,7 +172,7 @@ export class TestCluster {
       `--grace-period=${grace}`,
       `--log.level=${log.level}`,
       ...log.subsystems.map((name) => `--log.subsystems=${name}`),
-      // The load balancer here learns at once that a node leaves.
+      // No delay is needed, because this load balancer learns immediately that a node is leaving.
       '--shutdown.delay=0',
     ])
   }
@@ -189,7 +188,7 @@ export class TestCluster {
     if (this.showsAll || (isWarning && !this.stopping)) this.say(`${name} | ${briefly(line)}`)
   }
 
-  /** Whether the settings ask for all log lines of the nodes. */
+  /** Whether the settings call for showing all node logs. */
   private get showsAll(): boolean {
     const { verbose, log } = this.config
     return verbose || log.level === 'debug' || log.subsystems.length > 0

@@ -15,17 +15,17 @@ import { pemBlocks, type PemBlock } from '../../std/key-text.ts'
 export interface SigningKey {
   readonly key: KeyObject
   readonly algorithm: string
-  /** The `kid` of its public half; undefined for a secret. */
+  /** The `kid` of its public key. Undefined for an HMAC secret. */
   readonly id: string | undefined
 }
 
 export type Algorithm = 'ES256' | 'ES384' | 'ES512' | 'RS256' | 'EdDSA' | 'HS256'
 
-/** As many bytes as the hash of HS256 (RFC 7518 §3.2). */
+/** Matches the hash size of HS256 (RFC 7518 §3.2). */
 const SECRET_BYTES = 32
 const RSA_BITS = 3_072
 
-/** The text of a new key: a private key in PEM (PKCS #8), or for HS256 a secret in hexadecimal. */
+/** Generates a key: a PKCS #8 PEM private key or, for HS256, a hex-encoded secret. */
 export function newSigningKey(algorithm: Algorithm): string {
   if (algorithm === 'HS256') return `${randomBytes(SECRET_BYTES).toString('hex')}\n`
   return newPrivateKey(algorithm).export({ type: 'pkcs8', format: 'pem' }) as string
@@ -45,8 +45,8 @@ function newPrivateKey(algorithm: Exclude<Algorithm, 'HS256'>): KeyObject {
 const CURVES = { ES256: 256, ES384: 384, ES512: 521 } as const
 
 /**
- * Reads a private key in PEM, or any other text as a secret. Rejects with an Error that says what
- * is wrong with a key, and contains nothing of it.
+ * Parses a PEM private key, treating any other text as an HMAC secret. Rejects with a descriptive
+ * Error that contains no key material.
  */
 export async function readSigningKey(text: string): Promise<SigningKey> {
   const blocks = pemBlocks(text)
@@ -56,7 +56,7 @@ export async function readSigningKey(text: string): Promise<SigningKey> {
   }
   const key = blocks.length > 0 ? privateKey(block) : createSecretKey(text, 'utf8')
   const [algorithm] = algorithmsOf(key)
-  if (algorithm === undefined) throw new Error('no algorithm for tokens is known for this key')
+  if (algorithm === undefined) throw new Error('this key type has no supported signing algorithm')
   const id = key.type === 'secret' ? undefined : await keyId(createPublicKey(key))
   return { key, algorithm, id }
 }
@@ -69,19 +69,19 @@ export async function signToken(
   return new SignJWT(claims).setProtectedHeader(header).sign(key)
 }
 
-/** The public half of a signing key as a key set (RFC 7517), with its thumbprint as `kid`. */
+/** Serializes the public key as a key set (RFC 7517), with its thumbprint as `kid`. */
 export function publicKeySet({ key, algorithm, id }: SigningKey): string {
   const jwk: JsonWebKey = createPublicKey(key).export({ format: 'jwk' })
   const keys = [{ ...jwk, kid: id, alg: algorithm, use: 'sig' }]
   return `${JSON.stringify({ keys }, undefined, 2)}\n`
 }
 
-/** The public half in PEM. */
+/** Serializes the public key as PEM. */
 export function publicPem({ key }: SigningKey): string {
   return createPublicKey(key).export({ type: 'spki', format: 'pem' }) as string
 }
 
-/** RFC 7638: the same for the same key, wherever it is calculated. */
+/** Computes the JWK thumbprint (RFC 7638), which is deterministic for a given key. */
 async function keyId(key: KeyObject): Promise<string> {
   return calculateJwkThumbprint(key.export({ format: 'jwk' }))
 }

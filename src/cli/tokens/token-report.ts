@@ -6,7 +6,7 @@ import { algorithmsOf, publicPems } from '../../auth/verification-key.ts'
 import { unwrapped } from '../../std/key-text.ts'
 import { readSigningKey } from './signing-key.ts'
 
-/** The content of a token. Names and order are those of the output. */
+/** A decoded token. The property names and order match the command's output. */
 export interface TokenReport {
   readonly algorithm: string
   readonly key_id?: string
@@ -18,8 +18,8 @@ export interface TokenReport {
 }
 
 /**
- * Reads a token. `keyText` verifies it: a public or private key in PEM, a key set, or a secret; ''
- * leaves the signature unchecked. Rejects with an Error for a text that is no token.
+ * Decodes a token and verifies it with `keyText`: a PEM public or private key, a key set, or a
+ * secret. If `keyText` is empty, the signature is not checked. Rejects if the input is not a token.
  */
 export async function reportToken(
   token: string,
@@ -44,7 +44,7 @@ function decode(token: string) {
   try {
     return { header: decodeProtectedHeader(token), claims: decodeJwt(token) }
   } catch {
-    // The message of the library could quote the text, which may be a secret.
+    // Discard the library's message, which could quote the possibly secret input.
     throw new Error('this is not a token (JWT)')
   }
 }

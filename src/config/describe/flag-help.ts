@@ -3,16 +3,16 @@ import { childrenOf, type Leaf, leavesOf, type Section } from '../schema/section
 import { defaultText, placeholder } from './value-text.ts'
 import { COLUMNS, wrapped } from './wrap.ts'
 
-/** The width of the column of flags. The text of a longer flag starts on the next line. */
+/** Returns the width of the flag column. A longer flag's help starts on the next line. */
 const flagColumns = (columns: number): number => (columns < COLUMNS ? 28 : 40)
 
 /**
- * The help of every flag below `root`, in groups by top-level section:
+ * Formats the help for every flag under `root`, grouped by top-level section:
  *
  *     Proxy: Port that clients connect to.
  *       --proxy.bind-addr <address>             Address to listen on. (default :8000)
  *
- * Settings without a section come first. `columns` is the width of the terminal.
+ * Settings outside any section come first. `columns` is the terminal width.
  */
 export function flagHelp(root: Section, columns = COLUMNS): string {
   const leaves = [...leavesOf(root)].filter(
@@ -55,7 +55,7 @@ function explained(
 function remark(setting: Leaf['setting']): string {
   if (setting.options.required === true && defaultText(setting) === undefined) return ' (required)'
   const initial = defaultText(setting)
-  // With spaces, so that a long list can be wrapped.
+  // Add spaces so that a long list can wrap.
   const shown = setting.node === 'list' ? initial?.replaceAll(',', ', ') : initial
   const { variable } = setting.options
   const defaults = [variable && `$${variable}`, shown].filter((text) => text !== undefined)
@@ -68,7 +68,7 @@ function titled(name: string): string {
 }
 
 /**
- * The help of the basic flags of `roots`; the others are only named, by group:
+ * Formats the help for the basic flags of `roots`. The remaining flags are only listed by group:
  *
  *     --proxy.bind-addr <address>     Address that clients connect to. (default :8000)
  *

@@ -5,7 +5,7 @@ import { defaultText } from './value-text.ts'
 
 const SCALAR = { type: ['string', 'number', 'boolean'] }
 
-/** The JSON Schema (2020-12) of the YAML file, for editors and validators. */
+/** Generates the JSON Schema (2020-12) of a configuration file, for editors and validators. */
 export function jsonSchema(root: Section, title: string): JsonSchema {
   return {
     $schema: 'https://json-schema.org/draft/2020-12/schema',
@@ -67,7 +67,10 @@ function remarks({ options }: Setting): JsonSchema {
   }
 }
 
-/** Required keys of list items only: other settings may come from flags instead of the file. */
+/**
+ * Whether the schema marks a key as required. This only applies to keys of list items, since other
+ * settings may come from flags instead of the file.
+ */
 function isRequired(setting: Setting): boolean {
   return (
     setting.node === 'field' &&

@@ -71,7 +71,7 @@ const someConfig: fc.Arbitrary<ConfigOf<typeof root>> = fc.record({
   tenants: fc.array(fc.record({ id: anyText, tags: names }), { maxLength: 3 }),
 })
 
-test('a written configuration loads back equal', () => {
+test('a serialized configuration loads back unchanged', () => {
   fc.assert(
     fc.property(someConfig, (config) => {
       expect(reloaded(resolvedYaml(root, config))).toEqual(config)
@@ -81,14 +81,14 @@ test('a written configuration loads back equal', () => {
 })
 
 test.each([' \n', 'a \nb', '\n\ta', '-----BEGIN-----\nabc\n'])(
-  'lines and blanks survive in %j',
+  'line breaks and whitespace in %j survive a round trip',
   (name) => {
     const config = { ...loadConfig(root, {}), name }
     expect(reloaded(resolvedYaml(root, config)).name).toBe(name)
   },
 )
 
-test('every setting is written, in the words of the file', () => {
+test('every setting is serialized under its YAML name', () => {
   expect(`\n${resolvedYaml(root, loadConfig(root, {}))}`).toBe(`
 name: x
 names:

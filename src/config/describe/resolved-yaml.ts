@@ -3,13 +3,14 @@ import { unreachable } from '../../std/assert.ts'
 import { childrenOf, type ConfigOf, type Section, type Setting } from '../schema/section.ts'
 
 /**
- * Writes a configuration with all defaults as YAML that can be loaded again; secrets are masked.
+ * Serializes a configuration, including all defaults, as YAML that can be loaded again. Secrets are
+ * masked.
  */
 export function resolvedYaml<Root extends Section>(root: Root, config: ConfigOf<Root>): string {
   return stringify(sectionOf(root, config), { lineWidth: 0 })
 }
 
-/** `value` has the shape that the sections describe: it was loaded with them. */
+/** Serializes one section. `config` must have been loaded with this section's schema. */
 function sectionOf(section: Section, config: unknown): object {
   const values = config as Readonly<Record<string, unknown>>
   return Object.fromEntries(
@@ -20,13 +21,16 @@ function sectionOf(section: Section, config: unknown): object {
   )
 }
 
-/** Omits an empty value that a file must not have. */
+/** Whether the value is empty in a way that a file would be rejected for, so it must be omitted. */
 function isRefusedEmpty(setting: Setting, value: unknown): boolean {
   if (setting.node === 'section' || setting.options.ifEmpty !== 'refused') return false
   return setting.node === 'field' ? setting.isEmpty(value) : (value as unknown[]).length === 0
 }
 
-/** Omits a value that comes from a file (`orFile`): only one of the two may be set. */
+/**
+ * Whether the value was read from a file (`orFile`). It is then omitted, because only one of the
+ * two settings may be set.
+ */
 function standsInFile(section: Section, values: Readonly<Record<string, unknown>>, key: string) {
   return Object.entries(section.fields).some(
     ([file, setting]) =>
@@ -34,7 +38,7 @@ function standsInFile(section: Section, values: Readonly<Record<string, unknown>
   )
 }
 
-/** The value of a setting as YAML and JSON write it; secrets are masked. */
+/** Converts a setting's value for YAML or JSON output, masking secrets. */
 export function plainValue(setting: Setting, value: unknown): unknown {
   switch (setting.node) {
     case 'section':
@@ -50,7 +54,10 @@ export function plainValue(setting: Setting, value: unknown): unknown {
   }
 }
 
-/** Block scalars suit PEM keys, but lose blanks at the edges of lines; quotes keep them. */
+/**
+ * Forces double quotes if a line has leading or trailing whitespace. Block scalars suit PEM keys,
+ * but would lose that whitespace.
+ */
 function scalar(value: string | number | boolean): unknown {
   if (typeof value !== 'string' || !/^[ \t]|[ \t]$/m.test(value)) return value
   const quoted = new Scalar(value)

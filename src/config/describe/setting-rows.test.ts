@@ -13,7 +13,7 @@ const root = section({
 
 const load = (...argv: string[]) => loadCommand({ root, own: section({}), argv, env: {} })
 
-test('settingRows: each value has its source, and secrets are masked', () => {
+test('settingRows: each value reports its source, and secrets are masked', () => {
   const start = load('--port=9', '--token=s3cret')
   expect([...settingRows(root, start, start)]).toEqual([
     { name: 'port', value: 9, source: 'flag', reloads: false, needsRestart: false },

@@ -9,21 +9,21 @@ export interface SourcedConfig<Root extends Section> {
   readonly valueSources: ValueSources
 }
 
-/** A setting as operators see it. */
+/** A setting as displayed to operators. */
 export interface SettingRow {
-  /** `proxy.timeout` */
+  /** The dotted YAML path, e.g. `proxy.timeout`. */
   readonly name: string
-  /** As in the file; secrets are masked. */
+  /** The value as it would appear in the file, with secrets masked. */
   readonly value: unknown
   readonly source: ValueSource
   readonly reloads: boolean
-  /** The configuration that was read last has another value, which needs a restart. */
+  /** Whether the most recently loaded configuration has a different value that needs a restart. */
   readonly needsRestart: boolean
 }
 
 /**
- * The values in force: those of the configuration that was read last, for settings that reload, and
- * else those of the start.
+ * Yields the effective value of each setting: from the latest configuration if the setting is
+ * reloadable, otherwise from the startup configuration.
  */
 export function* settingRows<Root extends Section>(
   root: Root,

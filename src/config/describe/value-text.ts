@@ -1,7 +1,7 @@
 import type { Field } from '../schema/field.ts'
 import type { Leaf, List } from '../schema/section.ts'
 
-/** The default value as text; undefined when there is none. */
+/** Formats a setting's default value. Returns undefined if it has none. */
 export function defaultText(setting: Leaf['setting']): string | undefined {
   if (setting.node === 'items') return undefined
   if (setting.node === 'list') return listText(setting)
@@ -14,13 +14,18 @@ function listText({ of, initial }: List<unknown>): string | undefined {
   return initial.length === 0 ? undefined : initial.map((value) => of.format(value)).join(',')
 }
 
-/** Implicit defaults: the first of several choices, and the value of an omitted number. */
+/**
+ * Whether the field's zero value is a meaningful default: the first choice, or 0 for an optional
+ * number.
+ */
 function countsFromZero({ type, options }: Field<unknown>): boolean {
   const counts = ['choice', 'duration', 'bytes', 'integer', 'number'].includes(type)
   return counts && options.required !== true
 }
 
-/** The placeholder of the value in help: `<duration>`, `<http|tcp>`; empty for a boolean. */
+/**
+ * Returns the value placeholder for help, e.g. `<duration>` or `<http|tcp>`. Empty for a boolean.
+ */
 export function placeholder(setting: Leaf['setting']): string {
   if (setting.node === 'items') return '<items>'
   if (setting.node === 'list') return `${placeholder(setting.of)},...`

@@ -1,7 +1,7 @@
-/** The width of output that does not go to a terminal, and the largest width on one. */
+/** The output width when not writing to a terminal, and the maximum width on one. */
 export const COLUMNS = 100
 
-/** Wraps `text` after `title`; further lines are indented to the start of the text. */
+/** Word-wraps `text` after `title`, indenting continuation lines to align with the text. */
 export function wrapped(title: string, text: string, columns = COLUMNS): string[] {
   const indent = ' '.repeat(title.length)
   const lines: string[] = []

@@ -1,6 +1,6 @@
 import { CodedError } from '../../std/errors.ts'
 
-/** A range of characters in a file; lines and columns count from 1, as in editors. */
+/** A range of characters in a file. Lines and columns are 1-based, as in editors. */
 export interface SourcePlace {
   readonly file: string
   readonly line: number
@@ -10,22 +10,22 @@ export interface SourcePlace {
   readonly sourceLine: string
 }
 
-/** One mistake in a file or on the command line. */
+/** One error in a configuration file or on the command line. */
 export interface ConfigDiagnostic extends Partial<SourcePlace> {
-  /** `--proxy.timeout` when the value came from the command line. */
+  /** The flag, e.g. `--proxy.timeout`, if the value came from the command line. */
   readonly flag?: string
-  /** The setting's YAML path: `proxy.access_log.level`; '' for the file as a whole. */
+  /** The setting's YAML path, e.g. `proxy.access_log.level`. Empty for the file as a whole. */
   readonly path: string
   /** The message, prefixed with its sections: `proxy: tls: missing cert`. */
   readonly text: string
   readonly found?: string
   /** The allowed values. */
   readonly allowed?: string
-  /** The nearest known name. */
+  /** The closest valid name. */
   readonly suggestion?: string
 }
 
-/** The configuration cannot be used; `problems` has all reasons. */
+/** The configuration is invalid. `problems` lists every error. */
 export class ConfigError extends CodedError<'config'> {
   override readonly name = 'ConfigError'
   readonly problems: readonly ConfigDiagnostic[]

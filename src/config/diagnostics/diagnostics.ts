@@ -1,43 +1,46 @@
 import type { ConfigDiagnostic } from './diagnostic.ts'
 import type { Redaction, Range, SourceFile } from './source-file.ts'
 
-/** The origin of a value: a flag, or a range in the file; undefined when it is not set. */
+/** Where a value came from: a flag or a range in the file. Undefined if the value is not set. */
 export type Origin =
   | { readonly flag: string }
   | { readonly range: Range; readonly hide?: Redaction }
   | undefined
 
-/** Details of a diagnostic besides its message. */
+/** Optional details that accompany a diagnostic's message. */
 export interface Details {
   readonly found?: string | undefined
   readonly allowed?: string | undefined
   readonly suggestion?: string | undefined
 }
 
-/** A section, and the name of the setting in it that is at fault. */
+/** A section, and optionally the name of the offending setting in it. */
 interface SectionPlace {
   readonly section: readonly string[]
   readonly at: string | undefined
 }
 
-/** Collects all mistakes of a configuration, so that one run reports them all. */
+/** Collects a configuration's errors and warnings, so that one run reports all of them. */
 export class Diagnostics {
   readonly list: ConfigDiagnostic[] = []
   readonly warnings: ConfigDiagnostic[] = []
   private readonly source: SourceFile | undefined
-  /** The names of list items in messages, by path. */
+  /** Display names of list items, by path. */
   private readonly names = new Map<string, string>()
 
   constructor(source: SourceFile | undefined) {
     this.source = source
   }
 
-  /** Names the list item at `path` in messages about settings below it. */
+  /** Sets the display name of the list item at `path`, for messages about its settings. */
   call(path: readonly string[], name: string): void {
     this.names.set(path.join('.'), name)
   }
 
-  /** Reports a setting at `path`; its sections prefix the message, as in Go errors. */
+  /**
+   * Reports an error in the setting at `path`. The message is prefixed with its sections, like a
+   * wrapped Go error.
+   */
   report(path: readonly string[], sentence: string, origin: Origin, details: Details = {}): void {
     this.list.push(this.describe(path, sentence, origin, details))
   }
@@ -46,7 +49,7 @@ export class Diagnostics {
     this.warnings.push(this.describe(path, sentence, origin, {}))
   }
 
-  /** Reports a section as a whole, whose own name is part of the prefix. */
+  /** Reports an error in a section as a whole. The section's own name is included in the prefix. */
   reportSection(place: SectionPlace, sentence: string, origin: Origin): void {
     this.list.push(this.describeSection(place, sentence, origin))
   }

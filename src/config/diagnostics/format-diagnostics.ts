@@ -1,7 +1,7 @@
 import type { ConfigError, ConfigDiagnostic } from './diagnostic.ts'
 import { COLUMNS, wrapped } from '../describe/wrap.ts'
 
-/** The characters of a long line that are shown on each side of the mistake. */
+/** How many characters of context to show on each side of an error in a long line. */
 const CONTEXT_COLUMNS = 60
 
 /**
@@ -19,7 +19,7 @@ export function formatDiagnostics({ problems }: ConfigError): string {
 export function formatDiagnostic(diagnostic: ConfigDiagnostic): string {
   const { found, allowed, suggestion, sourceLine } = diagnostic
   const lines = [`${placeOf(diagnostic)}${diagnostic.text}`, ...sourceOf(diagnostic)]
-  // The line of the file shows the value already, unless it came from a variable.
+  // The source line already shows the value, unless it came from a variable.
   const visible = found === undefined || sourceLine?.includes(found.replaceAll('"', '')) === true
   if (!visible) lines.push(`  found: ${found}`)
   if (allowed !== undefined) lines.push(...wrapped('  allowed: ', allowed))
@@ -35,7 +35,7 @@ function placeOf({ file, line, column, flag, text }: ConfigDiagnostic): string {
 
 function sourceOf({ sourceLine, line, column = 1, width = 1 }: ConfigDiagnostic): string[] {
   if (sourceLine === undefined || sourceLine.trim() === '') return []
-  // A line with a secret may end before the column.
+  // A masked line may end before the error column.
   const isLong = column > CONTEXT_COLUMNS && sourceLine.length >= column
   const from = isLong ? column - CONTEXT_COLUMNS : 0
   const part = sourceLine.slice(from, from + COLUMNS - 10)
@@ -48,7 +48,9 @@ function sourceOf({ sourceLine, line, column = 1, width = 1 }: ConfigDiagnostic)
   return offset > shown.length ? [code] : [code, `${margin} | ${' '.repeat(offset)}${caret}`]
 }
 
-/** The content of a file must not move the cursor or color the terminal. */
+/**
+ * Replaces control characters, so that file content cannot move the cursor or color the terminal.
+ */
 function printable(line: string): string {
   // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
   return line.replaceAll(/[\u0000-\u001f\u007f-\u009f]/g, '\ufffd')

@@ -1,4 +1,7 @@
-/** Suggests a name for a mistyped one: the candidate with the fewest typing errors between them. */
+/**
+ * Suggests a correction for a mistyped name: the candidate with the smallest edit distance, if it
+ * is close enough.
+ */
 export function nearest(written: string, candidates: Iterable<string>): string | undefined {
   const plain = plainName(written)
   let best: string | undefined
@@ -13,18 +16,19 @@ export function nearest(written: string, candidates: Iterable<string>): string |
   return best
 }
 
-/** `bindAddr`, `bind-addr` and `Bind_Addr` are the same name in different conventions. */
+/** Ignores case and separators, so that `bindAddr`, `bind-addr` and `Bind_Addr` compare equal. */
 function plainName(name: string): string {
   return name.toLowerCase().replaceAll(/[-_\s]/g, '')
 }
 
 /**
- * How many letters must be added, dropped, changed or swapped with their neighbour (the optimal
- * string alignment distance). Stops early and returns `limit` when it is at least that many.
+ * Computes the optimal string alignment distance: the number of insertions, deletions,
+ * substitutions and adjacent transpositions. Returns `limit` early if the distance must be at least
+ * that.
  *
- *          s e c r e t     each cell: the least of left + 1, above + 1,
- *        0 1 2 3 4 5 6     diagonal + (0 if equal, else 1), and two up and
- *      s 1 0 1 2 3 4 5     two left + 1 where two letters are swapped
+ *          s e c r e t     each cell is the minimum of left + 1, above + 1,
+ *        0 1 2 3 4 5 6     diagonal + (0 if equal, else 1), and, for a
+ *      s 1 0 1 2 3 4 5     transposition, the cell two up and two left + 1
  *      e 2 1 0 1 2 3 4
  */
 function slipsBetween(left: string, right: string, limit: number): number {

@@ -8,28 +8,28 @@ export interface Range {
 }
 
 /**
- * The part of the line that must not be shown:
+ * Which part of a source line to redact:
  *
  *     token: hunter2
- *     └ rest ┘            the range is a key, the rest of the line is hidden
- *            └ value ┘    the range is a value that is secret
+ *     └ rest ┘            the range is a key; redact the rest of the line
+ *            └ value ┘    the range is a secret value
  */
 export type Redaction = 'nothing' | 'value' | 'rest'
 
 const KEY = /^\s*(?:- )?["']?([\w.-]+)["']?\s*:(?:\s|$)/
 
-/** The text of a configuration file, with its lines shown without secrets. */
+/** The text of a configuration file. Maps ranges to source lines with secrets masked. */
 export class SourceFile {
   readonly path: string
   readonly text: string
   private readonly lines: readonly string[]
-  /** The offset of each line. */
+  /** The start offset of each line. */
   private readonly starts: number[] = []
-  /** For each line, the last one up to it that has a key; -1 if there is none. */
+  /** For each line, the index of the nearest line at or above it that has a key, or -1. */
   private readonly keyLines: number[] = []
   private readonly secretKey: RegExp
 
-  /** `secretNames`: the keys whose values are masked in every line that is shown. */
+  /** `secretNames` are the keys whose values are masked in every displayed line. */
   constructor(path: string, text: string, secretNames: readonly string[] = []) {
     this.path = path
     this.text = text
@@ -52,14 +52,14 @@ export class SourceFile {
     return { file: this.path, line: index + 1, column: offset + 1, width, sourceLine }
   }
 
-  /** Whether the character at `start` may belong to the value of a secret. */
+  /** Whether the character at `start` may be part of a secret value. */
   isSecretAt(start: number): boolean {
     const { index, offset } = this.position(start)
     const line = this.lines[index] ?? ''
     return this.secretKey.test(KEY.test(line) ? line.slice(0, offset) : this.keyLine(index))
   }
 
-  /** The last key before the character at `start`. */
+  /** Returns the last key before the character at `start`. */
   keyBefore(start: number): string | undefined {
     const { index, offset } = this.position(start)
     const before = (this.lines[index] ?? '').slice(Math.max(0, offset - 200), offset)
@@ -89,7 +89,7 @@ export class SourceFile {
     return this.secretKey.test(this.keyLine(index)) ? MASK : maskUrls(line)
   }
 
-  /** The line whose key a line belongs to. */
+  /** Returns the line containing the key that line `index` belongs to. */
   private keyLine(index: number): string {
     return this.lines[this.keyLines[index] ?? -1] ?? ''
   }

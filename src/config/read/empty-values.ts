@@ -5,10 +5,10 @@ import type { FlagText } from './flags.ts'
 import { nameOf, originOfKey, type SettingPath } from './setting-path.ts'
 import type { Blank, YamlNode } from './yaml-tree.ts'
 
-/** Reports settings that are given but empty, as their `ifEmpty` says. */
+/** Reports settings that are present but empty, according to their `ifEmpty` policy. */
 export class EmptyValues {
   private readonly diagnostics: Diagnostics
-  /** Every empty value is accepted: a release has accepted and stored the settings. */
+  /** Accept all empty values. Used for settings that were already accepted and stored. */
   private readonly isLenient: boolean
 
   constructor(diagnostics: Diagnostics, isLenient: boolean) {
@@ -16,14 +16,17 @@ export class EmptyValues {
     this.isLenient = isLenient
   }
 
-  /** The declaration that holds at this place. */
+  /** Returns the effective `ifEmpty` policy for the setting at this path. */
   of({ options }: Setting, { isPrinted = false }: SettingPath): IfEmpty {
     const { ifEmpty = 'harmless' } = options
     if (this.isLenient) return 'harmless'
     return isPrinted && ifEmpty === 'refused' ? 'deliberate' : ifEmpty
   }
 
-  /** A script passes an empty flag when its variable is not set. Returns whether one is refused. */
+  /**
+   * Reports empty flags, which scripts pass when a variable is unset. Returns true if any was
+   * rejected.
+   */
   refusesFlags(setting: Setting, settingPath: SettingPath, flags: readonly FlagText[]): boolean {
     const ifEmpty = this.of(setting, settingPath)
     if (ifEmpty === 'harmless') return false
@@ -38,8 +41,8 @@ export class EmptyValues {
   }
 
   /**
-   * A template leaves a blank when its variable is not set, and YAML swallows `&…` and `#…`.
-   * Returns whether the value of the file is refused.
+   * Reports an accidentally empty value in the file: a template leaves a blank when a variable is
+   * unset, and YAML swallows text starting with `&` or `#`. Returns true if the value was rejected.
    */
   refusesNode(setting: Setting, settingPath: SettingPath): boolean {
     const form = settingPath.node && emptyFormOf(settingPath.node, setting)
@@ -54,7 +57,7 @@ export class EmptyValues {
     return true
   }
 
-  /** Reports that the setting is empty, with the remedy that its declaration offers. */
+  /** Reports the setting as empty, with a hint that depends on its policy. */
   refuse(setting: Setting, settingPath: SettingPath): void {
     const isDeliberate = this.of(setting, settingPath) === 'deliberate'
     const remedy = isDeliberate ? noneOf(setting) : 'leave it out'
@@ -69,7 +72,10 @@ export class EmptyValues {
 
 const NO_MEMBERS = /^[\s,]*$/
 
-/** `stated`: the file says that there is no value. Undefined: the node is not empty. */
+/**
+ * Classifies an empty node. `stated` means that the file explicitly sets an empty value. Returns
+ * undefined if the node is not empty.
+ */
 function emptyFormOf(node: YamlNode, setting: Setting): Blank | 'stated' | undefined {
   if (node.kind === 'list') return node.items.length === 0 ? 'stated' : undefined
   if (node.kind === 'map') return node.entries.length === 0 ? 'stated' : undefined
@@ -82,7 +88,7 @@ function isRequired(setting: Setting): boolean {
   return setting.node !== 'section' && setting.options.required === true
 }
 
-/** How a file says that it wants no value. */
+/** Returns a hint on how to leave the setting empty on purpose. */
 function noneOf(setting: Setting): string {
   if (setting.node !== 'field') {
     return `write ${setting.node === 'section' ? '{}' : '[]'} to run without it`

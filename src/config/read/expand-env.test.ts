@@ -36,7 +36,7 @@ test.each([
   ['${HOST:-${MISSING:?unused}}', 'node-1'],
   ['${MISSING:-$${}', '${'],
   ['${HOST:?set it}', 'node-1'],
-])('%s becomes %s', (written, text) => {
+])('%s expands to %s', (written, text) => {
   expect(expandEnv(written, env)).toMatchObject({ text })
 })
 
@@ -53,14 +53,14 @@ test.each([
   ['${HOST:=other}', 'has ${HOST:=…}, which is not supported'],
   ['${MISSING:${HOST}}', 'has a variable in the default of MISSING, which needs ${MISSING:-…}'],
   ['${A:-'.repeat(10_000) + '}'.repeat(10_000), 'has more than 10 defaults in each other'],
-])('mistake %# is refused', (written, refused) => {
+])('malformed reference %# is rejected', (written, refused) => {
   expect(expandEnv(written, env)).toEqual({ refused })
 })
 
 /** Characters that a careless expansion would treat specially. */
 const awkward = fc.constantFrom(...Array.from('$${}:aZ_0 \n\\&`é😀\0'))
 
-test('the value of a variable is inserted unchanged', () => {
+test("a variable's value is inserted without further expansion", () => {
   fc.assert(
     fc.property(fc.string({ minLength: 1, unit: awkward }), (value) => {
       expect(expandEnv('<${VALUE}>', { VALUE: value })).toMatchObject({ text: `<${value}>` })
@@ -69,7 +69,7 @@ test('the value of a variable is inserted unchanged', () => {
   )
 })
 
-test('a text without dollars is unchanged', () => {
+test('a string without dollar signs is unchanged', () => {
   const plain = fc.string({ unit: awkward }).map((value) => value.replaceAll('$', ''))
   fc.assert(
     fc.property(plain, (value) => {

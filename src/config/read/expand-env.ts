@@ -1,27 +1,29 @@
 export type Environment = Readonly<Record<string, string | undefined>>
 
-/** A value with its variables replaced, or the rest of a sentence about the setting. */
+/** The expanded value, or an error phrase to append to the setting's name. */
 export type Expansion = Expanded | { readonly refused: string }
 
 interface Expanded {
   readonly text: string
-  /** The first variable that gave nothing but blanks, unless `${VAR:}` permits that. */
+  /**
+   * The first variable that expanded to nothing or only whitespace, unless `${VAR:}` allows that.
+   */
   readonly missing?: string | undefined
 }
 
 /**
- * Replaces the variables in one value. Their values are not expanded again.
+ * Expands the environment variables in one value. Variable values are not expanded recursively.
  *
- *     written             when VAR is empty or not set
- *     $VAR  ${VAR}        an empty text
- *     ${VAR:default}      the default as it is written, as in the Go Piko
- *     ${VAR:-default}     the default with its variables replaced, as in a shell
- *     ${VAR:?message}     a refusal with the message, as in a shell
+ *     syntax              result if VAR is empty or unset
+ *     $VAR  ${VAR}        an empty string
+ *     ${VAR:default}      the literal default, as in the Go Piko
+ *     ${VAR:-default}     the default with its variables expanded, as in a shell
+ *     ${VAR:?message}     an error with the message, as in a shell
  *
- * `$$` is a dollar, and a dollar before anything else stays.
+ * `$$` is a literal dollar sign. A dollar sign before anything else is left as is.
  */
 export function expandEnv(written: string, env: Environment, depth = 0): Expansion {
-  if (depth > DEPTH_MAX) return { refused: `has more than ${DEPTH_MAX} defaults in each other` }
+  if (depth > DEPTH_MAX) return { refused: `has more than ${DEPTH_MAX} nested defaults` }
   const references = /\$\$|\$([A-Za-z_]\w*)|\$\{/g
   let text = ''
   let missing: string | undefined
@@ -47,9 +49,10 @@ export function expandEnv(written: string, env: Environment, depth = 0): Expansi
 }
 
 /**
- * The first `${VAR}` or `${VAR:default}` in a text that was not expanded, or a whole text like
- * `$VAR`. In a secret that is a mistake: the text itself would be the secret, known to every reader
- * of the file. The default is left out: it may be a secret.
+ * Finds an unexpanded variable reference: the first `${VAR}` or `${VAR:default}`, or a whole value
+ * like `$VAR`. In a secret this is an error, because the literal reference would become the secret,
+ * known to anyone who can read the file. The result omits the default, which may itself be a
+ * secret.
  */
 export function unexpanded(text: string): string | undefined {
   return /\$\{[A-Za-z_]\w*(?::[^}]*)?\}|^\$[A-Z_][A-Z\d_]*$/.exec(text)?.[0].replace(/:.+/s, ':…}')
@@ -83,7 +86,7 @@ function expandBraced(inner: string, env: Environment, depth: number): Expansion
   return { text: '', missing: word === '' || fallback.missing !== undefined ? name : undefined }
 }
 
-/** The position of the `}` that closes the `${` before `start`. */
+/** Returns the index of the `}` that closes the `${` before `start`. */
 function closingBrace(text: string, start: number): number | undefined {
   const marks = /\$\$|\$\{|\}/g
   marks.lastIndex = start
@@ -95,7 +98,7 @@ function closingBrace(text: string, start: number): number | undefined {
   return undefined
 }
 
-/** Reads own properties only: `$constructor` is not set. */
+/** Reads own properties only, so that `$constructor` counts as unset. */
 function valueOf(name: string, env: Environment): string {
   return Object.hasOwn(env, name) ? (env[name] ?? '') : ''
 }

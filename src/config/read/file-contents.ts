@@ -6,26 +6,29 @@ import { SecretText } from '../schema/secret-text.ts'
 import type { Child } from '../schema/section.ts'
 import { nameOf, originOfKey, type SettingPath } from './setting-path.ts'
 
-/** The origins of the values of one section. */
+/** Looks up where each value in a section came from. */
 export interface SectionOrigins {
   settingPathOf(child: Child): SettingPath
-  /** The flag that set the value, as written. */
+  /** Returns the flag that set the value, as the user typed it. */
   flagOf(child: Child): string | undefined
 }
 
 interface Settling {
   readonly diagnostics: Diagnostics
   readonly origins: SectionOrigins
-  /** No file is opened. */
+  /** If true, no files are opened. */
   readonly skips: boolean
 }
 
-/** In place of a file that is skipped: other settings see a value that is set and long enough. */
+/**
+ * Stands in for a skipped file's content, so that validation sees a value that is set and long
+ * enough.
+ */
 const UNREAD = '?'.repeat(1_024)
 
 /**
- * Fills in the values of settings that are read from files (`orFile`). Returns the names of those
- * whose files were skipped.
+ * Fills in the settings whose values are read from files (`orFile`). Returns the names of the
+ * settings whose files were skipped.
  */
 export function settleContents(
   children: readonly Child[],
@@ -53,7 +56,10 @@ export function settleContents(
   return unread
 }
 
-/** A flag for one of the two settings wins over the configuration file's value of the other. */
+/**
+ * Decides between a setting and its `_file` variant if both are set. A flag overrides the
+ * configuration file; otherwise they conflict.
+ */
 function winnerOf(file: Child, content: Child, origins: SectionOrigins) {
   const isFlag = origins.flagOf(file) !== undefined
   if (isFlag === (origins.flagOf(content) !== undefined)) return 'neither'
@@ -69,7 +75,7 @@ function readContent(
   const read = readValueFile(path)
   const variable = field.secret === true && 'text' in read ? unexpanded(read.text) : undefined
   if (variable !== undefined) {
-    const sentence = `${nameOf(settingPath)} has ${variable}, but files of values are not expanded`
+    const sentence = `${nameOf(settingPath)} has ${variable}, but variables in referenced files are not expanded`
     diagnostics.report(settingPath.path, sentence, originOf(file, origins), { found: path })
     return undefined
   }
@@ -79,7 +85,7 @@ function readContent(
     if (field.options.mayBeWiped === true) {
       diagnostics.warn(
         settingPath.path,
-        `${sentence}; going on without it`,
+        `${sentence}; continuing without it`,
         originOf(file, origins),
       )
       return field.ofFile?.(path, '')

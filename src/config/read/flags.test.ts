@@ -26,7 +26,7 @@ function parsed(...argv: string[]) {
   return { texts, positionals, problems: problems.map(formatDiagnostic) }
 }
 
-test('values stand behind the flag or behind an equals sign', () => {
+test('a value can follow the flag or an equals sign', () => {
   expect(parsed('--proxy.bind-addr', ':1', '--proxy.timeout=5s')).toEqual({
     texts: { 'proxy.bind-addr': [':1'], 'proxy.timeout': ['5s'] },
     positionals: [],
@@ -34,7 +34,7 @@ test('values stand behind the flag or behind an equals sign', () => {
   })
 })
 
-test('positionals may stand anywhere, and two dashes end the flags', () => {
+test('positional arguments can appear anywhere, and -- ends flag parsing', () => {
   const { positionals, texts } = parsed('http', '--proxy.verbose', 'a', '--', '--proxy.verbose=no')
   expect(positionals).toEqual(['http', 'a', '--proxy.verbose=no'])
   expect(texts).toEqual({ 'proxy.verbose': ['true'] })
@@ -45,7 +45,7 @@ test.each([
   ['--proxy.verbose=true', 'true'],
   ['--proxy.verbose=false', 'false'],
   ['--no-proxy.verbose', 'false'],
-])('the boolean %s is %s', (argument, value) => {
+])('the boolean flag %s parses as %s', (argument, value) => {
   expect(parsed(argument).texts).toEqual({ 'proxy.verbose': [value] })
 })
 
@@ -53,11 +53,11 @@ test('a repeated flag keeps every value, in order', () => {
   expect(parsed('--join', 'a,b', '--join=c').texts).toEqual({ join: ['a,b', 'c'] })
 })
 
-test('an earlier name sets the present flag', () => {
+test('a legacy alias sets the current flag', () => {
   expect(parsed('--proxy.wait=5s').texts).toEqual({ 'proxy.timeout': ['5s'] })
 })
 
-test('an earlier name beside the present flag is refused when their values differ', () => {
+test('a legacy alias and the current flag with different values are rejected', () => {
   const both = (wait: string) => parsed('--proxy.timeout=5s', `--proxy.wait=${wait}`)
   expect(both('5s').problems).toEqual([])
   expect(both('6s').problems).toEqual([
@@ -65,7 +65,7 @@ test('an earlier name beside the present flag is refused when their values diffe
   ])
 })
 
-test('the last use of one flag wins over its earlier uses', () => {
+test('the last occurrence of a flag wins', () => {
   expect(parsed('--proxy.timeout=5s', '--proxy.timeout=6s').problems).toEqual([])
   expect(parsed('--proxy.verbose', '--no-proxy.verbose').problems).toEqual([])
 })
@@ -89,6 +89,6 @@ test.each([
   [['--proxy.timeout', '--proxy.verbose'], '--proxy.timeout needs a value'],
   [['--tenants=a'], '--tenants is not a flag: it can only be set in the configuration file'],
   [['--proxy.only=a'], '--proxy.only is not a flag: it can only be set in the configuration file'],
-])('%j is refused', (argv, problem) => {
+])('%j is rejected', (argv, problem) => {
   expect(parsed(...argv).problems).toEqual([problem])
 })

@@ -4,13 +4,13 @@ import { nearest } from '../diagnostics/nearest.ts'
 import type { ConfigDiagnostic } from '../diagnostics/diagnostic.ts'
 import { type Leaf, leavesOf, type Section } from '../schema/section.ts'
 
-/** One use of a flag: the flag as written (`--proxy.timeout`), and its text. */
+/** One occurrence of a flag: its name as typed (`--proxy.timeout`) and its value. */
 export interface FlagText {
   readonly written: string
   readonly text: string
 }
 
-/** The texts of each given flag, by its name without dashes. */
+/** All occurrences of each flag, keyed by its name without leading dashes. */
 export type FlagTexts = ReadonlyMap<string, readonly FlagText[]>
 
 export interface CommandLine {
@@ -24,7 +24,7 @@ export function parseFlags(roots: readonly Section[], argv: readonly string[]): 
   return new FlagParser(roots).parse(argv)
 }
 
-/** A token of node:util's parseArgs; `value` is missing for a flag without one. */
+/** A token from node:util's parseArgs. `value` is undefined for a flag without a value. */
 interface OptionToken {
   readonly name: string
   readonly rawName: string
@@ -74,7 +74,7 @@ class FlagParser {
     const leaf = this.known.get(name)
     if (leaf === undefined) return this.unknown({ name, rawName, value, inlineValue, index })
     if (isBoolean(leaf)) return this.add(leaf, rawName, value ?? 'true')
-    // `--timeout --insecure`: the value is missing; `--insecure` is not meant as one.
+    // In `--timeout --insecure`, treat the value as missing rather than as `--insecure`.
     const forgotten = value === undefined || (!inlineValue && /^--\w/.test(value))
     if (!forgotten) return this.add(leaf, rawName, value)
     this.problems.push({ ...about(leaf, rawName), text: `${rawName} needs a value` })
@@ -100,7 +100,7 @@ class FlagParser {
     }
   }
 
-  /** Suggests a flag for a mistyped name or a name without its section. */
+  /** Suggests a flag for a name that is mistyped or lacks its section prefix. */
   private nearestFlag(name: string): string | undefined {
     const endings = [...this.known.keys()].filter((known) => known.endsWith(`.${name}`))
     return endings.length === 1 ? endings[0] : nearest(name, this.known.keys())
@@ -111,7 +111,7 @@ class FlagParser {
     const earlier = this.flags.get(name) ?? []
     this.flags.set(name, [...earlier, { written, text }])
     if (leaf.setting.node !== 'field') return
-    // The last use of a name wins; but with two names of one setting the intention is unknown.
+    // Repeating a flag overrides it, but different values under two aliases are ambiguous.
     const other = earlier.find((use) => use.text !== text && bare(use.written) !== bare(written))
     if (other === undefined) return
     const problem = `${other.written} and ${written} are two names of one setting, with two values`
@@ -123,7 +123,7 @@ function about(leaf: Leaf, flag: string): { readonly flag: string; readonly path
   return { flag, path: leaf.path.join('.') }
 }
 
-/** The name of a flag without dashes and negation. */
+/** Strips the leading dashes and any `no-` prefix from a flag. */
 function bare(written: string): string {
   return written.replace(/^--(no-)?/, '')
 }

@@ -1,7 +1,7 @@
 import { nearest } from '../diagnostics/nearest.ts'
 import { type Child, childrenOf, leavesOf, type Section } from '../schema/section.ts'
 
-/** Finds the setting of a key in the file by its present or an earlier name. */
+/** Looks up a section's settings by YAML key, including legacy aliases. */
 export class KnownKeys {
   readonly children: readonly Child[]
   private readonly byName = new Map<string, Child>()
@@ -23,7 +23,10 @@ export class KnownKeys {
     return this.byName.get(name)
   }
 
-  /** Suggests a key: a similar one in this section, or the same one in one or two others. */
+  /**
+   * Suggests a replacement for an unknown key: a similar key in this section, or the same key in
+   * one or two other sections.
+   */
   suggestion(name: string, root: Section): string | undefined {
     const here = nearest(name, this.names)
     if (here !== undefined) return here
@@ -33,7 +36,7 @@ export class KnownKeys {
   }
 }
 
-/** The YAML names of all secrets below `root`: lines with them are shown masked. */
+/** Returns the YAML keys of all secrets under `root`. Source lines with these keys are masked. */
 export function secretNames(root: Section): string[] {
   return childrenOf(root).flatMap(({ name, setting }) => {
     if (setting.node === 'section') return secretNames(setting)

@@ -59,7 +59,7 @@ function diagnosticsOf(run: () => unknown): readonly ConfigDiagnostic[] {
   return []
 }
 
-test('the types of a configuration follow from its sections', () => {
+test('configuration types are inferred from the section definitions', () => {
   type Config = ConfigOf<typeof root>
   expectTypeOf<Config['proxy']['bindAddr']>().toEqualTypeOf<HostPort>()
   expectTypeOf<Config['proxy']['advertiseAddr']>().toEqualTypeOf<HostPort | undefined>()
@@ -69,7 +69,7 @@ test('the types of a configuration follow from its sections', () => {
   expectTypeOf<Config['tenants'][number]['token']>().toEqualTypeOf<SecretText>()
 })
 
-test('without sources everything has its default', () => {
+test('with no sources, every setting has its default', () => {
   const { proxy, cluster, tenants } = loadConfig(root, {})
   expect(proxy).toMatchObject({
     bindAddr: { host: '', port: 8000 },
@@ -86,7 +86,7 @@ test('without sources everything has its default', () => {
   expect([cluster.join, tenants]).toEqual([[], []])
 })
 
-test('the file wins over defaults, and flags win over the file', () => {
+test('the file overrides defaults, and flags override the file', () => {
   const yaml = 'proxy: {timeout: 5s, bind_addr: ":1", count: 1}\ncluster: {join: [a]}\n'
   const config = load(yaml, ['--proxy.count=2', '--proxy.count', '3', '--cluster.join=b,c'])
   expect(config.proxy).toMatchObject({ timeoutMs: 5_000, count: 3, verbose: false })
@@ -94,7 +94,7 @@ test('the file wins over defaults, and flags win over the file', () => {
   expect(config.cluster.join).toEqual(['b', 'c'])
 })
 
-test('scalars are parsed by their field, whatever type YAML gives them', () => {
+test('scalars are parsed by their field type, regardless of their YAML type', () => {
   const config = load(
     [
       'cluster: {node_id: 0123, join: "a, b"}',
@@ -113,11 +113,11 @@ test('a key without a value keeps its default', () => {
   expect(cluster.join).toEqual([])
 })
 
-test('an empty mapping is a configuration', () => {
+test('an empty mapping is a valid configuration', () => {
   expect(load('{}').proxy.timeoutMs).toBe(30_000)
 })
 
-test('anchors, aliases and merge keys are understood', () => {
+test('anchors, aliases and merge keys are supported', () => {
   const yaml = [
     'cluster: {join: &seeds [a, b]}',
     'proxy: &proxy {timeout: 5s, count: 1}',
@@ -132,7 +132,7 @@ test('anchors, aliases and merge keys are understood', () => {
   ])
 })
 
-test('an earlier name is read like the present one', () => {
+test('a legacy key is read like the current one', () => {
   expect(load('cluster: {id: a}').cluster.nodeId).toBe('a')
 })
 
@@ -150,7 +150,7 @@ test('variables in values are expanded only if enabled', () => {
   expect(load('cluster: {node_id: $NAME}').cluster.nodeId).toBe('$NAME')
 })
 
-test('problems of flags and file are reported together, flags first', () => {
+test('problems in flags and in the file are reported together, flags first', () => {
   const problems = diagnosticsOf(() =>
     load('proxy:\n  timeout: soon\n  colour: red\n', ['--proxy.count=x', '--oops', 'stray']),
   )
@@ -163,7 +163,7 @@ test('problems of flags and file are reported together, flags first', () => {
   ])
 })
 
-test('a problem has its place, its path, what was found and what is allowed', () => {
+test('a problem includes its location, path, actual value and allowed values', () => {
   const [problem] = diagnosticsOf(() => load('proxy:\n  level: loud\n'))
   expect(problem).toMatchObject({
     file: join(folder, 'piko.yaml'),
@@ -176,13 +176,13 @@ test('a problem has its place, its path, what was found and what is allowed', ()
   })
 })
 
-test('the message of the error is the first problem, in the words of the Go Piko', () => {
+test('the error message is the first problem, worded as in the Go Piko', () => {
   expect(() => load('tenants:\n  - token: a\nproxy:\n  level: ""\n')).toThrow(
     'config: tenants[0]: missing id (and 1 more)',
   )
 })
 
-test('a broken file does not hide the mistakes in flags', () => {
+test('an unparsable file does not hide errors in flags', () => {
   const problems = diagnosticsOf(() => load('proxy: [', ['--proxy.count=x']))
   expect(problems.map((one) => one.text)).toEqual([
     'the closing } or ] is missing',
@@ -200,7 +200,7 @@ test('deprecated settings are read, with a warning', () => {
   ])
 })
 
-test('advice on a section is a warning at its setting, for a valid section only', () => {
+test("a section's warnings point at the setting, and are only reported if the section is valid", () => {
   const shop = section(
     { doors: integer({ help }), keys: integer({ help }) },
     { advise: ({ doors }) => (doors === 0 ? [{ at: 'keys', text: 'no door, no key' }] : []) },
@@ -218,12 +218,12 @@ test('advice on a section is a warning at its setting, for a valid section only'
   expect(warningsOf('shop: {keys: x}')).toEqual([])
 })
 
-test('a key of the prototype changes no object', () => {
+test('a __proto__ key does not pollute any object', () => {
   expect(diagnosticsOf(() => load('__proto__: {polluted: true}\n'))).toHaveLength(1)
   expect({}).not.toHaveProperty('polluted')
 })
 
-test('a command has its own flags, positionals and the file that a flag names', () => {
+test("loadCommand returns the command's flags, positional arguments and configuration file", () => {
   const own = section({ forward: text({ help }), verbose: flag({ help }) })
   const file = fileOf('cluster: {node_id: $NAME}')
   const argv = [

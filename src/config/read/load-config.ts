@@ -13,20 +13,20 @@ import { SourceFile } from '../diagnostics/source-file.ts'
 import { text } from '../schema/text-fields.ts'
 import { treeOf, type YamlDiagnostic, type YamlNode } from './yaml-tree.ts'
 
-/** The flags that every command has. */
+/** The flags that select the configuration file. */
 export const configFlags = section({
   config: section(
     {
       path: text({
         basic: true,
         ifEmpty: 'deliberate',
-        help: 'YAML file with the configuration. Flags override it.',
+        help: 'YAML configuration file. Flags override it.',
       }),
       expandEnv: flag({
         basic: true,
         help:
-          'Replace $VAR, ${VAR}, ${VAR:-default} and ${VAR:?message} in the values of the file ' +
-          'by environment variables.',
+          'Replace $VAR, ${VAR}, ${VAR:-default} and ${VAR:?message} in file values ' +
+          'with environment variables.',
       }),
     },
     { help: 'Configuration file.' },
@@ -34,22 +34,22 @@ export const configFlags = section({
 })
 
 export interface ConfigSources {
-  /** Flags only; a positional argument is an error. */
+  /** Flags only. A positional argument is an error. */
   readonly argv?: readonly string[]
   /** Path of a YAML file. */
   readonly file?: string | undefined
-  /** The content of `file`, if it has been read: a pipe gives it only once. */
+  /** The content of `file`, if already read. A pipe can only be read once. */
   readonly content?: FileText
   readonly files?: FileUse
   readonly env?: Environment
   readonly expandEnv?: boolean
-  /** Called for each value that is valid, but deprecated or probably not meant. */
+  /** Called for each value that is valid but deprecated or probably unintended. */
   readonly onWarning?: (warning: ConfigDiagnostic) => void
 }
 
 /**
- * Resolves the configuration: defaults, overridden by the file, overridden by flags. Throws a
- * ConfigError with the problems of all sources.
+ * Resolves the configuration from defaults, the file and flags, in increasing precedence. Throws a
+ * ConfigError listing the problems in all sources.
  */
 export function loadConfig<Root extends Section>(
   root: Root,
@@ -64,7 +64,7 @@ export function loadConfig<Root extends Section>(
   return accepted(settled.config, [...problems, ...stray, ...settled.problems])
 }
 
-/** Reads settings that are in no file: a value of JSON. Throws a ConfigError. */
+/** Loads settings from a JSON value rather than a file. Throws a ConfigError. */
 export function loadValue<Root extends Section>(
   root: Root,
   value: unknown,
@@ -76,7 +76,7 @@ export function loadValue<Root extends Section>(
   return accepted(config, diagnostics.list)
 }
 
-/** Reads the arguments of a command without a configuration file. Throws a ConfigError. */
+/** Parses the arguments of a command that has no configuration file. Throws a ConfigError. */
 export function loadArguments<Own extends Section>(
   own: Own,
   argv: readonly string[],
@@ -87,9 +87,9 @@ export function loadArguments<Own extends Section>(
 }
 
 export interface Command<Root extends Section, Own extends Section> {
-  /** The settings from file and flags. */
+  /** Settings that can come from the file or from flags. */
   readonly root: Root
-  /** The flags of the command itself, which a file cannot set. */
+  /** Command-specific flags, which cannot be set in the file. */
   readonly own: Own
   readonly argv: readonly string[]
   readonly env: Environment
@@ -102,14 +102,17 @@ export interface LoadedCommand<Root extends Section, Own extends Section> {
   readonly positionals: readonly string[]
   /** The path of the configuration file. */
   readonly file: string | undefined
-  /** All files that were read or that settings name; a change of one causes a reload. */
+  /**
+   * All files that were read or are referenced by settings. A change to any of them triggers a
+   * reload.
+   */
   readonly files: readonly string[]
   readonly valueSources: ValueSources
 }
 
 /**
- * Reads a command's arguments and the file that `--config.path` names. Throws a ConfigError with
- * every problem of both.
+ * Loads a command's arguments and the file given by `--config.path`. Throws a ConfigError listing
+ * every problem in both.
  */
 export function loadCommand<Root extends Section, Own extends Section>(
   command: Command<Root, Own>,
@@ -145,14 +148,14 @@ function settle<Root extends Section>(
   const resolver = new Resolver(root, { flags, env, expandEnv, files }, diagnostics)
   const config = resolver.resolve(node) as ConfigOf<Root>
   if (onWarning !== undefined) diagnostics.warnings.forEach(onWarning)
-  // The settings of an unreadable file are unknown, so no setting is reported as missing.
+  // If the file is unreadable, its settings are unknown, so only report problems with flags.
   const blind = file !== undefined && node === undefined
   const found = diagnostics.list.filter(({ flag: written }) => !blind || written !== undefined)
   const { valueSources } = resolver
   return { config, problems: [...problems, ...found.sort(byPlace)], valueSources }
 }
 
-/** Sorts problems: flags first, then by position in the file. */
+/** Orders problems with flags first, then by position in the file. */
 function byPlace(left: ConfigDiagnostic, right: ConfigDiagnostic): number {
   return (left.line ?? 0) - (right.line ?? 0) || (left.column ?? 0) - (right.column ?? 0)
 }

@@ -3,22 +3,28 @@ import type { Range } from '../diagnostics/source-file.ts'
 import { oddSpaces } from './pasted-text.ts'
 import { type YamlNode, type YamlDiagnostic, YamlTree } from './yaml-tree.ts'
 
-/** Deeper than any configuration; the composer recurses, and a hostile depth would overflow it. */
+/**
+ * Deeper than any real configuration. The composer is recursive, so malicious nesting could
+ * overflow the stack.
+ */
 const DEPTH_MAX = 50
 
 export interface ParsedYaml {
-  /** Undefined when the text is too broken to read its settings. */
+  /** Undefined if the text is too malformed to read any settings. */
   readonly root: YamlNode | undefined
   readonly problems: readonly YamlDiagnostic[]
 }
 
-/** CR alone ends a line, too (YAML 1.2 §5.4), but the parser does not know that. */
+/**
+ * Converts CR-only line endings to LF. They are valid (YAML 1.2 §5.4), but the parser does not
+ * support them.
+ */
 export function withLineFeeds(text: string): string {
-  // Among lines that end otherwise, a CR is part of a value.
+  // If the file has LF line endings, a lone CR is part of a value.
   return text.trimEnd().includes('\n') ? text : text.replace(/\r(?!\n)/g, '\n')
 }
 
-/** Parses a text that must be exactly one non-empty YAML document. */
+/** Parses text that must contain exactly one non-empty YAML document. */
 export function parseYaml(text: string): ParsedYaml {
   const tokens = [...new Parser().parse(text)]
   const levels = levelsOf(tokens)
@@ -51,7 +57,7 @@ function broken(problem: YamlDiagnostic): ParsedYaml {
   return { root: undefined, problems: [problem] }
 }
 
-/** The parser's messages in words that need no knowledge of YAML's grammar. */
+/** Rewrites the parser's messages so that they need no knowledge of YAML's grammar. */
 const SYNTAX: readonly (readonly [pattern: RegExp, text: string])[] = [
   [/^Tabs are not allowed/, 'a tab is used as indentation; YAML takes spaces only'],
   [/^Missing closing ['"]quote/, 'the closing quote is missing'],
@@ -82,7 +88,10 @@ function syntaxProblem(
   return { text: plain ?? `not valid YAML: ${message}`, range, isQuoting: plain === undefined }
 }
 
-/** The first odd space outside of quotes and blocks, where it takes the place of a plain one. */
+/**
+ * Finds the first unusual Unicode space used in place of a plain one, outside quoted and block
+ * scalars.
+ */
 function oddSpace(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | undefined {
   const isLiteral = new Uint8Array(text.length)
   for (const token of tokens) {
@@ -107,7 +116,10 @@ function codeFence(text: string): YamlDiagnostic | undefined {
   return { text: 'the lines with ``` are Markdown; delete them', range: { start, end: start + 3 } }
 }
 
-/** YAML reads `[::1]:3000` as a list and something after it. */
+/**
+ * Finds an unquoted IPv6 address such as `[::1]:3000`, which YAML parses as a list followed by
+ * extra text.
+ */
 function bareAddress(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | undefined {
   const address = /\[[\da-f.]*:[\da-f.]*:[\da-f:.]*(?:%\w+)?\]:\d+/iy
   for (const { type, offset } of tokens) {
@@ -121,7 +133,7 @@ function bareAddress(text: string, tokens: readonly CST.Token[]): YamlDiagnostic
   return undefined
 }
 
-/** The range of the unclosed quote or bracket; the parser reports the end of the file instead. */
+/** Finds the unclosed quote or bracket. The parser itself reports the end of the file. */
 function lastOpen(tokens: readonly CST.Token[]): Range | undefined {
   const open = tokens.filter(
     (token) =>
@@ -133,7 +145,7 @@ function lastOpen(tokens: readonly CST.Token[]): Range | undefined {
   return Number.isFinite(offset) ? { start: offset, end: offset + 1 } : undefined
 }
 
-/** The tokens of each level of nesting, outermost first; at most one level more than allowed. */
+/** Groups the tokens by nesting level, outermost first, stopping one level past the limit. */
 function levelsOf(tokens: readonly CST.Token[]): CST.Token[][] {
   const levels: CST.Token[][] = []
   let level = [...tokens]

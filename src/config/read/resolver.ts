@@ -22,8 +22,11 @@ interface LocatedDiagnostic {
 }
 
 /**
- * What becomes of the files that settings name. read: those that hold a value (`orFile`) are read,
- * and the program reads the others. check: those are tried, too. skip: none is opened.
+ * How to treat files that settings refer to.
+ *
+ * - `read`: read the files that hold a value (`orFile`), and leave the rest to the program.
+ * - `check`: also check that the other files are usable.
+ * - `skip`: open no files.
  */
 export type FileUse = 'read' | 'check' | 'skip'
 
@@ -33,14 +36,16 @@ export interface ResolverSources {
   readonly env?: Environment
   /** Whether variables in the file's values are expanded. */
   readonly expandEnv?: boolean
-  /** The settings were accepted and stored earlier, so `ifEmpty` does not apply to them. */
+  /**
+   * Whether the settings were already accepted and stored, in which case `ifEmpty` does not apply.
+   */
   readonly isStored?: boolean
 }
 
 /**
- * Walks the sections and resolves each value: a flag wins over the file, the file over the
- * setting's environment variable, and that over the default. After a mistake the walk continues
- * with the default, so that all mistakes are found.
+ * Walks the sections and resolves each value. In order of precedence, values come from flags, the
+ * file, the setting's environment variable and the default. After an error, it continues with the
+ * default so that all errors are reported.
  */
 export class Resolver {
   private readonly root: Section
@@ -50,7 +55,7 @@ export class Resolver {
   private readonly empties: EmptyValues
   private readonly values: ValueReader
   private readonly variables: VariableDefaults
-  /** Where the resolved values come from. */
+  /** The source of each resolved value, by path. */
   readonly valueSources = new Map<string, ValueSource>()
 
   constructor(root: Section, sources: ResolverSources, diagnostics: Diagnostics) {
@@ -68,7 +73,9 @@ export class Resolver {
     this.variables = new VariableDefaults(env, diagnostics)
   }
 
-  /** The configuration in the shape of `root`; valid only if there are no diagnostics. */
+  /**
+   * Returns the configuration in the shape of `root`. It is only valid if there are no diagnostics.
+   */
   resolve(node: YamlNode | undefined): object {
     return this.section(this.root, { path: [], node })
   }
@@ -188,7 +195,7 @@ export class Resolver {
     })
   }
 
-  /** The file's entries of this section; reports unknown keys. */
+  /** Matches the file's entries to this section's settings, and reports unknown keys. */
   private entries(keys: KnownKeys, settingPath: SettingPath): Map<Child, YamlEntry> {
     const found = new Map<Child, YamlEntry>()
     const { node } = settingPath
@@ -210,14 +217,14 @@ export class Resolver {
     this.diagnostics.report([...settingPath.path, name], `unknown key "${name}"`, origin, details)
   }
 
-  /** Reports a setting that is set by its present and an earlier name. */
+  /** Reports a setting that is set under both its current name and a legacy alias. */
   private sameSetting({ name, key }: YamlEntry, other: string, settingPath: SettingPath): void {
     const text = `${other} and ${name} are two names of one setting`
     const origin = { range: key, hide: 'rest' } as const
     this.diagnostics.report([...settingPath.path, name], text, origin)
   }
 
-  /** Finds the place of a diagnostic about a whole section. */
+  /** Finds the source location for a diagnostic from a section-level check. */
   private locate(
     diagnostic: Diagnostic,
     settingPath: SettingPath,
@@ -242,7 +249,10 @@ export class Resolver {
   }
 }
 
-/** Gives settings that neither a flag nor the file sets the defaults that depend on others. */
+/**
+ * Applies computed defaults, which depend on other settings, to settings not set by a flag or the
+ * file.
+ */
 function settleDefaults(
   defaults: Readonly<Record<string, unknown>>,
   config: Record<string, unknown>,
@@ -254,12 +264,18 @@ function settleDefaults(
   }
 }
 
-/** The range for a missing setting of an item: its first key, because values may be secrets. */
+/**
+ * Returns the range to highlight for a setting missing from a list item. Uses its first key,
+ * because values may be secrets.
+ */
 function startOf(item: YamlNode): Range {
   return (item.kind === 'map' ? item.entries[0]?.key : undefined) ?? item
 }
 
-/** Reads `access_log: false` as `access_log: { disable: true }`, where `disable` is `off`. */
+/**
+ * Expands the shorthand `access_log: false` to `access_log: { disable: true }`. The `off` option
+ * names the key, here `disable`.
+ */
 function withSwitch({ options: { off } }: Section, settingPath: SettingPath): SettingPath {
   const { node } = settingPath
   if (off === undefined || node?.kind !== 'text' || !/^(true|false)$/.test(node.text))
@@ -269,7 +285,10 @@ function withSwitch({ options: { off } }: Section, settingPath: SettingPath): Se
   return { ...settingPath, node: { kind: 'map', start: node.start, end: node.end, entries } }
 }
 
-/** `listener: orders`, or `listener` for an item without a name. */
+/**
+ * Returns a list item's display name, e.g. `listener: orders`, or just `listener` if it has no
+ * name.
+ */
 function calledBy({ noun, by }: { readonly noun: string; readonly by: string }, item: YamlNode) {
   const entry = item.kind === 'map' ? item.entries.find(({ name }) => name === by) : undefined
   return entry?.value.kind === 'text' ? `${noun}: ${maskUrls(entry.value.text)}` : noun

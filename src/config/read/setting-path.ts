@@ -3,18 +3,20 @@ import { spokenName } from '../schema/names.ts'
 import type { Range } from '../diagnostics/source-file.ts'
 import type { YamlNode } from './yaml-tree.ts'
 
-/** A setting during the walk: its path, its value in the file, and the key of that value. */
+/** The setting being resolved: its path, plus its key and value in the file. */
 export interface SettingPath {
-  /** YAML names from the root; a list item is `listeners[0]`. */
+  /** The YAML keys from the root. A list item is written `listeners[0]`. */
   readonly path: readonly string[]
-  /** The nearest key of the file at or above the setting. */
+  /** The range of the nearest key in the file at or above this setting. */
   readonly key?: Range | undefined
   readonly node?: YamlNode | undefined
-  /** Its section has all of its `printedKeys`. */
+  /**
+   * Whether the enclosing section has all of its `printedKeys`, i.e. looks like generated output.
+   */
   readonly isPrinted?: boolean
 }
 
-/** The name of the setting in messages: `bind addr`. */
+/** Returns the setting's name as used in messages, e.g. `bind addr`. */
 export function nameOf({ path }: SettingPath): string {
   return path.length === 0 ? 'the file' : spokenName(path.at(-1) as string)
 }
@@ -23,7 +25,7 @@ export function originOfKey({ key }: SettingPath): Origin {
   return key === undefined ? undefined : { range: key, hide: 'rest' }
 }
 
-/** The shape of value that a setting expects. */
+/** The shape of the value that a setting expects. */
 export interface Wanted {
   readonly shape: 'a section' | 'a list' | 'a list of single values' | 'a single value'
   readonly allowed: string

@@ -16,10 +16,10 @@ import {
 import { pastedIn } from './pasted-text.ts'
 import type { YamlNode, YamlText } from './yaml-tree.ts'
 
-/** A value's text and origin, before a field parses it. */
+/** An unparsed value and its origin. */
 interface Written {
   readonly text: string
-  /** The allowed values in messages where variables are not replaced; undefined where they are. */
+  /** Set if variables were not expanded: the `allowed` hint to show if the value contains one. */
   readonly literal?: string | undefined
   readonly origin: Origin
 }
@@ -30,10 +30,10 @@ interface ReaderOptions {
   readonly empties: EmptyValues
 }
 
-/** Resolves the value of one setting from flags, file and default. */
+/** Resolves one setting's value from flags, the file and the default. */
 export class ValueReader {
   private readonly diagnostics: Diagnostics
-  /** Set if variables in the file's values are expanded. */
+  /** Only set if variable expansion is enabled. */
   private readonly env: Environment | undefined
   private readonly readsFiles: boolean
   private readonly empties: EmptyValues
@@ -45,7 +45,7 @@ export class ValueReader {
     this.empties = empties
   }
 
-  /** The last flag wins; the file's value is validated nevertheless. */
+  /** Resolves a scalar field. The last flag wins, but the file's value is still validated. */
   field(field: Field<unknown>, settingPath: SettingPath, flags: readonly FlagText[]): unknown {
     const { node } = settingPath
     if (this.empties.refusesFlags(field, settingPath, flags)) return field.initial
@@ -63,7 +63,7 @@ export class ValueReader {
     }
     if (flags.length === 0 && this.diagnostics.list.length === before) {
       if (this.empties.refusesNode(field, settingPath)) return field.initial
-      // `${VAR:}` has left nothing.
+      // `${VAR:}` may have expanded to nothing.
       const isLost = node !== undefined && texts.every(({ text }) => text.trim() === '')
       if (isLost && this.empties.of(field, settingPath) === 'refused') {
         this.empties.refuse(field, settingPath)
@@ -78,7 +78,7 @@ export class ValueReader {
     return field.initial
   }
 
-  /** Values of repeated flags add up and replace the file's values. */
+  /** Resolves a list. Repeated flags accumulate, and replace the file's values. */
   list(list: List<unknown>, settingPath: SettingPath, flags: readonly FlagText[]): unknown {
     if (this.empties.refusesFlags(list, settingPath, flags)) return list.initial
     if (flags.length === 0 && this.empties.refusesNode(list, settingPath)) return list.initial
@@ -103,7 +103,10 @@ export class ValueReader {
     return values
   }
 
-  /** For a list that has come out empty, as `[null]` and `["${VAR:}"]` do. */
+  /**
+   * Reports a list that resolved to empty, as `[null]` and `["${VAR:}"]` do, if its policy forbids
+   * that.
+   */
   private checkLostMembers(list: List<unknown>, settingPath: SettingPath): void {
     const { node } = settingPath
     const ifEmpty = this.empties.of(list, settingPath)
@@ -112,7 +115,7 @@ export class ValueReader {
     if (ifEmpty === 'refused' || hadMembers) this.empties.refuse(list, settingPath)
   }
 
-  /** Undefined when the file does not set the list. */
+  /** Returns the list's raw items from the file, or undefined if the file does not set it. */
   private fileTexts(list: List<unknown>, settingPath: SettingPath): Written[] | undefined {
     const { isPairs } = list
     const of = memberOf(list)
@@ -137,7 +140,7 @@ export class ValueReader {
     })
   }
 
-  /** `name: value` for each entry of a map, and for each item of a list. */
+  /** Returns a `name: value` string for each entry of a map or item of a list. */
   private pairTexts(list: List<unknown>, settingPath: SettingPath, node: YamlNode): Written[] {
     const { hasLists } = list
     const of = memberOf(list)
@@ -157,7 +160,7 @@ export class ValueReader {
           value.kind === 'text'
             ? this.expanded(of, here, value)
             : this.fileTexts({ ...list, isPairs: false }, here)
-        // A name that lost its values must not disappear with them.
+        // Report a name with no values left, rather than silently dropping it.
         const kept = (values ?? []).filter(({ text }) => text.trim() !== '')
         if (kept.length === 0) {
           this.diagnostics.report(
@@ -178,9 +181,9 @@ export class ValueReader {
     })
   }
 
-  /** The text with its variables expanded; empty list when it expands to nothing. */
+  /** Expands the variables in a value. Returns an empty array if it expands to nothing. */
   private expanded(field: Field<unknown>, settingPath: SettingPath, node: YamlText): Written[] {
-    // Lines are shown with their URLs masked; a field may know of more.
+    // URLs in source lines are always masked, but a field may mask more than that.
     const isSecret =
       field.secret === true || (field.mask ?? maskUrls)(node.text) !== maskUrls(node.text)
     const origin = { range: node, hide: isSecret ? 'value' : 'nothing' } as const
@@ -248,7 +251,7 @@ export class ValueReader {
   }
 }
 
-/** The syntax of a list, for messages. */
+/** Describes list syntax in error messages. */
 export const LIST_SYNTAX = 'items that begin with "- "'
 
 const EMPTY = ['empty', 'to run without this setting'] as const
@@ -258,34 +261,40 @@ const VARIABLE_SYNTAX =
   '${VARIABLE}, ${VARIABLE:-default} or ${VARIABLE:?message}; $$ stands for a single $'
 
 /**
- * Whether the rest of a value is unsafe without one of its variables. That of a secret is known to
- * every reader of the file. `${VAR}*` matches everything, `/api/${VAR}` covers more paths, and
- * `${VAR}:8002` is every address.
+ * Whether the value becomes unsafe if any of its variables is empty. The rest of a secret is known
+ * to anyone who can read the file, `${VAR}*` would match everything, `/api/${VAR}` would cover more
+ * paths, and `${VAR}:8002` would bind all interfaces.
  */
 function needsEachVariable({ secret, type, options }: Field<unknown>, rest: string): boolean {
   if (secret === true || rest.includes('*') || options.ifEmpty === 'refused') return true
   return options.ifEmpty === 'deliberate' && type === 'address'
 }
 
-/** The members of a list in a file: none of them is lost by accident where the list matters. */
+/**
+ * Returns the list's item field with the list's `ifEmpty` policy applied, so that items cannot be
+ * dropped by accident.
+ */
 function memberOf({ of, options }: List<unknown>): Field<unknown> {
   const { ifEmpty = 'harmless' } = options
   if (ifEmpty === 'harmless' || of.options.ifEmpty === 'refused') return of
   return { ...of, options: { ...of.options, ifEmpty } }
 }
 
-/** The allowed values of a secret in a file, and in a flag. */
+/** The `allowed` hints for a secret with an unexpanded variable, in a file and in a flag. */
 const LITERAL_FILE = 'the secret itself; or ${VARIABLE} and the flag --config.expand-env'
 const LITERAL_FLAG = 'the secret itself; let the shell replace variables of flags'
 
-/** Passwords are secrets too, where a URL holds one. */
+/** Finds an unexpanded variable in a secret, or in the password of a URL. */
 function secretVariable(field: Field<unknown>, text: string): string | undefined {
   if (field.secret === true) return unexpanded(text)
   const [, password = ''] = /\/\/[^\s/@:]*:([^\s/@]*\$\{[^@]*)@/.exec(text) ?? []
   return field.type === 'url' ? unexpanded(password) : undefined
 }
 
-/** A spare comma is ignored, unless no member may be lost: `parse` then refuses it. */
+/**
+ * Splits a comma-separated list. Empty items are dropped, unless the policy forbids them, in which
+ * case `parse` rejects them.
+ */
 function splitList({ of }: List<unknown>, written: Written): Written[] {
   const parts = written.text.split(',').map((part) => part.trim())
   const keepsEmpty = of.options.ifEmpty === 'refused' && parts.some((part) => part !== '')

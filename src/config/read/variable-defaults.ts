@@ -6,14 +6,14 @@ import type { SectionOrigins } from './file-contents.ts'
 import { nameOf, type SettingPath } from './setting-path.ts'
 
 /**
- * Gives settings the values of their environment variables (`variable`), where no flag and no file
- * has set them. A URL and a token in the environment belong together: when a flag or a file leads
- * to another port, the token stays out.
+ * Fills in settings from their environment variables (`variable`) if no flag or file sets them. A
+ * URL and a token in the environment belong together: if a flag or file points the URL at another
+ * origin, the token is not used.
  */
 export class VariableDefaults {
   private readonly env: Environment
   private readonly diagnostics: Diagnostics
-  /** The variables of URLs whose settings lead to another port. */
+  /** URL variables that a flag or file has overridden with a different origin. */
   private readonly overruled = new Set<string>()
 
   constructor(env: Environment, diagnostics: Diagnostics) {
@@ -21,7 +21,7 @@ export class VariableDefaults {
     this.diagnostics = diagnostics
   }
 
-  /** Fills in the values of one section, after those from files of their own. */
+  /** Fills in one section's values. Must run after values from `_file` settings are resolved. */
   settle(
     children: readonly Child[],
     values: Record<string, unknown>,
@@ -70,12 +70,14 @@ export class VariableDefaults {
   }
 }
 
-/** The SDK reads the same variables, and takes ws and wss, too. */
+/**
+ * Converts ws and wss URLs to http and https. The SDK reads the same variables and accepts both.
+ */
 function asHttp(url: string): string {
   return url.replace(/^ws(?=s?:)/i, 'http')
 }
 
-/** Scheme, host and port. */
+/** Returns the URL's scheme, host and port. */
 function originOf(url: string): string {
   return URL.canParse(url) ? new URL(asHttp(url)).origin : url
 }

@@ -12,26 +12,26 @@ import {
 import type { Range } from '../diagnostics/source-file.ts'
 
 /**
- * A YAML document as a tree for the configuration: aliases and merge keys are resolved, each scalar
- * is its written text, and each node has its range in the file.
+ * A simplified YAML tree for configuration. Aliases and merge keys are resolved, each scalar keeps
+ * its source text, and each node has its range in the file.
  */
 export type YamlNode = YamlText | YamlNull | YamlList | YamlMap
 
 export interface YamlText extends Range {
   readonly kind: 'text'
   readonly text: string
-  /** It is written without quotes. */
+  /** Whether the scalar is unquoted. */
   readonly isPlain?: boolean
   readonly blank?: Blank | undefined
 }
 
-/** An empty value, `null` or `~`: the setting keeps its default. */
+/** An empty value, `null` or `~`. The setting keeps its default. */
 export interface YamlNull extends Range {
   readonly kind: 'null'
   readonly blank?: Blank | undefined
 }
 
-/** A value that is empty without saying so: the sign that made YAML swallow its text, if any. */
+/** Why a value is implicitly empty: the character that made YAML swallow its text, or `nothing`. */
 export type Blank = '&' | '#' | 'nothing'
 
 export interface YamlList extends Range {
@@ -50,17 +50,17 @@ export interface YamlEntry {
   readonly value: YamlNode
 }
 
-/** A message about a range of the document, or about all of it. */
+/** A problem in a range of the document, or in the document as a whole. */
 export interface YamlDiagnostic {
   readonly text: string
   readonly range?: Range
-  /** The message repeats a part of the file, which may be a secret. */
+  /** Whether the message quotes part of the file, which may be a secret. */
   readonly isQuoting?: boolean
-  /** It is about a value, and is shown after the name of its setting. */
+  /** Whether the message is about a value, and so is prefixed with the setting's key. */
   readonly isOfValue?: boolean
 }
 
-/** The tree of a value of JSON, which has no place in a file. */
+/** Converts a JSON value to a tree. Its nodes have empty ranges. */
 export function treeOf(value: unknown): YamlNode {
   const key = { start: 0, end: 0 }
   if (value === null || value === undefined) return { kind: 'null', start: 0, end: 0 }
@@ -73,25 +73,30 @@ export function treeOf(value: unknown): YamlNode {
   return { kind: 'map', entries, start: 0, end: 0 }
 }
 
-/** The most values that aliases may add. Real files stay far below; an alias bomb exceeds it. */
+/**
+ * Maximum number of values that aliases may expand to. Real files stay far below it; an alias bomb
+ * exceeds it.
+ */
 const ALIASED_MAX = 20_000
 const TAGS = new Set(['str', 'int', 'float', 'bool', 'null', 'map', 'seq'])
 
 interface Anchored {
-  /** Undefined while the node is built. */
+  /** Undefined while the node is still being built. */
   built?: YamlNode
   count: number
 }
 
-/** Builds the tree of a document that has no syntax errors. */
+/** Builds the tree for a syntactically valid document. */
 export class YamlTree {
   readonly problems: YamlDiagnostic[] = []
-  /** False when a part of the document could not be built, so that its settings are unknown. */
+  /** False if part of the document could not be built, leaving its settings unknown. */
   complete = true
   readonly root: YamlNode
-  /** The last node of each anchor so far. Aliases share it, so that each costs one look-up. */
+  /**
+   * The most recent node for each anchor. Aliases share the node, so each costs only one lookup.
+   */
   private readonly anchors = new Map<string, Anchored>()
-  /** The values so far, with those that aliases stand for. */
+  /** The number of values so far, including those that aliases expand to. */
   private count = 0
   private aliasedCount = 0
 
@@ -140,7 +145,7 @@ export class YamlTree {
     return [...own, ...merged.filter(({ name }) => !names.has(name) && names.add(name))]
   }
 
-  /** `<<: *defaults`: the entries of the merged section; this section's own keys win. */
+  /** Returns the entries merged in by `<<: *defaults`. The section's own keys take precedence. */
   private mergedEntries(value: YamlNode, key: Range): readonly YamlEntry[] {
     if (value.kind === 'map') return value.entries
     if (value.kind === 'list') return value.items.flatMap((item) => this.mergedEntries(item, key))
@@ -186,7 +191,7 @@ function withoutAnchor(name: string): string {
     : `alias *${name} has no anchor &${name} before it`
 }
 
-/** Plain scalars keep their text: `0123` and `1_000` are not parsed as numbers here. */
+/** Plain scalars keep their source text, so `0123` and `1_000` are not parsed as numbers here. */
 function scalar(node: Scalar, range: Range): YamlNode {
   const { value, source = '', type } = node
   const blank = source === '' ? blankOf(node) : undefined

@@ -3,14 +3,13 @@ import { SecretText } from '../schema/secret-text.ts'
 import { childrenOf, type ConfigOf, type Section } from '../schema/section.ts'
 import { settledValues, type SettledValue } from '../schema/settled-values.ts'
 
-/**
- * The settings that differ between two configurations of `root`, with their values in the second.
- */
+/** Returns the settings that differ between two configurations of `root`, with their new values. */
 export function changedSettings(root: Section, before: unknown, after: unknown): SettledValue[] {
   const old = [...settledValues(root, before)]
   const present = [...settledValues(root, after)]
   return present.filter((settled, index) => {
-    // `orFile` puts the path after the value. A changed path is a change of its own.
+    // Ignore content changes in files that the program watches itself. `orFile` puts the path right
+    // after the value, and a changed path is reported separately.
     const isInFile = old[index + 1]?.value !== '' && present[index + 1]?.value !== ''
     if (settled.setting.options.followsFile === true && isInFile) return false
     return !isSame(settled, old[index]?.value, settled.value)
@@ -18,8 +17,8 @@ export function changedSettings(root: Section, before: unknown, after: unknown):
 }
 
 /**
- * The configuration in force after a reload: `start` with the values of `last` for the settings
- * that need no restart.
+ * Returns the effective configuration after a reload: `start`, with reloadable settings taken from
+ * `last`.
  */
 export function settingsInForce<Root extends Section>(
   root: Root,
@@ -31,7 +30,9 @@ export function settingsInForce<Root extends Section>(
   return merged(root, [start, last], isApplied) as ConfigOf<Root>
 }
 
-/** The first configuration, with the settings of the second that are applied. */
+/**
+ * Returns the first configuration, with the settings selected by `isApplied` taken from the second.
+ */
 function merged(
   root: Section,
   [first, second]: readonly [unknown, unknown],
@@ -61,7 +62,10 @@ function isSame({ setting }: SettledValue, before: unknown, after: unknown): boo
   })
 }
 
-/** Secrets and URLs are compared by their content: formatted, they are masked. */
+/**
+ * Returns a value suitable for comparison. Secrets and URLs use their raw content, because
+ * formatting masks them.
+ */
 function comparable(value: unknown, field: { format(value: unknown): unknown }): unknown {
   if (typeof value === 'string') return value
   return value instanceof SecretText ? value.reveal() : field.format(value)

@@ -73,7 +73,7 @@ test('a changed file is applied, and the changed settings are logged', async () 
   expect(outcomes).toEqual([{ settings: ['log.level', 'proxy.timeout', 'listeners'] }])
 })
 
-test('a change of the file causes a reload without a signal', async () => {
+test('changing the file triggers a reload without a signal', async () => {
   const { write, takes, taken } = running('log: { level: info }\n')
   const next = takes()
   write('piko.yaml', 'log: { level: warn }\n')
@@ -81,7 +81,7 @@ test('a change of the file causes a reload without a signal', async () => {
   expect(taken[0]?.log.level).toBe('warn')
 })
 
-test('files that settings name are watched, including those of a new configuration', async () => {
+test('files referenced by settings are watched, including newly referenced ones', async () => {
   const { write, takes, taken, folder, reload } = running('log: { level: info }\n')
   write('piko.yaml', `token_file: ${folder}/token\n`)
   await reload.reload({})
@@ -91,7 +91,7 @@ test('files that settings name are watched, including those of a new configurati
   expect(taken.at(-1)?.token.reveal()).toBe('two')
 })
 
-test('settings that need a restart are named in a warning, until they are as before', async () => {
+test('a warning lists the settings that need a restart until they are reverted', async () => {
   const { write, reload, logger } = running('proxy: { port: 1 }\n')
   const warnings = () =>
     logger.entries.flatMap(({ level, fields }) => (level === 'warn' ? [fields['settings']] : []))
@@ -105,7 +105,7 @@ test('settings that need a restart are named in a warning, until they are as bef
   expect(warnings().length).toBe(2)
 })
 
-test('settings that act at the start of a worker need no restart with workers', async () => {
+test('worker startup settings need no restart if the program has workers', async () => {
   const changed = 'proxy: { timeout: 2s, head_max: 9, port: 2 }\n'
   const entriesWith = async (hasWorkers: boolean) => {
     const { write, reload, logger, outcomes } = running(
@@ -130,7 +130,7 @@ test('settings that act at the start of a worker need no restart with workers', 
   })
 })
 
-test('settingsInForce: values that need a restart stay those of the start', async () => {
+test('effectiveSettings: settings that need a restart keep their startup values', async () => {
   const load = (yaml: string) => running(yaml).config
   const [start, last] = [
     load('proxy: { port: 1, timeout: 1s, head_max: 1 }\n'),
@@ -178,7 +178,7 @@ test('an invalid file changes nothing, and every problem is logged', async () =>
   expect(JSON.stringify(logger.entries)).not.toContain('hunter2')
 })
 
-test('a program that cannot apply a configuration keeps the old one until the next', async () => {
+test('a program that cannot apply a configuration keeps the old one until the next reload', async () => {
   let refuses = true
   const { write, reload, logger, taken } = running('proxy: { timeout: 1s }\n', () => {
     if (refuses) throw new Error('the key does not fit')
@@ -195,7 +195,7 @@ test('a program that cannot apply a configuration keeps the old one until the ne
   expect(logger.entries.at(-1)).toMatchObject({ fields: { settings: ['proxy.timeout'] } })
 })
 
-test('a changed secret is noticed but not logged', async () => {
+test('a changed secret is detected but not logged', async () => {
   const { write, reload, logger } = running('token: hunter1\n')
   write('piko.yaml', 'token: hunter2\n')
   await reload.reload({})

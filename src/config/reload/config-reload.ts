@@ -7,36 +7,36 @@ import type { ConfigOf, Section } from '../schema/section.ts'
 import type { SettledValue, ValueSources } from '../schema/settled-values.ts'
 import { changedSettings } from './changed-settings.ts'
 
-/** A program that applies changed settings while it runs: those whose fields have `reload`. */
+/** A program that can apply changes to settings marked `reload` without restarting. */
 export interface Reloadable<Config> {
   /**
-   * Applies the changed settings. Files that settings name may have changed even if the settings
-   * did not: certificates and keys are read again each time. Throws when a change cannot be
-   * applied; then nothing has changed.
+   * Applies the new configuration. Certificates and keys must be re-read on every call, since
+   * referenced files may have changed even if the settings did not. Throws if a change cannot be
+   * applied, in which case nothing has changed.
    */
   reload(config: Config, valueSources: ValueSources): void | Promise<void>
-  /** Called in place of `reload` when the settings are invalid. */
+  /** Called instead of `reload` if the new configuration is invalid. */
   refused?(problems: readonly ConfigDiagnostic[]): void
 }
 
-/** The logger of a reload. */
+/** The subset of Logger that reloading needs. */
 export interface ReloadLog {
   info(message: string, fields: Readonly<Record<string, unknown>>): void
   warn(message: string, fields: Readonly<Record<string, unknown>>): void
   error(message: string, fields: Readonly<Record<string, unknown>>): void
 }
 
-/** The outcome of a changed configuration: the settings that changed, or why it is not in force. */
+/** The outcome of a reload: the settings that changed, or the reason it failed. */
 export type ReloadOutcome = { readonly settings: readonly string[] } | { readonly reason: string }
 
 export interface ConfigReloadOptions {
   readonly logger: ReloadLog
   readonly report?: ((outcome: ReloadOutcome) => void) | undefined
-  /** The program replaces its worker processes for settings that act at their start. */
+  /** Whether the program has worker processes, which it restarts to apply startup-only settings. */
   readonly hasWorkers?: boolean | undefined
 }
 
-/** A loaded configuration that can be loaded again. */
+/** A loaded configuration and the means to reload it. */
 export interface ConfigSource<Root extends Section> {
   readonly root: Root
   readonly config: ConfigOf<Root>
@@ -52,13 +52,13 @@ export interface ConfigSource<Root extends Section> {
 }
 
 /**
- * Loads a changed configuration and hands it to the program, when one of its files changes or on
- * SIGHUP:
+ * Reloads the configuration when one of its files changes or on SIGHUP, and passes it to the
+ * program:
  *
- *     file changed ─┐            ┌─ invalid ─▶ all problems are logged, the old one stays
+ *     file changed ─┐            ┌─ invalid ─▶ log all problems and keep the old configuration
  *                   ├─▶ load() ──┤
- *     SIGHUP ───────┘            └─ valid ───▶ target.reload(), and a warning that names the
- *                                             settings that need a restart
+ *     SIGHUP ───────┘            └─ valid ───▶ target.reload(), then warn about settings that
+ *                                              need a restart
  */
 export class ConfigReload<Root extends Section> {
   private readonly source: ConfigSource<Root>
@@ -67,14 +67,14 @@ export class ConfigReload<Root extends Section> {
   private readonly report: (outcome: ReloadOutcome) => void
   private readonly hasWorkers: boolean
   private readonly watch: FileWatch
-  /** The configuration at the start: settings without `reload` keep its values. */
+  /** The startup configuration. Settings without `reload` keep these values. */
   private readonly initial: ConfigOf<Root>
   private current: ConfigOf<Root>
-  /** The last reload: reloads run one after another. */
+  /** Runs reloads one at a time. */
   private readonly attempts = new SerialQueue()
-  /** Whether the configuration that was read last is in force. */
+  /** Whether the most recent reload succeeded. */
   isLastSuccessful = true
-  /** When it was read; Unix time. */
+  /** When the active configuration was loaded, as Unix time in ms. */
   lastSuccessMs = Date.now()
 
   constructor(
@@ -93,7 +93,7 @@ export class ConfigReload<Root extends Section> {
     this.watch.watch(source.files)
   }
 
-  /** Loads the configuration again; `cause` is logged. Never rejects. */
+  /** Reloads the configuration. `cause` is added to the log fields. Never rejects. */
   async reload(cause: Readonly<Record<string, unknown>>): Promise<void> {
     return this.attempts.run(async () => this.attempt(cause))
   }
@@ -148,7 +148,7 @@ function namesOf(changed: readonly SettledValue[]): string[] {
   return changed.map(({ path }) => path.join('.'))
 }
 
-/** A problem as log fields. */
+/** Converts a diagnostic to log fields. */
 function described(problem: ConfigDiagnostic): Record<string, unknown> {
   const { file, line, column, flag, text, allowed, suggestion } = problem
   const place = line === undefined ? file : `${file}:${line}:${column}`

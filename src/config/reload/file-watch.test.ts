@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { FileWatch } from './file-watch.ts'
 
-/** A folder, and a watch whose next report can be awaited. */
+/** Creates a directory and a FileWatch whose next change can be awaited. */
 function watched(names: readonly string[], prepare: (folder: string) => void) {
   const folder = mkdtempSync(join(tmpdir(), 'piko-watch-'))
   prepare(folder)
@@ -29,14 +29,14 @@ function watched(names: readonly string[], prepare: (folder: string) => void) {
 
 const file = (name: string) => (folder: string) => writeFileSync(join(folder, name), 'one')
 
-test('a file that is written in place is a change', async () => {
+test('detects a file written in place', async () => {
   const { folder, news } = watched(['a'], file('a'))
   const changed = news()
   writeFileSync(join(folder, 'a'), 'another')
   expect(await changed).toEqual([join(folder, 'a')])
 })
 
-test('a file that is replaced by rename is a change, each time', async () => {
+test('detects every replacement of a file by rename', async () => {
   const { folder, news } = watched(['a'], file('a'))
   for (const text of ['two', 'six']) {
     const changed = news()
@@ -46,7 +46,7 @@ test('a file that is replaced by rename is a change, each time', async () => {
   }
 })
 
-test('removing and creating a file are changes', async () => {
+test('detects the removal and creation of a file', async () => {
   const { folder, news } = watched(['a', 'b'], file('a'))
   const gone = news()
   rmSync(join(folder, 'a'))
@@ -56,7 +56,7 @@ test('removing and creating a file are changes', async () => {
   expect(await made).toEqual([join(folder, 'b')])
 })
 
-test('a volume of Kubernetes, where a link beside the file moves, is a change', async () => {
+test('detects the symlink swap of a Kubernetes volume', async () => {
   const { folder, news } = watched(['a'], (path) => {
     mkdirSync(join(path, '..1'))
     writeFileSync(join(path, '..1', 'a'), 'one')
@@ -71,7 +71,7 @@ test('a volume of Kubernetes, where a link beside the file moves, is a change', 
   expect(await changed).toEqual([join(folder, 'a')])
 })
 
-test('other files in the folder are ignored', async () => {
+test('other files in the directory are ignored', async () => {
   const { folder, news } = watched(['b'], file('a'))
   const changed = news()
   writeFileSync(join(folder, 'a'), 'two')
@@ -79,7 +79,7 @@ test('other files in the folder are ignored', async () => {
   expect(await changed).toEqual([join(folder, 'b')])
 })
 
-test('a file in a folder that does not exist yet can be watched', () => {
+test('a file in a directory that does not exist yet can be watched', () => {
   const watch = new FileWatch(() => {})
   onTestFinished(() => watch.close())
   expect(() => watch.watch(['/nowhere/at/all/a'])).not.toThrow()

@@ -1,33 +1,37 @@
 import { type FSWatcher, statSync, watch } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 
-/** The poll interval, for file systems and links without change events. */
+/** Polling interval, as a fallback for file systems and symlinks that produce no change events. */
 const POLL_MS = 5_000
-/** Editors and volumes change a file in several steps; one check after the last is enough. */
+/**
+ * Debounce delay. Editors and volumes update a file in several steps, and one check at the end is
+ * enough.
+ */
 const SETTLE_MS = 100
 
 /**
- * Reports when one of several files was changed, created or removed. A file may be written in
- * place, replaced by rename (editors), or be a link whose target changes (volumes of Kubernetes):
- * its folder is watched, and the state of the link's target is compared.
+ * Reports when any of a set of files is changed, created or removed. A file may be written in
+ * place, replaced by a rename (editors), or be a symlink whose target changes (Kubernetes volumes).
+ * To cover all of these, it watches the parent directory and compares the stat of the resolved
+ * file.
  */
 export class FileWatch {
   private readonly changed: (paths: readonly string[]) => void
-  /** The state of each path's target at the last check. */
+  /** Each file's fingerprint at the last check. */
   private readonly seen = new Map<string, string>()
   private readonly folders = new Map<string, FSWatcher>()
   private poll: NodeJS.Timeout | undefined
   private settling: NodeJS.Timeout | undefined
 
   /**
-   * `changed` receives the paths of all files that changed together. The watch does not keep the
+   * `changed` receives the paths of all files that changed together. Watching does not keep the
    * process alive.
    */
   constructor(changed: (paths: readonly string[]) => void) {
     this.changed = changed
   }
 
-  /** Replaces the watched files. */
+  /** Replaces the set of watched files. */
   watch(paths: readonly string[]): void {
     const wanted = new Set(paths.map((path) => resolve(path)))
     for (const path of this.seen.keys()) if (!wanted.has(path)) this.seen.delete(path)
@@ -52,7 +56,7 @@ export class FileWatch {
     for (const folder of wanted) if (!this.folders.has(folder)) this.watchFolder(folder)
   }
 
-  /** A folder that cannot be watched is covered by the poll. */
+  /** Watches a directory. If that fails, polling still covers its files. */
   private watchFolder(folder: string): void {
     try {
       const watcher = watch(folder, { persistent: false }, () => this.settle())
@@ -85,7 +89,10 @@ export class FileWatch {
   }
 }
 
-/** Changes when the file is written or replaced, links followed; '' when there is no file. */
+/**
+ * Returns a fingerprint that changes when the file is written or replaced, following symlinks.
+ * Empty if the file does not exist.
+ */
 function stateOf(path: string): string {
   try {
     const { dev, ino, size, mtimeNs } = statSync(path, { bigint: true })

@@ -1,4 +1,4 @@
-/** Largest first: a size is written in the first unit that divides it. */
+/** The number of bytes in each unit, keyed by lowercase unit name. */
 const UNIT_BYTES = {
   gib: 1_073_741_824,
   mib: 1_048_576,
@@ -9,6 +9,7 @@ const UNIT_BYTES = {
   b: 1,
 } as const
 
+/** Largest first: a size is formatted in the first unit that divides it. */
 const BINARY_UNITS = [
   ['GiB', UNIT_BYTES.gib],
   ['MiB', UNIT_BYTES.mib],
@@ -18,23 +19,27 @@ const BINARY_UNITS = [
 const SIZE = /^(\d[\d_]{0,30})(?:\.(\d{1,30}))?\s*([kmg]?i?b)?$/i
 
 /**
- * Reads `262144`, `256KiB` or `1.5 MB` into bytes; undefined when `text` is no size. KiB is 1024,
- * KB is 1000; case does not matter. `4.1GiB` is rounded down to whole bytes.
+ * Parses a size such as `262144`, `256KiB` or `1.5 MB` into bytes. Returns undefined if it is
+ * invalid. Units are case-insensitive; KiB is 1024 and KB is 1000. A size such as `4.1GiB` is
+ * rounded down to whole bytes.
  */
 export function parseByteSize(text: string): number | undefined {
   const [, whole, fraction = '', unit = 'b'] = SIZE.exec(text) ?? []
   const unitBytes = (UNIT_BYTES as Partial<Record<string, number>>)[unit.toLowerCase()]
   if (whole === undefined || unitBytes === undefined) return undefined
-  // In floating point, 4.1 × 10⁹ is not a whole number.
+  // Use BigInt, because 4.1 × 10⁹ is not a whole number in floating point.
   const scaled = BigInt(whole.replaceAll('_', '') + fraction) * BigInt(unitBytes)
   const scale = 10n ** BigInt(fraction.length)
   const bytes = Number(scaled / scale)
-  // Zero often means no limit, so nothing is rounded to it.
+  // Zero often means unlimited, so never round down to it.
   if (scaled % scale !== 0n && (unitBytes === 1 || bytes === 0)) return undefined
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }
 
-/** Writes a size in the largest unit that is exact: 262144 → `256KiB`, 1000 → 1000. */
+/**
+ * Formats a size in the largest binary unit that divides it exactly: 262144 → `256KiB`, 1000 →
+ * 1000.
+ */
 export function formatByteSize(bytes: number): string | number {
   if (bytes === 0) return 0
   const fitting = BINARY_UNITS.find(([, unitBytes]) => bytes % unitBytes === 0)

@@ -4,100 +4,109 @@ import type { Reload } from './reload.ts'
 /** A JSON Schema, or a part of one. */
 export type JsonSchema = Readonly<Record<string, unknown>>
 
-/** The parsed value, or the message why the text is invalid: `timeout is not a duration`. */
+/** The parsed value, or an error message such as `timeout is not a duration`. */
 export type Parsed<Value> = { readonly value: Value } | { readonly refused: string }
 
 /**
- * What becomes of a setting that is given, but empty. Scripts and templates produce such values
- * when a variable is not set, so ask what the program does without the value.
+ * How to treat a setting that is present but empty. Scripts and templates produce empty values when
+ * a variable is unset, so choose the policy by what the program would do without the value.
  *
- *                 without the value               "", [], null or ${VAR:}    any other empty value
+ *     policy      without the value               "", [], null or ${VAR:}    any other empty value
  *                                                 in a file
- *     harmless    it permits no more              accepted                   accepted
- *     deliberate  it permits more                 accepted                   refused
- *     refused     a rule, a token or a write      refused                    refused
- *                 reaches further or elsewhere
+ *     harmless    nothing more is allowed         accepted                   accepted
+ *     deliberate  more is allowed                 accepted                   rejected
+ *     refused     a rule, token or write gets     rejected                   rejected
+ *                 a wider or different scope
  *
- * The other empty values are an empty flag or variable, blanks, and nothing after the colon. The
- * variable of a secret or of a path has to be set in any case.
+ * Other empty values are an empty flag or variable, whitespace, and nothing after the colon.
+ * Variables in a secret or a path must always be set.
  */
 export type IfEmpty = 'harmless' | 'deliberate' | 'refused'
 
-/** Options that say what an empty value means. There is no default: the compiler asks. */
+/**
+ * Requires a field to state how empty values are treated. There is deliberately no default, so that
+ * the compiler forces the choice.
+ */
 export type Declared = { readonly ifEmpty: IfEmpty } | { readonly required: true }
 
 export interface FieldOptions<Value = unknown> {
-  /** A few sentences for operators, shown in help and on the reference page. */
+  /** A few sentences for operators, shown in the help and the configuration reference. */
   readonly help: string
-  /** The YAML name, if it is not derived from the key. */
+  /** Overrides the YAML name, which is otherwise derived from the key. */
   readonly name?: string
-  /** An empty value is an error: `missing bind addr`. */
+  /** If true, an empty value is an error such as `missing bind addr`. */
   readonly required?: boolean
-  /** Texts, lists and tables must have it (`Declared`). Other kinds keep their default. */
+  /**
+   * Mandatory for strings, lists and lists of sections (see `EmptyPolicy`). Other kinds keep their
+   * default.
+   */
   readonly ifEmpty?: IfEmpty
-  /** With `orFile`: the program reads the file again by itself, so a change needs no restart. */
+  /** For `orFile` settings: the program re-reads the file itself, so a change needs no restart. */
   readonly followsFile?: boolean
   /**
-   * A secret that is needed once, and that installers erase afterwards. A variable that is not set
-   * and a file that cannot be used then mean that there is no value; the file causes a warning.
+   * Marks a one-time secret that installers erase after use. An unset variable or unusable file
+   * then means no value rather than an error, though the file causes a warning.
    */
   readonly mayBeWiped?: boolean
-  /** The environment variable that gives the value when no flag and no file does. */
+  /** The environment variable to read if no flag or file sets the value. */
   readonly variable?: string
-  /** For the variable of a token: the variable of the URL that it is for, an earlier setting. */
+  /**
+   * For a token read from a variable: the variable holding the URL that the token is meant for. The
+   * URL setting must be declared first.
+   */
   readonly sentTo?: string
-  /** The setting has no flag. */
+  /** If true, the setting has no flag. */
   readonly yamlOnly?: boolean
-  /** Accepted with a warning; the text names the replacement. */
+  /** Marks the setting as deprecated. The text, shown in a warning, names the replacement. */
   readonly deprecated?: string
-  /** Earlier YAML names in the same section. */
+  /** Legacy YAML names for the setting, in the same section. */
   readonly aliases?: readonly string[]
-  /** Shown in the short help. */
+  /** Whether the setting appears in the short help. */
   readonly basic?: boolean
-  /** The allowed values, if the kind alone does not tell. */
+  /** Overrides the kind's description of the allowed values. */
   readonly allowed?: string
-  /** The unit of the number in help: `connections`. */
+  /** The number's unit as shown in help, e.g. `connections`. */
   readonly unit?: string
-  /** When a changed value takes effect; false by default. */
+  /** When a changed value takes effect. Defaults to false, i.e. after a restart. */
   readonly reload?: Reload
-  /** Refuses values that the kind allows: returns the message. */
+  /** Extra validation. Returns an error message if the value is invalid. */
   check?(value: Value): string | undefined
-  /** Like `check`, for a value that names a file. `config check --skip-files` leaves it out. */
+  /** Like `check`, for a value that refers to a file. Skipped by `config check --skip-files`. */
   checkFile?(value: Value): string | undefined
 }
 
 /** How one kind of value is parsed, formatted and described. */
 export interface Kind<Value> {
-  /** One word, shown in help: `duration`. */
+  /** The type name shown in help, e.g. `duration`. */
   readonly type: string
-  /** The allowed values, for error messages. */
+  /** Describes the allowed values in error messages. */
   readonly allowed: string
-  /** The empty value, which a field without a default has. */
+  /** The value of a field that is unset and has no default. */
   readonly empty: Value
   readonly json: JsonSchema
-  /** The unit at the end of the key in the code, which YAML omits: `timeoutMs` is `timeout`. */
+  /** A unit suffix that the key has in code but not in YAML: `timeoutMs` becomes `timeout`. */
   readonly keySuffix?: string
   readonly choices?: readonly string[]
   readonly secret?: boolean
-  /** The value is the path of a file; a change of the file is a change of the configuration. */
+  /** Whether the value is a file path. A change to the file counts as a configuration change. */
   readonly file?: boolean
-  /** The key, in the same section, of the setting whose value the file holds. */
+  /** For a `_file` setting: the key of the sibling setting whose value the file holds. */
   readonly contentOf?: string
-  /** `name` is the field's name in messages: `bind addr`. */
+  /** Parses a value. `name` is the field's name in error messages, e.g. `bind addr`. */
   parse(text: string, name: string): Parsed<Value>
-  /** The YAML form; `parse` reads it back. */
+  /** Formats a value for YAML, in a form that `parse` accepts. */
   format(value: Value): string | number | boolean
-  /** The value that follows its file (`followsFile`); `text` is the file's present content. */
+  /** Creates a value that tracks its file (`followsFile`). `text` is the file's current content. */
   ofFile?(path: string, text: string): Value
-  /** A text for this kind, valid or not, without the parts that are secret. */
+  /** Masks the secret parts of an unparsed, possibly invalid value. */
   readonly mask?: (text: string) => string
-  /** A warning about a valid text: the rest of a sentence about the setting. */
+  /** Returns a warning about a valid value, as a phrase to append to the setting's name. */
   advise?(text: string): string | undefined
 }
 
 /**
- * One setting with a single value. Every field is parsed from text, whether from a flag, a YAML
- * scalar or the environment.
+ * A setting with a single value. Every field is parsed from a string, whether it comes from a flag,
+ * a YAML scalar or the environment.
  */
 export interface Field<Value> extends Kind<Value> {
   readonly node: 'field'

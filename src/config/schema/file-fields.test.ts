@@ -45,7 +45,7 @@ function messageAbout(yaml: string, argv: readonly string[] = []): string {
   return 'nothing is wrong'
 }
 
-test('a file holds the value, without the line breaks at its end', () => {
+test('the value is read from the file, without trailing line breaks', () => {
   const key = write('key', ' hunter2 \r\n\n')
   const { auth: settled } = load(`auth:\n  hmac_secret_key_file: ${key}\n`)
   expect(settled.hmacSecretKey.reveal()).toBe(' hunter2 ')
@@ -53,7 +53,7 @@ test('a file holds the value, without the line breaks at its end', () => {
   expect(JSON.stringify(settled)).not.toContain('hunter2')
 })
 
-test('a secret is the content of its file, or the last one while the file is missing', () => {
+test('a secret tracks its file, and keeps its last value while the file is missing', () => {
   const key = write('rotated', 'one\n')
   const { hmacSecretKey } = load(`auth:\n  hmac_secret_key_file: ${key}\n`).auth
   write('rotated', 'two\n')
@@ -64,13 +64,13 @@ test('a secret is the content of its file, or the last one while the file is mis
   expect(hmacSecretKey.reveal()).toBe('two')
 })
 
-test('list items read their files, too', () => {
+test('list items can also read values from files', () => {
   const name = write('name', 'bob\n')
   const { tenants } = load(`tenants:\n  - auth:\n      name_file: ${name}\n`)
   expect(tenants[0]?.auth.name).toBe('bob')
 })
 
-test('a flag for one of the two wins over the other in the file', () => {
+test('a flag for either setting overrides the other one in the configuration file', () => {
   const name = write('name', 'bob\n')
   const inFile = load(`auth:\n  name_file: ${name}\n`, ['--auth.name', 'ann']).auth
   expect(inFile).toMatchObject({ name: 'ann', nameFile: '' })
@@ -97,11 +97,11 @@ test.each([
     2 |   - auth: { name_file: / }
       |                        ^`,
   ],
-])('%j is refused at its place', (yaml, message) => {
+])('%j is rejected with its source location', (yaml, message) => {
   expect(messageAbout(yaml)).toBe(message)
 })
 
-test('the content of a file is validated like a value in place', () => {
+test("a file's content is validated like an inline value", () => {
   expect(messageAbout('{}', ['--auth.name-file', write('bad', 'no\n')])).toBe(
     '--auth.name-file: auth: not this one\n  found: "etc/bad"'.replaceAll('"', ''),
   )
@@ -110,7 +110,7 @@ test('the content of a file is validated like a value in place', () => {
   )
 })
 
-test('a configuration with a file is written so that it loads again', () => {
+test('a configuration that references a file is serialized so that it loads again', () => {
   const key = write('key', 'hunter2\n')
   const yaml = resolvedYaml(root, load(`auth:\n  hmac_secret_key_file: ${key}\n`))
   expect(yaml).not.toContain('hmac_secret_key:')

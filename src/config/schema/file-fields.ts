@@ -3,14 +3,14 @@ import { type Declared, defineField, type Field, type FieldOptions, type Kind } 
 import { spokenName, yamlName } from './names.ts'
 
 /**
- * The path of a file; '' when none is configured. A change of the file causes a reload
- * (`Reloadable`), in which the program reads the file again.
+ * Defines a file path setting, empty if unset. A change to the file triggers a reload
+ * (`Reloadable`), during which the program re-reads it.
  */
 export function path(options: FieldOptions<string> & Declared): Field<string> {
   return defineField(pathKind, options)
 }
 
-/** PEM, PEM in base64, or a token. */
+/** Matches PEM, base64-encoded PEM, or a JWT. */
 const KEY_MATERIAL = /-----BEGIN |^LS0tLS1CRUdJT|^eyJ[\w-]+\.eyJ/
 
 const pathKind: Kind<string> = {
@@ -27,22 +27,23 @@ const pathKind: Kind<string> = {
   format: (value) => value,
 }
 
-/** `field` under its own key, and the path of a file that may hold its value. */
+/** The pair of settings that `orFile` defines: `<key>` and `<key>File`. */
 type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
   Readonly<Record<`${Key}File`, Field<string>>>
 
 /**
- * A setting whose value may be in a file of its own, as keys and tokens in Kubernetes are:
+ * Defines a setting whose value can also come from a separate file, as is usual for keys and tokens
+ * in Kubernetes:
  *
  *     section({ ...orFile('token', secret({ help: 'Token to authenticate with.' })), … })
  *
- *     token: abc                    config.token is the value either way; line breaks at the end
- *     token_file: /run/token        of the file are removed
+ *     token: abc                    config.token holds the value either way; trailing line
+ *     token_file: /run/token        breaks in the file are removed
  *
- * Setting both is an error, except that a flag for one wins over the other in the configuration
- * file. The value is read with the configuration and again at each reload, which a change of the
- * file causes. With `followsFile`, a secret's `reveal()` reads the file at each call, so that each
- * connect uses the current token.
+ * Setting both is an error, except that a flag for one overrides the other in the configuration
+ * file. The file is read with the configuration and on every reload, and changing it triggers a
+ * reload. With `followsFile`, a secret's `reveal()` reads the file on every call, so each new
+ * connection uses the current token.
  */
 export function orFile<const Key extends string, Value>(
   key: Key,
@@ -55,7 +56,7 @@ export function orFile<const Key extends string, Value>(
     basic,
     ifEmpty,
     mayBeWiped,
-    help: `File that holds the ${spoken}, instead of the setting itself.`,
+    help: `File containing the ${spoken}. An alternative to setting it inline.`,
   }
   const pair: Record<string, Field<Value> | Field<string>> = {
     [key]: field,

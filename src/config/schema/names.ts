@@ -1,5 +1,5 @@
 /**
- * The names of one setting, all derived from the key in the code:
+ * Converts a key to its YAML name. All names of a setting are derived from its key in the code:
  *
  *     key in the code   YAML          flag                   in messages
  *     bindAddr          bind_addr     --proxy.bind-addr      bind addr
@@ -8,7 +8,7 @@ export function yamlName(key: string): string {
   return key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
 }
 
-/** `yamlName`, for types. */
+/** The type-level equivalent of `yamlName`. */
 export type YamlName<Key> = Key extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${YamlName<Rest>}`
   : ''

@@ -26,12 +26,13 @@ type BytesOptions = FieldOptions<number> & {
 }
 
 /**
- * Node's timers hold 31 bits of milliseconds, slightly more than this; a longer one fires at once.
+ * The longest allowed duration. Node's timers are limited to 31 bits of milliseconds, slightly more
+ * than this, and longer ones fire immediately.
  */
 const TIMER_MAX = '596h'
 const NS_PER_MS = 1e6
 
-/** A whole number. */
+/** Defines an integer setting. */
 export function integer(options: NumberOptions): Field<number> {
   const { min = Number.MIN_SAFE_INTEGER, max = Number.MAX_SAFE_INTEGER } = options
   const kind: Kind<number> = {
@@ -49,7 +50,7 @@ export function integer(options: NumberOptions): Field<number> {
   return defineField(kind, options)
 }
 
-/** A number that may have a fraction. */
+/** Defines a floating-point setting. */
 export function number(options: NumberOptions): Field<number> {
   const { min = -Number.MAX_VALUE, max = Number.MAX_VALUE } = options
   const decimal = /^[+-]?(\d[\d_]*(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i
@@ -68,7 +69,10 @@ export function number(options: NumberOptions): Field<number> {
   return defineField(kind, options)
 }
 
-/** A Go duration, in milliseconds. Its key in the code may end in `Ms`, which YAML omits. */
+/**
+ * Defines a duration setting, written in Go syntax and stored in milliseconds. An `Ms` suffix on
+ * its key is omitted in YAML.
+ */
 export function duration(options: DurationOptions): Field<number> {
   const min = parseDuration(options.min ?? '0') ?? 0
   const max = parseDuration(options.max ?? TIMER_MAX) ?? 0
@@ -93,7 +97,7 @@ export function duration(options: DurationOptions): Field<number> {
   return defineField(kind, options)
 }
 
-/** A size in bytes: 262144, 256KiB or 1MB. */
+/** Defines a byte size setting, such as 262144, 256KiB or 1MB. */
 export function bytes(options: BytesOptions): Field<number> {
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = options
   const show = (value: number) => String(formatByteSize(value))
@@ -118,7 +122,10 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
   ...['false', 'no', 'off', '0', 'f'].map((word) => [word, false] as const),
 ])
 
-/** A boolean. On the command line `--x` turns it on, `--no-x` and `--x=false` turn it off. */
+/**
+ * Defines a boolean setting. On the command line, `--x` enables it, and `--no-x` or `--x=false`
+ * disables it.
+ */
 export function flag(options: FieldOptions<boolean> & { readonly default?: boolean }) {
   const kind: Kind<boolean> = {
     type: 'boolean',
@@ -134,10 +141,7 @@ export function flag(options: FieldOptions<boolean> & { readonly default?: boole
   return defineField(kind, options)
 }
 
-/**
- * A boolean without a fixed default: undefined when not given; the help shows `implied` as the
- * default.
- */
+/** Defines a boolean that is undefined when not set. The help shows `implied` as its default. */
 export function impliedFlag({
   implied,
   ...options
@@ -151,10 +155,7 @@ export function impliedFlag({
   return { ...field, isEmpty: () => false }
 }
 
-/**
- * A number without a fixed default: undefined when not given; the help shows `implied` as the
- * default.
- */
+/** Defines a number that is undefined when not set. The help shows `implied` as its default. */
 export function impliedNumber({
   implied,
   ...options
@@ -183,7 +184,9 @@ function inRange(value: number, name: string, { min, max, show }: Range): Parsed
   return { value }
 }
 
-/** ` from 1 to 10`, ` of at least 1`, … or nothing. */
+/**
+ * Describes a range for messages: ` from 1 to 10`, ` of at least 1`, and so on. Empty if unbounded.
+ */
 function spanOf<Limit extends string | number>(
   { min, max }: { readonly min?: Limit; readonly max?: Limit },
   show: (limit: Limit) => string = String,

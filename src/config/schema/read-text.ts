@@ -13,7 +13,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ENAMETOOLONG: 'its path is too long',
 }
 
-/** Why a file cannot be used: the rest of a sentence about it, and the system's code. */
+/** Why a file is unusable: an error phrase to append to its name, and the system error code. */
 export interface RefusedFile {
   readonly refused: string
   readonly code?: string | undefined
@@ -22,7 +22,7 @@ export interface RefusedFile {
 export type FileText = { readonly text: string } | RefusedFile
 
 /**
- * Reads a file of settings or keys, or a pipe. It stops at the limit, whose default is more than a
+ * Reads a configuration file, key file or pipe, up to a size limit. The default limit is over a
  * thousand times the size of a large configuration.
  */
 export function readBytes(path: string, mibMax = 1): { readonly bytes: Buffer } | RefusedFile {
@@ -46,13 +46,13 @@ export function readBytes(path: string, mibMax = 1): { readonly bytes: Buffer } 
   }
 }
 
-/** Reads a file of text, without its byte order mark; returns a message when that fails. */
+/** Reads a text file, stripping any byte order mark. Returns an error phrase on failure. */
 export function readText(path: string): FileText {
   const content = readBytes(path)
   return 'refused' in content ? content : decodeText(content.bytes)
 }
 
-/** UTF-8, or UTF-16 with a byte order mark, which `>` of Windows PowerShell writes. */
+/** Decodes UTF-8, or UTF-16 with a byte order mark, which Windows PowerShell's `>` produces. */
 export function decodeText(bytes: Buffer): FileText {
   if (isDer(bytes))
     return { refused: 'is binary (DER or PKCS #12); convert it to PEM with openssl' }
@@ -67,11 +67,15 @@ export function decodeText(bytes: Buffer): FileText {
   }
 }
 
-/** A SEQUENCE (X.690 §8.9) as long as the file; or longer than 127 bytes, which is never UTF-8. */
+/**
+ * Detects DER: a SEQUENCE (X.690 §8.9) whose length matches the file, or one with a long-form
+ * length (over 127 bytes), which is never valid UTF-8.
+ */
 export function isDer(bytes: Buffer): boolean {
   const [tag, length = 0] = bytes
   if (tag !== 0x30) return false
   if (length >= 0x80) return length <= 0x83
-  // Every key has an object identifier (tag 6); a text that begins with `0` has no such byte.
+  // Every key contains an object identifier (tag 6), whereas text starting with `0` has no such
+  // byte.
   return length === bytes.length - 2 && bytes.includes(0x06)
 }

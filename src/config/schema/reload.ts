@@ -1,15 +1,18 @@
 /**
- * When a changed value takes effect. false: at the next start. true: while the program runs.
- * workers: at the start of each worker process, which a program that has some replaces.
+ * When a changed value takes effect.
+ *
+ * - `false`: after a restart.
+ * - `true`: immediately on reload.
+ * - `'workers'`: when a worker process starts. A program with workers replaces them on reload.
  */
 export type Reload = boolean | 'workers'
 
-/** A section's `reload` holds for all settings below it, unless theirs is sooner. */
+/** Combines a section's reload mode with a setting's. The one that takes effect sooner wins. */
 export function soonerReload(above: Reload, own: Reload = false): Reload {
   return above === true || own === true || above || own
 }
 
-/** Whether a changed value takes effect without a restart of the program. */
+/** Whether a changed value takes effect without restarting the program. */
 export function isReloaded(reload: Reload, hasWorkers: boolean): boolean {
   return reload === true || (reload === 'workers' && hasWorkers)
 }

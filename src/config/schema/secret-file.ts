@@ -2,7 +2,9 @@ import { bareToken } from '../../std/key-text.ts'
 import { readText } from './read-text.ts'
 import { SecretText } from './secret-text.ts'
 
-/** The text of a file that holds one value, or a message about the file: `is empty`. */
+/**
+ * Reads a file containing a single value. On failure, returns an error phrase such as `is empty`.
+ */
 export function readValueFile(
   path: string,
 ): { readonly text: string } | { readonly refused: string } {
@@ -12,12 +14,12 @@ export function readValueFile(
   return text.trim() === '' ? { refused: 'is empty' } : { text }
 }
 
-/** A secret in a file: each `reveal()` reads the file. */
+/** A secret backed by a file, which is re-read on every `reveal()`. */
 export class SecretFile extends SecretText {
   readonly #path: string
   #last: string
 
-  /** `text` is the file's content when the configuration was read. */
+  /** `text` is the file's content at the time the configuration was loaded. */
   constructor(path: string, text: string) {
     super(text)
     this.#path = path
@@ -28,7 +30,7 @@ export class SecretFile extends SecretText {
     return this.#path
   }
 
-  /** The file's secret; its last one while the file cannot be read or is empty. */
+  /** Returns the file's current content, or the last good value if it is unreadable or empty. */
   override reveal(): string {
     const content = readValueFile(this.#path)
     if ('text' in content) this.#last = content.text
@@ -36,7 +38,9 @@ export class SecretFile extends SecretText {
   }
 }
 
-/** A token in a file, without what surrounds it there. */
+/**
+ * A token backed by a file. Surrounding whitespace, quotes and any `Bearer` prefix are stripped.
+ */
 export class TokenFile extends SecretFile {
   override reveal(): string {
     return bareToken(super.reveal())

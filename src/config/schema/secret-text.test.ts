@@ -12,11 +12,11 @@ test.each([
   ['formatted', format('%s %j %o', token, token, token)],
   ['taken apart', JSON.stringify(Object.entries(token))],
   ['copied', JSON.stringify(Object.assign({}, token))],
-])('a secret is not shown %s', (_, shown) => {
+])('a secret is masked %s', (_, shown) => {
   expect(shown).not.toContain('hunter2')
 })
 
-test('only reveal gives a secret away', () => {
+test('only reveal() returns the secret', () => {
   expect(token.reveal()).toBe('hunter2')
   expect([token.isSet, new SecretText('').isSet]).toEqual([true, false])
 })

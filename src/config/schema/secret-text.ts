@@ -1,8 +1,8 @@
 import { MASK } from '../../std/mask-url.ts'
 
 /**
- * A text that cannot be printed by accident: strings, JSON, logs and `console.log` show a mask.
- * Only `reveal()` returns it, so that every use of a secret can be found by that name.
+ * A string that cannot be printed by accident: string conversion, JSON, logs and `console.log` all
+ * show a mask. Only `reveal()` returns the value, so every use of a secret is easy to search for.
  */
 export class SecretText {
   readonly #text: string
@@ -15,7 +15,7 @@ export class SecretText {
     return this.#text !== ''
   }
 
-  /** The length of its UTF-8 encoding. */
+  /** The length in UTF-8 bytes. */
   get byteLength(): number {
     return Buffer.byteLength(this.reveal())
   }

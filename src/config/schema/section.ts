@@ -9,9 +9,12 @@ export interface List<Value> {
   readonly of: Field<Value>
   readonly options: FieldOptions
   readonly initial: readonly Value[]
-  /** Its items are `name: value`. Commas do not separate them, and YAML may have them as a map. */
+  /**
+   * Whether the items are `name: value` pairs. They are not split on commas, and may be a map in
+   * YAML.
+   */
   readonly isPairs: boolean
-  /** In such a map a name may have a list of values, which gives one item for each. */
+  /** Whether a name in that map may have a list of values, each of which becomes an item. */
   readonly hasLists: boolean
 }
 
@@ -23,11 +26,14 @@ export interface Items<Fields extends Shape = Shape> {
 }
 
 interface ItemsOptions<Value = unknown> extends FieldOptions<Value> {
-  /** The name of an item in messages: `listener: orders`, with the value of its `endpoint_id`. */
+  /**
+   * How to name an item in messages: `noun` plus the value of its `by` key, as in
+   * `listener: orders`.
+   */
   readonly called?: { readonly noun: string; readonly by: string }
 }
 
-/** A group of settings; a configuration is a section of sections. */
+/** A group of settings. A whole configuration is a section of nested sections. */
 export interface Section<Fields extends Shape = Shape> {
   readonly node: 'section'
   readonly fields: Fields
@@ -37,7 +43,7 @@ export interface Section<Fields extends Shape = Shape> {
 export type Setting = Field<unknown> | List<unknown> | Items | Section
 export type Shape = { readonly [key: string]: Setting }
 
-/** The type of the configuration that a section describes: plain readonly values. */
+/** The type of the configuration that a section describes, as plain readonly values. */
 export type ConfigOf<Node> =
   Node extends Section<infer Fields>
     ? { readonly [Key in keyof Fields]: ConfigOf<Fields[Key]> }
@@ -49,7 +55,9 @@ export type ConfigOf<Node> =
           ? Value
           : never
 
-/** A conflict between fields. `at` is the YAML name of the field to point at. */
+/**
+ * An error or warning from a section-level check. `at` is the YAML name of the field to point to.
+ */
 export type Diagnostic = string | { readonly at: string; readonly text: string }
 
 export interface SectionOptions<Fields extends Shape = Shape> {
@@ -58,26 +66,28 @@ export interface SectionOptions<Fields extends Shape = Shape> {
   readonly aliases?: readonly string[]
   readonly yamlOnly?: boolean
   readonly deprecated?: string
-  /** For a section that protects a port as a whole, such as `auth`. */
+  /** Set on sections that protect a whole port, such as `auth`. */
   readonly ifEmpty?: IfEmpty
   /**
-   * The keys that `config check` of a release printed, empty ones too. A file that has all of them
-   * was made from that output, so its `""` and `[]` are accepted.
+   * The keys, including empty ones, that an earlier release's `config check` printed. A file
+   * containing all of them was generated from that output, so its `""` and `[]` values are
+   * accepted.
    */
   readonly printedKeys?: readonly string[]
-  /** The boolean setting that `false` in place of the section sets to true, and `true` to false. */
-  readonly off?: string
-  /** When changed values of all settings below take effect. */
-  readonly reload?: Reload
-  /** Defaults that depend on other settings of the section, by key. */
-  defaults?(config: ConfigOf<Section<Fields>>): Readonly<Record<string, unknown>>
-  /** Called if every field is valid by itself. */
-  check?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
   /**
-   * For `config check`: what the start finds when it reads the files that a valid section names.
+   * Allows a boolean in place of the section. Names the setting that `false` turns on and `true`
+   * turns off.
    */
+  readonly off?: string
+  /** When changes to any setting in this section take effect. */
+  readonly reload?: Reload
+  /** Returns computed defaults by key, for settings that depend on others in the section. */
+  defaults?(config: ConfigOf<Section<Fields>>): Readonly<Record<string, unknown>>
+  /** Cross-field validation. Only called if every field is individually valid. */
+  check?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
+  /** For `config check`: validates the files that a valid section refers to, as startup would. */
   checkFiles?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
-  /** Warnings about a valid section: settings that have no effect. */
+  /** Returns warnings for a valid section, such as settings that have no effect. */
   advise?(config: ConfigOf<Section<Fields>>): Iterable<Diagnostic>
 }
 
@@ -88,7 +98,7 @@ export function section<const Fields extends Shape>(
   return { node: 'section', fields, options }
 }
 
-/** A list of texts, or of the fields that `of` describes. */
+/** Defines a list of strings, or of the field type given by `of`. */
 export function list(options: ListOptions<string>): List<string>
 export function list<Value>(options: ListOptions<Value> & { of: Field<Value> }): List<Value>
 export function list(options: ListOptions<unknown>): List<unknown> {
@@ -103,7 +113,10 @@ export function list(options: ListOptions<unknown>): List<unknown> {
 type ListOptions<Value> = FieldOptions<readonly Value[]> &
   Declared & {
     readonly default?: readonly Value[]
-    /** `ifEmpty: 'refused'` on it is for lists that permit more when one member is lost. */
+    /**
+     * The item type. Give it `ifEmpty: 'refused'` if losing an item would make the list more
+     * permissive.
+     */
     readonly of?: Field<Value>
     readonly isPairs?: boolean
     readonly hasLists?: boolean
@@ -116,7 +129,7 @@ export function items<Fields extends Shape>(
   return { node: 'items', of, options }
 }
 
-/** A child setting with its names. */
+/** A child setting with its key in code and its YAML name. */
 export interface Child {
   readonly key: string
   readonly name: string
@@ -139,13 +152,13 @@ function withoutUnit(key: string, setting: Setting): string {
 /** A setting that is not a section, with its YAML path from the root. */
 export interface Leaf {
   readonly path: readonly string[]
-  /** The flag's name without dashes; undefined if the setting has no flag. */
+  /** The flag name without leading dashes. Undefined if the setting has no flag. */
   readonly flag: string | undefined
   readonly setting: Field<unknown> | List<unknown> | Items
   readonly reload: Reload
 }
 
-/** All leaves below `root`, in the order of declaration. */
+/** Yields all leaf settings under `root`, in declaration order. */
 export function* leavesOf(
   root: Section,
   { path = [], yamlOnly = false, reload = false }: Inherited = {},
@@ -164,7 +177,7 @@ export function* leavesOf(
   }
 }
 
-/** Options that a setting inherits from the sections above it. */
+/** Options that a setting inherits from its enclosing sections. */
 interface Inherited {
   readonly path?: readonly string[]
   readonly yamlOnly?: boolean

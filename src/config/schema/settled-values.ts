@@ -3,7 +3,7 @@ import { childrenOf, type Section, type Setting } from './section.ts'
 
 /** A setting and its value in a configuration. */
 export interface SettledValue {
-  /** YAML names from the root. */
+  /** The YAML keys from the root. */
   readonly path: readonly string[]
   readonly setting: Exclude<Setting, Section>
   readonly value: unknown
@@ -13,10 +13,12 @@ export interface SettledValue {
 /** Where a value comes from. */
 export type ValueSource = 'flag' | 'file' | 'default'
 
-/** The source of each value, by the YAML path of its setting: `proxy.timeout`. */
+/** The source of each value, keyed by dotted YAML path such as `proxy.timeout`. */
 export type ValueSources = ReadonlyMap<string, ValueSource>
 
-/** All values of a configuration that was loaded with `root`. A list of sections is one value. */
+/**
+ * Yields every value in a configuration loaded with `root`. A list of sections counts as one value.
+ */
 export function* settledValues(
   root: Section,
   config: unknown,
@@ -30,7 +32,10 @@ export function* settledValues(
   }
 }
 
-/** The paths of all files that settings name (`path`, `orFile`), including those of list items. */
+/**
+ * Returns the paths of all files that settings refer to (`path`, `orFile`), including in list
+ * items.
+ */
 export function namedFiles(root: Section, config: unknown): string[] {
   return [...settledValues(root, config)].flatMap(({ setting, value }) => {
     if (setting.node === 'items') {

@@ -3,7 +3,7 @@ import { choice } from './text-fields.ts'
 
 const help = 'A choice.'
 
-test('choice: on and off may be written as the booleans that Helm makes of them', () => {
+test('choice: on and off can be written as true and false, as Helm renders them', () => {
   const field = choice(['auto', 'on', 'off'], { help })
   const read = (written: string) => field.parse(written, 'mode')
   expect(['on', 'true', 'Off', 'false'].map(read)).toEqual(

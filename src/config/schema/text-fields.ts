@@ -9,7 +9,7 @@ type TextOptions = FieldOptions<string> & Declared & { readonly default?: string
 type ChoiceOptions<Choice> = FieldOptions<Choice> & { readonly default?: Choice }
 type AddressOptions = FieldOptions<HostPort> & Declared & { readonly default?: string }
 
-/** Any text; '' when nothing is configured. */
+/** Defines a string setting, empty if unset. */
 export function text(options: TextOptions): Field<string> {
   const kind: Kind<string> = {
     type: 'text',
@@ -33,12 +33,15 @@ const secretKind: Kind<SecretText> = {
   ofFile: (path, value) => new SecretFile(path, value),
 }
 
-/** A password or private key: masked wherever it is printed. */
+/** Defines a setting for a password or private key, which is masked wherever it is printed. */
 export function secret(options: FieldOptions<SecretText> & Declared): Field<SecretText> {
   return defineField(secretKind, options)
 }
 
-/** A secret that others hold, too. Every byte counts, also those that look like accidents. */
+/**
+ * Defines a secret shared with other parties. It is used byte for byte, so suspicious characters
+ * only cause a warning.
+ */
 export function sharedSecret(options: FieldOptions<SecretText>): Field<SecretText> {
   return defineField({ ...secretKind, advise: accidentIn }, { ifEmpty: 'deliberate', ...options })
 }
@@ -46,8 +49,8 @@ export function sharedSecret(options: FieldOptions<SecretText>): Field<SecretTex
 const ACCIDENTS: readonly (readonly [isIn: (value: string) => boolean, what: string])[] = [
   [(value) => value.startsWith('\ufeff'), 'begins with a byte order mark, which a file would lose'],
   [(value) => /[\r\n]$/.test(value), 'ends with a line break, which a file would lose'],
-  [(value) => value !== value.trim(), 'begins or ends with a blank'],
-  [isQuoted, 'stands in quotes'],
+  [(value) => value !== value.trim(), 'begins or ends with whitespace'],
+  [isQuoted, 'is wrapped in quotes'],
   [(value) => /[\r\n]/.test(value), 'has several lines'],
 ]
 
@@ -56,7 +59,10 @@ function accidentIn(value: string): string | undefined {
   return what && `${what}; that is part of the secret, so all who share it need the same bytes`
 }
 
-/** A token that is sent to a port. Blanks, quotes and `Bearer ` around it do no harm. */
+/**
+ * Defines a bearer token setting. Surrounding whitespace, quotes and a `Bearer ` prefix are
+ * stripped.
+ */
 export function bearerToken(options: FieldOptions<SecretText>): Field<SecretText> {
   const kind: Kind<SecretText> = {
     ...secretKind,
@@ -72,7 +78,7 @@ export function bearerToken(options: FieldOptions<SecretText>): Field<SecretText
   return defineField(kind, { followsFile: true, ifEmpty: 'harmless', ...options })
 }
 
-/** An address to listen on or dial. With a default or `required` it is never undefined. */
+/** Defines an address to listen on or dial. With a default or `required`, it is never undefined. */
 export function address(
   options: AddressOptions & ({ readonly default: string } | { readonly required: true }),
 ): Field<HostPort>
@@ -96,7 +102,7 @@ export function address(options: AddressOptions): Field<HostPort | undefined> {
 
 const PASSWORD_HINT = '; in a password, write / as %2F, ? as %3F and # as %23'
 
-/** The text of a URL with one of `schemes`; '' when nothing is configured. */
+/** Defines a URL setting restricted to `schemes`. The value is a string, empty if unset. */
 export function url(
   options: TextOptions & { readonly schemes?: readonly string[] },
 ): Field<string> {
@@ -121,10 +127,12 @@ export function url(
   return defineField(kind, options)
 }
 
-/** Helm reads YAML 1.1, where these words are booleans, and then writes `true` and `false`. */
+/** Helm parses YAML 1.1, where these words are booleans, and renders them as `true` and `false`. */
 const BOOLEANS: Readonly<Record<string, boolean>> = { on: true, off: false }
 
-/** One of a few words. The first word is the default unless another is given. */
+/**
+ * Defines a setting with a fixed set of choices. The first is the default unless another is given.
+ */
 export function choice<const Choice extends string>(
   choices: readonly [Choice, ...Choice[]],
   options: ChoiceOptions<Choice>,
